@@ -135,7 +135,8 @@ pub struct Swarm {
 }
 
 /// Checkpoints of states of any size.
-pub const SMALL_CHECKPOINTS: CheckpointSettings = CheckpointSettings { log_bytes: 16 << 10, copied_above: 0 };
+pub const SMALL_CHECKPOINTS: CheckpointSettings =
+    CheckpointSettings { log_bytes: 16 << 10, copied_above: 0, percent_in_file: 0 };
 
 /// Default duration of the faults, seconds.
 pub const FAULTS_SECONDS: u64 = 60;

@@ -38,13 +38,15 @@ pub struct CheckpointSettings {
     pub log_bytes: u64,
     /// Rows of instances that wait are written to the file of rows when there are more bytes of them in memory.
     pub copied_above: usize,
+    /// A checkpoint has to leave out so many percent of a snapshot.
+    pub percent_in_file: u64,
 }
 
 impl CheckpointSettings {
     /// For brokers.
-    pub const USUAL: Self = Self { log_bytes: 32 << 20, copied_above: 64 << 20 };
+    pub const USUAL: Self = Self { log_bytes: 32 << 20, copied_above: 64 << 20, percent_in_file: 50 };
     /// Without checkpoints.
-    pub const NONE: Self = Self { log_bytes: u64::MAX, copied_above: usize::MAX };
+    pub const NONE: Self = Self { log_bytes: u64::MAX, copied_above: usize::MAX, percent_in_file: 50 };
 }
 
 /// A checkpoint and its file of rows.

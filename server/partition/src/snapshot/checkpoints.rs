@@ -59,7 +59,8 @@ impl Snapshots {
     /// Whether a checkpoint would leave out a good part of the state.
     fn is_small(&self, engine: &Engine) -> bool {
         let in_file = engine.bytes_in_file();
-        in_file > 0 && in_file >= self.status.newest_bytes / 2
+        let least = self.status.newest_bytes / 100 * self.settings.checkpoints.percent_in_file;
+        in_file > 0 && in_file >= least
     }
 
     /// Whether the next start needs no new snapshot, because checkpoints are taken.
@@ -96,7 +97,7 @@ impl Snapshots {
             }
             // Its entry was taken back.
             Ended::Failed(None) => self.checkpoints.is_wanted = true,
-            Ended::Failed(Some(reason)) => {
+            Ended::Failed(Some(reason)) | Ended::Wrong(reason) => {
                 self.checkpoints.not_before_ns = now_ns + RETRY_NS;
                 tracing::warn!(partition, index, "checkpoint given up: {reason}");
             }

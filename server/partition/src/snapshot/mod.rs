@@ -127,6 +127,8 @@ pub struct SnapshotStatus {
     pub taken_count: u64,
     /// Snapshots that failed.
     pub failed_count: u64,
+    /// Those among them whose rows were not what the tables had.
+    pub wrong_count: u64,
     /// Snapshots installed from elsewhere.
     pub installed_count: u64,
     /// Entry of the newest proven one; 0 without one.
@@ -396,6 +398,13 @@ impl Snapshots {
                 self.status.taken_count += 1;
                 self.checkpoints.is_wanted = true;
                 self.keep(Kept { meta, origin: Origin::Taken, path });
+            }
+            Ended::Wrong(reason) => {
+                (self.status.failed_count, self.status.wrong_count) =
+                    (self.status.failed_count + 1, self.status.wrong_count + 1);
+                tracing::error!(partition, "{reason}; the next start does without a checkpoint");
+                self.replace_checkpoint(None);
+                self.not_before_ns = now_ns + RETRY_NS;
             }
             Ended::Failed(reason) => {
                 self.status.failed_count += 1;

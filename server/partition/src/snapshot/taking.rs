@@ -56,6 +56,8 @@ pub(super) enum Ended {
     Proven(SnapshotMeta, PathBuf),
     /// It is gone; why, unless an undo took its entry back.
     Failed(Option<String>),
+    /// It is gone, because its rows are not those that the tables had.
+    Wrong(String),
 }
 
 /// What a checkpoint has beside its rows.
@@ -90,6 +92,8 @@ pub(super) struct Taking {
     write_began_ns: u64,
     pause_until_ns: u64,
     is_renamed: bool,
+    /// Whether its rows are not those that the tables had.
+    is_wrong: bool,
     failure: Option<String>,
 }
 
@@ -128,6 +132,7 @@ impl Taking {
             write_began_ns: 0,
             pause_until_ns: 0,
             is_renamed: false,
+            is_wrong: false,
             failure: None,
         }
     }
@@ -203,13 +208,17 @@ impl Taking {
                     Some(Ended::Proven(meta, settings.directory.join(name(self.meta.index, Origin::Taken))))
                 }
                 Err(error) => {
+                    self.is_wrong = matches!(error, SnapshotError::Digest { .. });
                     self.give_up(engine, Some(error.to_string()));
                     self.drive(io, engine, settings, helper, (committed, now_ns))
                 }
             };
         }
         if matches!(self.step, Step::Unlink) && self.file.is_none() {
-            return Some(Ended::Failed(self.failure.take()));
+            return Some(match self.failure.take() {
+                Some(reason) if self.is_wrong => Ended::Wrong(reason),
+                reason => Ended::Failed(reason),
+            });
         }
         if let Some(operation) = self.operation(settings, now_ns) {
             assert!(io.submit(settings.token(TAKING), operation).is_ok(), "room was checked above");

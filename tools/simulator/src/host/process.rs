@@ -251,6 +251,12 @@ impl Process {
     ) -> Result<(), String> {
         for run in &self.shards {
             for partition in run.shard.app().partitions() {
+                if partition.snapshot_status().wrong_count > 0 {
+                    return Err(format!(
+                        "partition {}: a snapshot is not what the tables had",
+                        partition.id()
+                    ));
+                }
                 let mut follower = Follower::new(&partition.journal().handle());
                 follower.is_damaged = injected_damage.had(host, partition.id());
                 oracle.read_again(partition, &mut follower)?;
