@@ -32,18 +32,23 @@ class LoadedBroker(System):
         self.name, self.environment = name, environment or {}
         grpc, self.http, self.rest = free_address(), free_address(), free_address()
         self.address = scheme + grpc
-        command = [binary, "start", "--data-dir", folder / name, "--grpc-addr", grpc, "--http-addr", self.http, *settings]
-        log_path = folder / f"{name}.log"
-        with open(log_path, "wb") as log:
-            # Release 0.1 has no REST address, and no flag for it.
-            process = subprocess.Popen([str(word) for word in command], stdout=log, stderr=log, stdin=subprocess.DEVNULL,
-                                       env={**os.environ, "TIDEMILL_REST_ADDR": self.rest})
-        self.servers.append(process)
+        self.data_dir, self.log_path = folder / name, folder / f"{name}.log"
+        self.command = [binary, "start", "--data-dir", self.data_dir, "--grpc-addr", grpc, "--http-addr", self.http, *settings]
+        process = self.launch()
         try:
             until(lambda: listens(grpc), name, process)
         except Failed as failed:
             self.end()
-            raise Failed(f"{failed}: {log_path.read_text(errors='replace')[-800:]}") from None
+            raise Failed(f"{failed}: {self.log_path.read_text(errors='replace')[-800:]}") from None
+
+    def launch(self) -> subprocess.Popen:
+        """Starts its process, for the first time or after the last one has ended."""
+        with open(self.log_path, "ab") as log:
+            # Release 0.1 has no REST address, and no flag for it.
+            process = subprocess.Popen([str(word) for word in self.command], stdout=log, stderr=log, stdin=subprocess.DEVNULL,
+                                       env={**os.environ, "TIDEMILL_REST_ADDR": self.rest})
+        self.servers = [process]
+        return process
 
     def under_load(self, tool: str | pathlib.Path, *flags: object) -> Result:
         """The report of the load tool, with what the broker took for it."""

@@ -224,6 +224,11 @@ impl JournalHandle {
         wanted.map(|segment| segment.bytes).sum()
     }
 
+    /// The first entry of each segment, in their order. A reader gets there without passing others.
+    pub fn segment_starts(&self) -> Vec<u64> {
+        self.shared.lock_segments().iter().map(|segment| segment.base_index + 1).collect()
+    }
+
     /// Position behind the newest block that is still in memory; `None` while there is none.
     pub fn written_position(&self) -> Option<i64> {
         let tail = self.shared.lock_tail();

@@ -78,6 +78,16 @@ impl Log {
         self.last = entry.index;
     }
 
+    /// Adds a later entry of the last one's term, and so all between them, of which only the term is known. For building the
+    /// log at start.
+    pub fn push_distant(&mut self, entry: &EntryMeta) {
+        assert!(entry.index > self.last, "entries come in order");
+        assert!(self.runs.back().is_some_and(|run| run.term == entry.term), "the term goes on");
+        self.ring.clear();
+        self.last = Index::new(entry.index.get() - 1);
+        self.push(entry);
+    }
+
     /// Removes all behind `index`.
     pub(crate) fn truncate(&mut self, index: Index) {
         assert!(index >= self.commit, "committed entries never change: {index} < {}", self.commit);

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""kill -9 at random moments of snapshots, backups, log on its way to the store, restores, and the first start on an old
-release's data directory. After each one, all that was answered has to be there.
+"""kill -9 at random moments of snapshots, backups, log on its way to the store, restores, rows on their way to the disk, and
+the first start on an old release's data directory. After each one, all that was answered has to be there.
 
-  kills.py [--kills 10] [--seed N]
+  kills.py [--kills 14] [--seed N]
 
 A broker lives for some kills under load. Then its state of a moment is restored, also with kills, and it has to be whole.
 Old data directories are read from SHARED/compat beside the project; without them that part is skipped.
@@ -19,13 +19,15 @@ import sys
 import tempfile
 import time
 
-from backups import PROCESS, Traffic, backup, check_waiting, text_of, until_logged
-from checks import expect
+from backups import PROCESS, Traffic, ask, backup, check_waiting, text_of, until_logged
+from checks import eventually, expect
 from common import PATIENCE_SECONDS, ROOT, TIDEMILL, Broker
 
 COMPAT = ROOT.parent / "shared" / "compat"
-# Kills of the running broker between two restores, of one restore, and of one old data directory.
-LIFE, RESTORES, OPENINGS = 6, 2, 2
+# Kills of the running broker between two restores, of one restore, of one old data directory, and of a broker with little memory.
+LIFE, RESTORES, OPENINGS, SPILLS = 6, 2, 2, 4
+# So many instances with a note of so many bytes are more than such a broker keeps in memory.
+SPILLED_COUNT, NOTE_BYTES = 1_500, 100_000
 # Small snapshots and much log: each kill meets something that is half written.
 FLAGS = ["--snapshot-log-bytes", "65536"]
 
@@ -64,6 +66,23 @@ class Seen:
         expect(not missing, f"{len(missing)} of {len(created)} acknowledged instances are gone, such as {missing[:3]}")
         twice = [key for counts in (self.activated, self.completed) for key, count in counts.items() if count > 1]
         expect(not twice, f"done twice: {twice[:3]}")
+
+
+class LongNotes(Traffic):
+    """Each instance has a long variable that its order tells."""
+
+    @staticmethod
+    def note(order):
+        return (f"{order} " * NOTE_BYTES)[:NOTE_BYTES]
+
+    def create(self, client, order):
+        body = {"processDefinitionId": "message_wait", "variables": {"order": order, "note": self.note(order)}}
+        self.created[order] = int(ask(client, "process-instances", body)["processInstanceKey"])
+
+    def check(self, broker, orders):
+        for order in orders:
+            status, text = broker.get(f"/query/instance/{self.created[order]}")
+            expect(status == 200 and self.note(order) in text, f"the instance of {order} is not whole: {status} {text[:300]}")
 
 
 class Kills:
@@ -136,6 +155,26 @@ class Kills:
         with new:
             print(f"kills: restored {text_of(at)}: {check_waiting(new, waiting)}", flush=True)
 
+    def spills(self, folder):
+        """Kills a broker while rows leave its memory, and while checkpoints and snapshots of them are written."""
+        with Broker(folder, partitions=1, flags=["--memory", "320M"]) as broker, telling_log(broker):
+            broker.run("deploy", str(PROCESS))
+            traffic = LongNotes([broker.http], pause=0.005)
+            try:
+                eventually("rows on the disk", lambda: len(traffic.waiting()) >= SPILLED_COUNT, seconds=5 * PATIENCE_SECONDS)
+                eventually("a checkpoint", lambda: broker.metric("tidemill_checkpoints_total"), seconds=PATIENCE_SECONDS)
+                for _ in range(min(SPILLS, self.left)):
+                    time.sleep(self.chance.uniform(0, 2))
+                    broker.kill()
+                    seconds = broker.start()
+                    waiting = list(traffic.waiting())
+                    traffic.check(broker, waiting[-20:] + self.chance.sample(waiting, 50))
+                    self.tell("rows on their way to the disk", f" (back after {seconds:.1f} s)")
+            finally:
+                traffic.end()
+            expect("is_checkpoint=true" in broker.log_path.read_text(errors="replace"), "no start has loaded a checkpoint")
+            traffic.check(broker, traffic.waiting())
+
     def old(self, folder):
         """Kills the first starts on data of an older release, then lets all that waits in it go on."""
         for kept in sorted(COMPAT.glob("*.tar.gz")):
@@ -160,7 +199,7 @@ class Kills:
 
 def main():
     parser = argparse.ArgumentParser()
-    parser.add_argument("--kills", type=int, default=10)
+    parser.add_argument("--kills", type=int, default=14)
     parser.add_argument("--seed", type=int, default=int(time.time()))
     options = parser.parse_args()
     kills, has_old = Kills(options.kills, options.seed), any(COMPAT.glob("*.tar.gz"))
@@ -168,7 +207,7 @@ def main():
     if not has_old:
         print(f"kills: data of old releases is skipped: {COMPAT} is not here", flush=True)
     while kills.left > 0:
-        for part in [kills.life, *([kills.old] if has_old else [])]:
+        for part in [kills.life, *([kills.old] if has_old else []), kills.spills]:
             if kills.left > 0:
                 with tempfile.TemporaryDirectory(prefix="tidemill-kills-") as folder:
                     part(pathlib.Path(folder))

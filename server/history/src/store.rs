@@ -620,7 +620,7 @@ impl Sink for Store {
         self.gate.is_incomplete()
     }
 
-    fn take_state(&mut self, state: &dyn Present) -> Result<(), Failure> {
+    fn take_state(&mut self, state: &mut dyn Present) -> Result<(), Failure> {
         self.fill(state)
     }
 }

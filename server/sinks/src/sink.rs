@@ -59,7 +59,7 @@ pub trait Sink: Send {
     ///
     /// # Errors
     /// The target does not take it now.
-    fn take_state(&mut self, _state: &dyn Present) -> Result<(), Failure> {
+    fn take_state(&mut self, _state: &mut dyn Present) -> Result<(), Failure> {
         Ok(())
     }
 }
@@ -91,7 +91,7 @@ pub trait OpenSink: Send + Sync {
         &self,
         _partition: u32,
         _place: Place,
-        _take: &mut dyn FnMut(&dyn Present) -> Result<(), Failure>,
+        _take: &mut dyn FnMut(&mut dyn Present) -> Result<(), Failure>,
     ) -> Result<bool, Failure> {
         Ok(false)
     }

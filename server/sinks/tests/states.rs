@@ -28,11 +28,13 @@ struct Empty;
 impl Present for Empty {
     fn deployed(&self, _take: TakeRecord<'_>) {}
 
-    fn instances(&self) -> Vec<i64> {
-        Vec::new()
+    fn instances(&self) -> &[i64] {
+        &[]
     }
 
-    fn instance(&self, _key: i64, _take: TakeRecord<'_>) {}
+    fn instance(&mut self, _key: i64, _take: TakeRecord<'_>) -> Result<(), Failure> {
+        Ok(())
+    }
 }
 
 impl OpenSink for WithStates {
@@ -54,12 +56,12 @@ impl OpenSink for WithStates {
         &self,
         _partition: u32,
         place: Place,
-        take: &mut dyn FnMut(&dyn Present) -> Result<(), Failure>,
+        take: &mut dyn FnMut(&mut dyn Present) -> Result<(), Failure>,
     ) -> Result<bool, Failure> {
         if place.index == STATES[0] {
             return Ok(false);
         }
-        take(&Empty)?;
+        take(&mut Empty)?;
         *self.taken.lock().unwrap() = Some(place.index);
         Ok(true)
     }

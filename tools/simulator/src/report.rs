@@ -57,6 +57,8 @@ counts! {
     compacted_segments,
     /// Checkpoints taken.
     checkpoints,
+    /// Snapshots that were made of a checkpoint.
+    assembled_snapshots,
     /// Starts of replicas from a checkpoint.
     checkpoint_starts,
     /// Variables that came back into memory.

@@ -63,7 +63,7 @@ pub fn run(name: &'static str, plan: &Plan, trace: Trace) -> Outcome {
         "checkpoints" => {
             (swarm.checkpoints, swarm.snapshot_log_bytes) = (SMALL_CHECKPOINTS, 64 << 10);
             swarm.faults = FaultTimes { kill: 3 * second, power_loss: 5 * second, ..none };
-            proof = |counts| counts.checkpoint_starts;
+            proof = |counts| counts.checkpoint_starts.min(counts.assembled_snapshots);
         }
         "power-loss" => {
             swarm.faults = FaultTimes { power_loss: 3 * second, ..none };

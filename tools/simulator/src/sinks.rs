@@ -161,7 +161,7 @@ impl Sink for NotedSink {
         self.sink.lacks_state()
     }
 
-    fn take_state(&mut self, state: &dyn Present) -> Result<(), Failure> {
+    fn take_state(&mut self, state: &mut dyn Present) -> Result<(), Failure> {
         self.sink.take_state(state)
     }
 }

@@ -36,6 +36,6 @@ pub use command::{Command, Processed};
 pub use config::EngineConfig;
 pub use effects::{Effect, Effects, SendFrame};
 pub use engine::{
-    ApplyError, Engine, Pending, QueryError, QueryResult, Spilling, StateCheck, StateCheckpointLoader,
-    StateLoader,
+    ApplyError, Engine, InstanceEvents, Pending, QueryError, QueryResult, Spilling, StateCheck,
+    StateCheckpointLoader, StateLoader, instance_of_row,
 };

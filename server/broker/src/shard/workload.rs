@@ -22,7 +22,7 @@ const COUNTED_IN_LOOK_MAX: usize = 5_000;
 /// Process definitions whose instances are added up in one look.
 const DEFINITIONS_IN_LOOK_MAX: usize = 5_000;
 
-const GAUGES: [(&str, &str); 16] = [
+const GAUGES: [(&str, &str); 17] = [
     ("atomix_role", "What this broker is to the partition: 3 leader, 1 follower, 0 neither."),
     ("zeebe_health", "1 while this copy of the partition does its part, else 0."),
     ("atomix_partition_raft_commit_index", "Last committed entry of the log."),
@@ -32,6 +32,7 @@ const GAUGES: [(&str, &str); 16] = [
     ("zeebe_stream_processor_last_processed_position", "Position of the last record that the state holds."),
     ("zeebe_snapshot_count_total", "Snapshots that this copy has taken since the broker started."),
     ("zeebe_snapshot_size_bytes", "Size of the newest snapshot."),
+    ("tidemill_checkpoints_total", "Checkpoints that this copy has taken since the broker started."),
     // What follows only a leader shows, so that sums over brokers are right.
     ("zeebe_backpressure_requests_limit", "Entries that may wait for a majority before work is refused."),
     ("zeebe_backpressure_inflight_requests_count", "Entries that wait for a majority at the leader."),
@@ -186,6 +187,7 @@ impl Shown {
             engine.next_position() - 1,
             number(snapshots.taken_count),
             number(snapshots.newest_bytes),
+            number(snapshots.checkpoint_count),
         ];
         let of_leader = [
             UNCOMMITTED_ENTRY_COUNT_MAX as i64,

@@ -4,12 +4,15 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use tidemill_core::io::Files;
-use tidemill_engine::{Engine, EngineConfig};
 use tidemill_journal::Identity;
-use tidemill_partition::snapshot::{next_on_disk, state_on_disk};
+use tidemill_partition::ColdFileSettings;
+use tidemill_partition::snapshot::{StoredState, next_on_disk};
 use tidemill_sinks::{Failure, OpenSink, Place, Present, Sink, TakeRecord};
 
 use super::data_directory::partition_path;
+
+/// Rows of instances beyond so many bytes are not kept in memory while a state is told.
+const HOT_BYTES_MAX: usize = 32 << 20;
 
 /// Opens a sink, and knows the state of its partitions.
 pub struct WithStates {
@@ -17,7 +20,7 @@ pub struct WithStates {
     files: Arc<dyn Files>,
     data_dir: PathBuf,
     cluster: u64,
-    /// One state at a time is loaded, because each takes as much memory as the partition's own.
+    /// One state at a time is loaded, because the indexes of each take as much memory as the partition's own.
     turn: Arc<Mutex<()>>,
 }
 
@@ -34,19 +37,19 @@ impl WithStates {
 }
 
 /// The state after an entry.
-struct AsOf(Box<Engine>);
+struct AsOf<'a>(StoredState<'a>);
 
-impl Present for AsOf {
+impl Present for AsOf<'_> {
     fn deployed(&self, take: TakeRecord<'_>) {
         self.0.deployed_events(take);
     }
 
-    fn instances(&self) -> Vec<i64> {
-        self.0.running_instances()
+    fn instances(&self) -> &[i64] {
+        self.0.instances()
     }
 
-    fn instance(&self, key: i64, take: TakeRecord<'_>) {
-        self.0.instance_events(key, take);
+    fn instance(&mut self, key: i64, take: TakeRecord<'_>) -> Result<(), Failure> {
+        self.0.instance_events(key, take).map_err(Failure)
     }
 }
 
@@ -68,20 +71,19 @@ impl OpenSink for WithStates {
         &self,
         partition: u32,
         place: Place,
-        take: &mut dyn FnMut(&dyn Present) -> Result<(), Failure>,
+        take: &mut dyn FnMut(&mut dyn Present) -> Result<(), Failure>,
     ) -> Result<bool, Failure> {
         let (directory, identity) = self.place_of(partition);
         let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
-        let loaded = state_on_disk(&*self.files, &directory, identity, place.index);
-        let Some((meta, state)) = loaded.map_err(Failure::of)? else { return Ok(false) };
+        let cold = ColdFileSettings::for_readers(&directory, HOT_BYTES_MAX);
+        let loaded = StoredState::load(&*self.files, (&directory, identity), place.index, &cold);
+        let Some(state) = loaded.map_err(Failure::of)? else { return Ok(false) };
+        let meta = state.meta();
         let is_same = place.chain.is_none_or(|chain| chain == meta.chain);
         if !is_same || place.next_position != meta.next_position {
             // It was taken of entries that others have replaced since.
             return Ok(false);
         }
-        // It only tells what it has, so that it need not know of later partitions.
-        let mut engine = Box::new(Engine::new(EngineConfig::new(partition, partition)));
-        engine.adopt(state, meta.index);
-        take(&AsOf(engine)).map(|()| true)
+        take(&mut AsOf(state)).map(|()| true)
     }
 }

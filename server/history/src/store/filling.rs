@@ -38,7 +38,7 @@ impl Store {
     }
 
     /// Takes what exists as of the last entry that was delivered.
-    pub(super) fn fill(&mut self, state: &dyn Present) -> Result<(), Failure> {
+    pub(super) fn fill(&mut self, state: &mut dyn Present) -> Result<(), Failure> {
         self.write().map_err(|error| self.failed(&error))?;
         let Some(unsure) = self.mark(UNSURE).map_err(|error| self.failed(&error))? else { return Ok(()) };
         let known = self.forget_unsure(unsure).map_err(|error| self.failed(&error))?;
@@ -46,8 +46,12 @@ impl Store {
         let mut failed = None;
         state.deployed(&mut |record| self.take_one(record, &mut deployed, &mut failed));
         let mut count = 0_u64;
-        for instance in state.instances().into_iter().filter(|instance| !known.contains(instance)) {
-            state.instance(instance, &mut |record| self.take_one(record, &mut Vec::new(), &mut failed));
+        for at in 0..state.instances().len() {
+            let instance = state.instances()[at];
+            if known.contains(&instance) {
+                continue;
+            }
+            state.instance(instance, &mut |record| self.take_one(record, &mut Vec::new(), &mut failed))?;
             if let Some(error) = failed.take() {
                 return Err(self.failed(&error));
             }

@@ -13,6 +13,7 @@
 //! superseded replicas come back like those that lost their disk, and the leader makes voters of them again. A replica
 //! whose log a majority has replaced after a restore comes back in the same way (`raft/src/divergence.rs`).
 
+mod covered_log;
 mod judge_survivors;
 mod open;
 mod quarantine;

@@ -1,4 +1,4 @@
-//! Reads the log at the start of a replica: all of it for consensus, and what is known to be committed into the tables.
+//! Reads the log at the start of a replica: its terms and its end for consensus, and what is known to be committed into the tables.
 
 use std::collections::VecDeque;
 
@@ -9,6 +9,7 @@ use tidemill_engine::{ApplyError, Engine};
 use tidemill_journal::{Journal, ReadError, RecoveryReport};
 use tidemill_raft::{Chain, Configuration, ConfigurationChange, Damage, EntryId, EntryKind, EntryMeta, Log};
 
+use super::covered_log::CoveredLog;
 use crate::log::{entry_id, meta_of};
 use crate::membership::{changed, take_configuration};
 use crate::snapshot::{SnapshotMeta, Snapshots};
@@ -115,6 +116,8 @@ pub(super) fn replay(
         undelivered: UndeliveredJobs::new(settled),
         damages: Vec::new(),
     };
+    let recent = journal.last_index().get().saturating_sub(RECENT_ENTRY_COUNT as u64);
+    let mut covered = CoveredLog::new(&journal.handle(), loaded.min(settled).min(recent));
     let mut reader = journal.handle().log_reader();
     reader.seek_index(start.base.index.get() + 1).map_err(unreadable)?;
     loop {
@@ -143,6 +146,9 @@ pub(super) fn replay(
         replayed.log.push(&meta);
         if index <= loaded {
             replayed.undelivered.note(index, entry.records());
+            if covered.pass(&mut replayed.log) {
+                reader.seek_index(replayed.log.last().get() + 1).map_err(unreadable)?;
+            }
             continue;
         }
         replayed.bytes += u64::from(meta.length);

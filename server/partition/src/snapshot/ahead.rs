@@ -70,7 +70,7 @@ impl SnapshotSettings {
     /// be used is left to the opening, which goes back to the one before. Blocking.
     pub fn load_ahead(&self, files: &dyn Files) {
         let checkpoint = checkpoint::newest(files, &self.directory);
-        let loaded = checkpoint.and_then(|index| self.load_checkpoint(files, index));
+        let loaded = checkpoint.and_then(|index| self.load_checkpoint(files, index, true));
         if loaded.is_some() {
             *self.ahead.state() = loaded;
             return;
@@ -83,8 +83,8 @@ impl SnapshotSettings {
     }
 
     /// Loads the checkpoint of entry `index`, if it can be used.
-    pub(super) fn load_checkpoint(&self, files: &dyn Files, index: u64) -> Option<Loaded> {
-        match checkpoint::load(files, &self.directory, self.identity, index, self.direct) {
+    pub(super) fn load_checkpoint(&self, files: &dyn Files, index: u64, reads_ahead: bool) -> Option<Loaded> {
+        match checkpoint::load(files, self, index, reads_ahead) {
             Ok(loaded) => Some(loaded),
             Err(error) => {
                 tracing::warn!(partition = self.identity.partition, "{error}; the snapshot is loaded");

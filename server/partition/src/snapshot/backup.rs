@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 
 use tidemill_core::io::{File, Files, IoError, OpenOptions};
 use tidemill_engine::StateCheck;
-use tidemill_engine::table::{LoadError, SnapshotRows};
+use tidemill_engine::table::LoadError;
 use tidemill_journal::Identity;
 
-use super::block::{BlockHeader, Kind, ROW_BYTES_USUAL};
-use super::meta::{SnapshotMeta, Trailer};
+use super::meta::SnapshotMeta;
 use super::read::{Sink, SnapshotError, check_digests, read_file, read_meta_of};
 use super::store::{Origin, list, name, temporary_name};
+use super::writer::BlockWriter;
 
 /// A snapshot file that is open: it can be read even when the partition has removed it.
 #[derive(Clone, Debug)]
@@ -93,15 +93,8 @@ impl OpenSnapshot {
 pub struct SnapshotWriter<'a> {
     files: &'a dyn Files,
     directory: PathBuf,
-    file: File,
-    identity: Identity,
     index: u64,
-    rows: Vec<u8>,
-    block: Vec<u8>,
-    offset: u64,
-    number: u64,
-    before: u64,
-    row_bytes: u64,
+    blocks: BlockWriter,
 }
 
 impl<'a> SnapshotWriter<'a> {
@@ -118,34 +111,8 @@ impl<'a> SnapshotWriter<'a> {
         files.create_directories(directory)?;
         let path = directory.join(temporary_name(meta.index, Origin::Installed, 1));
         let options = OpenOptions { write: true, create: true, exclusive: true, ..OpenOptions::default() };
-        let mut writer = Self {
-            files,
-            directory: directory.to_owned(),
-            file: files.open(&path, options)?,
-            identity,
-            index: meta.index,
-            rows: Vec::new(),
-            block: Vec::new(),
-            offset: 0,
-            number: 0,
-            before: 0,
-            row_bytes: 0,
-        };
-        let mut head = Vec::new();
-        meta.put(&mut head);
-        writer.write(Kind::Head, &head)?;
-        Ok(writer)
-    }
-
-    fn write(&mut self, kind: Kind, body: &[u8]) -> Result<(), IoError> {
-        let (identity, index, number, before) = (self.identity, self.index, self.number, self.before);
-        let header = BlockHeader { identity, kind, index, number, length: body.len(), before };
-        self.block.clear();
-        self.before = header.put(body, &mut self.block);
-        self.files.write_at(&self.file, self.offset, &self.block)?;
-        self.number += 1;
-        self.offset += self.block.len() as u64;
-        Ok(())
+        let blocks = BlockWriter::begin(files, files.open(&path, options)?, identity, meta)?;
+        Ok(Self { files, directory: directory.to_owned(), index: meta.index, blocks })
     }
 
     /// Writes whole rows.
@@ -153,42 +120,15 @@ impl<'a> SnapshotWriter<'a> {
     /// # Errors
     /// The disk failed. What are no rows is found by the caller, who checks them.
     pub fn rows(&mut self, slice: &[u8]) -> Result<(), IoError> {
-        let mut walk = SnapshotRows::new(slice);
-        let mut start = 0;
-        while let Some(Ok(_)) = walk.next() {
-            let end = walk.offset();
-            if !self.rows.is_empty() && self.rows.len() + end - start > ROW_BYTES_USUAL {
-                self.write_rows()?;
-            }
-            self.rows.extend_from_slice(&slice[start..end]);
-            start = end;
-        }
-        Ok(())
-    }
-
-    fn write_rows(&mut self) -> Result<(), IoError> {
-        let rows = std::mem::take(&mut self.rows);
-        self.row_bytes += rows.len() as u64;
-        self.write(Kind::Rows, &rows)?;
-        self.rows = rows;
-        self.rows.clear();
-        Ok(())
+        self.blocks.rows(self.files, slice)
     }
 
     /// Writes the rest. The snapshot is durable afterwards.
     ///
     /// # Errors
     /// The disk failed.
-    pub fn finish(mut self) -> Result<(), IoError> {
-        if !self.rows.is_empty() {
-            self.write_rows()?;
-        }
-        let (block_count, bytes) = (self.number + 1, self.offset + tidemill_core::io::BLOCK_BYTES as u64);
-        let mut body = Vec::new();
-        Trailer { block_count, bytes, row_bytes: self.row_bytes }.put(&mut body);
-        self.write(Kind::Trailer, &body)?;
-        assert_eq!(self.offset, bytes, "the trailer fills one page");
-        self.files.sync_data(&self.file)?;
+    pub fn finish(self) -> Result<(), IoError> {
+        self.blocks.finish(self.files)?;
         let from = self.directory.join(temporary_name(self.index, Origin::Installed, 1));
         self.files.rename(&from, &self.directory.join(name(self.index, Origin::Installed)))?;
         self.files.sync_directory(&self.directory)

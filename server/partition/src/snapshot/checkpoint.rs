@@ -2,7 +2,7 @@
 //!
 //! A snapshot has all rows, and is taken when there is much log behind the one before. A checkpoint has only those that are
 //! not in the file of rows (`spill/`), and the places of the others. So it is taken often, and the next start has little to
-//! load and little log to replay.
+//! load and little log to replay. While there are checkpoints, snapshots are made out of them (`assembling.rs`).
 //!
 //! ```text
 //! 0000000000000a01.checkpoint   the state after entry 0xa01, as far as it is not in ...
@@ -17,12 +17,12 @@ use std::path::{Path, PathBuf};
 use tidemill_core::io::{Files, IoError, OpenOptions};
 use tidemill_engine::StateCheckpointLoader;
 use tidemill_engine::table::{LoadError, Registry};
-use tidemill_journal::Identity;
 
 use super::block::u64_at;
 use super::meta::SnapshotMeta;
 use super::read::{Blocks, LoadedState, Sink, SnapshotError, check_digests, read_all};
 use super::store::{hexadecimal, list};
+use super::{LoadAhead, SnapshotSettings};
 use crate::spill::{ROWS_SUFFIX, open_rows};
 
 const SUFFIX: &str = ".checkpoint";
@@ -52,11 +52,22 @@ impl CheckpointSettings {
 /// A checkpoint and its file of rows.
 #[derive(Clone, Debug)]
 pub(super) struct Checkpoint {
+    /// The entry whose state it is.
+    pub(super) index: u64,
     pub(super) bytes: u64,
-    /// The log between the snapshot before it and its entry.
-    pub(super) log_bytes: u64,
+    pub(super) behind: LogBehind,
+    /// The journal's counter of bytes at its entry.
+    pub(super) log_mark: i128,
     pub(super) path: PathBuf,
     pub(super) rows: PathBuf,
+}
+
+/// The log between a snapshot and a checkpoint.
+#[derive(Clone, Copy, Default, Debug)]
+pub(super) struct LogBehind {
+    /// The entry of the snapshot.
+    pub(super) snapshot: u64,
+    pub(super) bytes: u64,
 }
 
 pub(super) fn name(index: u64) -> String {
@@ -64,8 +75,9 @@ pub(super) fn name(index: u64) -> String {
 }
 
 /// The body of the block behind the head: the log behind the snapshot, the name of the file of rows, the sums of tables.
-pub(super) fn put_sums(out: &mut Vec<u8>, log_bytes: u64, rows: &Path, sums: &[u8]) {
-    out.extend_from_slice(&log_bytes.to_le_bytes());
+pub(super) fn put_sums(out: &mut Vec<u8>, behind: LogBehind, rows: &Path, sums: &[u8]) {
+    out.extend_from_slice(&behind.snapshot.to_le_bytes());
+    out.extend_from_slice(&behind.bytes.to_le_bytes());
     out.extend_from_slice(&number_of(rows).expect("it was named here").to_le_bytes());
     out.extend_from_slice(sums);
 }
@@ -74,12 +86,12 @@ fn number_of(rows: &Path) -> Option<u64> {
     hexadecimal(rows.file_name()?.to_str()?.strip_suffix(ROWS_SUFFIX)?)
 }
 
-/// The newest checkpoint in a directory, if it is newer than all snapshots there: its entry.
+/// The newest checkpoint in a directory, unless a snapshot there is newer: its entry.
 pub(super) fn newest(files: &dyn Files, directory: &Path) -> Option<u64> {
     let entries = files.list(directory).ok()?;
     let indexes = entries.iter().filter_map(|entry| hexadecimal(entry.name.strip_suffix(SUFFIX)?));
     let snapshot = list(files, directory).ok()?.first().map_or(u64::MAX, |found| found.index);
-    indexes.max().filter(|index| *index > snapshot)
+    indexes.max().filter(|index| *index >= snapshot)
 }
 
 /// Removes all checkpoints and files of rows except for these.
@@ -100,49 +112,58 @@ pub(super) fn remove_others(
 }
 
 /// Loads the parts of a checkpoint.
-#[derive(Default)]
-struct Loading {
+struct Loading<'a> {
     loader: Option<StateCheckpointLoader>,
-    log_bytes: u64,
+    ahead: &'a LoadAhead,
+    behind: LogBehind,
     rows: u64,
 }
 
-impl Loading {
+impl Loading<'_> {
     fn loader(&mut self) -> Result<&mut StateCheckpointLoader, LoadError> {
         self.loader.as_mut().ok_or(LoadError::Malformed { offset: 0 })
     }
 }
 
-impl Sink for Loading {
+impl Sink for Loading<'_> {
+    fn begin(&mut self, bytes: u64) {
+        self.ahead.begin(bytes);
+    }
+
     fn rows(&mut self, slice: &[u8]) -> Result<(), LoadError> {
+        self.ahead.add(slice.len() as u64);
         self.loader()?.take_rows(slice)
     }
 
     fn sums(&mut self, body: &[u8]) -> Result<(), LoadError> {
-        if let Some((own, sums)) = body.split_at_checked(16) {
-            (self.log_bytes, self.rows) = (u64_at(own, 0), u64_at(own, 8));
+        if let Some((own, sums)) = body.split_at_checked(24) {
+            self.behind = LogBehind { snapshot: u64_at(own, 0), bytes: u64_at(own, 8) };
+            self.rows = u64_at(own, 16);
             self.loader = StateCheckpointLoader::new(sums);
         }
         self.loader().map(drop)
     }
 
     fn parts(&mut self, body: &[u8]) -> Result<(), LoadError> {
+        self.ahead.add(body.len() as u64);
         self.loader()?.take_parts(body).ok_or(LoadError::Malformed { offset: 0 })
     }
 }
 
-/// Loads a checkpoint. Its other rows stay where they are.
+/// Loads a checkpoint, with another thread that reads ahead or without. Its other rows stay where they are.
 pub(super) fn load(
     files: &dyn Files,
-    directory: &Path,
-    identity: Identity,
+    settings: &SnapshotSettings,
     index: u64,
-    direct: bool,
+    reads_ahead: bool,
 ) -> Result<(SnapshotMeta, LoadedState), SnapshotError> {
+    let (directory, direct) = (&settings.directory, settings.direct);
     let path = directory.join(name(index));
     let not_used = |what| SnapshotError::NotUsed { path: path.clone(), what };
-    let mut loading = Loading::default();
-    let meta = read_all(Blocks::open(files, &path, identity, index, direct)?, &mut loading)?;
+    let mut loading = Loading { loader: None, ahead: &settings.ahead, behind: LogBehind::default(), rows: 0 };
+    let blocks = Blocks::open(files, &path, settings.identity, index, direct)?;
+    let mut read = |blocks| read_all(files, blocks, &mut loading);
+    let meta = if reads_ahead { blocks.with_reader(files, read) } else { read(blocks) }?;
     let loader = loading.loader.ok_or_else(|| not_used("it has no sums"))?;
     if !meta.has_comparable_digests() {
         return Err(not_used("its digests are of another version"));
@@ -160,6 +181,6 @@ pub(super) fn load(
     let state = loader.finish().map_err(|error| SnapshotError::Load { path: path.clone(), error })?;
     let sums: Vec<_> = state.table_digests().collect();
     check_digests(&path, &meta, &sums)?;
-    let checkpoint = Checkpoint { bytes: meta.bytes, log_bytes: loading.log_bytes, path, rows };
+    let checkpoint = Checkpoint { index, bytes: meta.bytes, behind: loading.behind, log_mark: 0, path, rows };
     Ok((meta, LoadedState { state, cold_file: Some(file), checkpoint: Some(checkpoint) }))
 }

@@ -6,7 +6,8 @@ use tidemill_core::io::Files;
 use tidemill_engine::Engine;
 use tidemill_journal::Journal;
 
-use super::checkpoint::Checkpoint;
+use super::assembling::Assembling;
+use super::checkpoint::{Checkpoint, LogBehind};
 use super::taking::{CheckpointParts, Ended, Taking};
 use super::{RETRY_NS, SnapshotPoint, Snapshots};
 
@@ -20,6 +21,8 @@ pub(super) struct Checkpoints {
     /// Whether the next one is due before there is much log: without it the next start would load a snapshot.
     pub(super) is_wanted: bool,
     not_before_ns: u64,
+    /// A snapshot was not what the tables had: only a start from an earlier one and the log puts that right.
+    is_distrusted: bool,
 }
 
 impl Checkpoints {
@@ -43,17 +46,30 @@ impl Snapshots {
         point: &SnapshotPoint<'_>,
         now_ns: u64,
     ) -> Option<CheckpointParts> {
-        let Checkpoints { kept, log_bytes_mark, is_wanted, not_before_ns } = &self.checkpoints;
-        let content_bytes = i128::from(journal.status().content_bytes);
-        let last_bytes = kept.as_ref().map_or(0, |kept| kept.bytes);
+        let Checkpoints { kept, log_bytes_mark, is_wanted, not_before_ns, is_distrusted } = &self.checkpoints;
+        let log_mark = i128::from(journal.status().content_bytes);
+        let (last_index, last_bytes) = kept.as_ref().map_or((0, 0), |kept| (kept.index, kept.bytes));
         let usual_bytes = self.settings.checkpoints.log_bytes;
-        let is_due = content_bytes - log_bytes_mark >= i128::from(usual_bytes.max(last_bytes));
-        let is_clear = !self.disk_full && self.receiving.is_none() && now_ns >= *not_before_ns;
-        let rows = point.rows.filter(|_| (is_due || *is_wanted) && is_clear)?;
-        let newest = self.store.newest()?;
-        let is_new = point.log_position.is_some_and(|position| position.index > newest.index);
-        let log_bytes = u64::try_from(content_bytes - self.log_bytes_mark).unwrap_or(0);
-        (is_new && self.is_small(engine)).then(|| CheckpointParts { rows: rows.clone(), log_bytes })
+        let is_due = *is_wanted || log_mark - log_bytes_mark >= i128::from(usual_bytes.max(last_bytes));
+        let rows = point.rows.filter(|_| is_due && !is_distrusted && now_ns >= *not_before_ns)?;
+        let is_clear =
+            !self.disk_full && self.is_clear() && self.assembling.as_ref().is_none_or(Assembling::has_opened);
+        let snapshot = self.store.newest()?.index;
+        let is_new = point.log_position.is_some_and(|position| position.index > snapshot.max(last_index));
+        let behind =
+            LogBehind { snapshot, bytes: u64::try_from(log_mark - self.log_bytes_mark).unwrap_or(0) };
+        (is_clear && is_new && self.is_small(engine)).then(|| CheckpointParts {
+            rows: rows.clone(),
+            behind,
+            log_mark,
+        })
+    }
+
+    /// The checkpoint that a snapshot can be made of, when one is due after entry `index`.
+    pub(super) fn source_of_snapshot(&self, engine: &Engine, index: u64) -> Option<Checkpoint> {
+        let kept = self.checkpoints.kept.as_ref().filter(|_| self.is_small(engine))?;
+        let first = if self.is_requested { index } else { self.needed_index };
+        (kept.index >= first && kept.index > self.status.newest_index).then(|| kept.clone())
     }
 
     /// Whether a checkpoint would leave out a good part of the state.
@@ -72,7 +88,11 @@ impl Snapshots {
     /// newest snapshot.
     pub(super) fn note_start(&mut self, bytes: u64) -> u64 {
         self.checkpoints.log_bytes_mark = -i128::from(bytes);
-        bytes + self.checkpoints.kept.as_ref().map_or(0, |kept| kept.log_bytes)
+        let Some(kept) = &mut self.checkpoints.kept else { return bytes };
+        kept.log_mark = -i128::from(bytes);
+        // Another one was made of a checkpoint not long before this one.
+        let is_of_newest = kept.behind.snapshot == self.status.newest_index;
+        bytes + if is_of_newest { kept.behind.bytes } else { 0 }
     }
 
     pub(super) fn on_checkpoint_ended(
@@ -87,7 +107,9 @@ impl Snapshots {
         let is_stale = self.store.newest().is_some_and(|newest| newest.index >= index);
         match ended {
             // The state was replaced meanwhile.
-            Ended::Proven(_, path) if is_stale => self.removals.push_back(path),
+            Ended::Proven(_, path) if is_stale || self.checkpoints.is_distrusted => {
+                self.removals.push_back(path)
+            }
             Ended::Proven(_, path) => {
                 engine.end_checkpoint(true);
                 let checkpoint = taking.into_checkpoint(path).expect("it is one");
@@ -97,28 +119,39 @@ impl Snapshots {
             }
             // Its entry was taken back.
             Ended::Failed(None) => self.checkpoints.is_wanted = true,
-            Ended::Failed(Some(reason)) | Ended::Wrong(reason) => {
+            Ended::Failed(Some(reason)) | Ended::Wrong(reason) | Ended::Unreadable(reason) => {
                 self.checkpoints.not_before_ns = now_ns + RETRY_NS;
                 tracing::warn!(partition, index, "checkpoint given up: {reason}");
             }
         }
     }
 
-    /// Another checkpoint is kept from now on, or none: the files of the one before go.
+    /// Another checkpoint is kept from now on, or none: the one before goes.
     pub(super) fn replace_checkpoint(&mut self, next: Option<Checkpoint>) {
-        let rows = next.as_ref().map(|next| next.rows.clone());
-        if let Some(former) = std::mem::replace(&mut self.checkpoints.kept, next) {
-            self.removals.push_back(former.path);
-            self.removals.extend(Some(former.rows).filter(|former| rows.as_ref() != Some(former)));
-        }
+        let former = std::mem::replace(&mut self.checkpoints.kept, next);
+        self.removals.extend(former.map(|former| former.path));
+    }
+
+    /// A snapshot of the tables is newer than the checkpoint, whose rows are not needed any more.
+    pub(super) fn outdate_checkpoint(&mut self, engine: &mut Engine) {
+        assert!(self.taking.is_none(), "no other one is under way");
+        self.replace_checkpoint(None);
+        engine.end_checkpoint(true);
+        self.checkpoints.is_wanted = true;
+    }
+
+    /// The tables are not what they should be: this process leaves no checkpoint of them.
+    pub(super) fn distrust_checkpoints(&mut self) {
+        self.replace_checkpoint(None);
+        self.checkpoints.is_distrusted = true;
     }
 
     /// The state was replaced, and its file of rows is not used any more.
     pub(crate) fn forget_rows(&mut self, rows: Option<PathBuf>) {
-        let kept = self.checkpoints.kept.as_ref().map(|kept| &kept.rows);
-        let other = rows.filter(|rows| Some(rows) != kept);
         self.replace_checkpoint(None);
-        self.removals.extend(other);
+        self.removals.extend(rows);
+        self.assembling.iter_mut().for_each(Assembling::cancel);
+        (self.checkpoints.is_wanted, self.checkpoints.is_distrusted) = (true, false);
     }
 
     /// The next start must not use a checkpoint. Blocking: for the end of the process.

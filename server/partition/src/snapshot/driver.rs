@@ -142,6 +142,8 @@ impl SnapshotDriver {
                         tracing::info!(partition, broker, index = %last_included.index, bytes, "sending a snapshot");
                     }
                     if !helps {
+                        // After a start from a checkpoint, consensus may know no log before its entry.
+                        self.snapshots.request_from(raft.log().base().index.get());
                         raft.snapshot_unavailable(to);
                     }
                 }

@@ -1,6 +1,6 @@
 //! Blocking work off the shard: one thread for all partitions, in the order asked for. The simulator does it at once.
 
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::io::Waker;
@@ -16,12 +16,21 @@ const WAITING_COUNT_MAX: usize = 1024;
 pub struct Helper(Option<mpsc::SyncSender<Job>>);
 
 /// Work that the helper does.
-pub struct Task<T>(mpsc::Receiver<T>);
+pub struct Task<T> {
+    result: mpsc::Receiver<T>,
+    /// The helper has a clone until the work is done.
+    busy: Arc<()>,
+}
 
 impl<T> Task<T> {
     /// The result, once it is done.
     pub fn poll(&self) -> Option<T> {
-        self.0.try_recv().ok()
+        self.result.try_recv().ok()
+    }
+
+    /// Whether the work waits or is being done.
+    pub fn is_busy(&self) -> bool {
+        Arc::strong_count(&self.busy) > 1
     }
 }
 
@@ -49,16 +58,19 @@ impl Helper {
     /// # Panics
     /// When more waits than partitions can ask for.
     pub fn run<T: Send + 'static>(&self, waker: Waker, work: impl FnOnce() -> T + Send + 'static) -> Task<T> {
-        let (sender, receiver) = mpsc::channel();
+        let (sender, result) = mpsc::channel();
+        let task = Task { result, busy: Arc::default() };
+        let busy = Arc::clone(&task.busy);
         let job: Job = Box::new(move || {
             // The receiver may be gone.
             let _ = sender.send(work());
+            drop(busy);
             waker.wake();
         });
         match &self.0 {
             Some(thread) => assert!(thread.try_send(job).is_ok(), "a partition asks for one thing at a time"),
             None => job(),
         }
-        Task(receiver)
+        task
     }
 }

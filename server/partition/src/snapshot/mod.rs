@@ -12,6 +12,8 @@
 //! - Whatever fails here fails the snapshot, never the partition.
 
 mod ahead;
+mod assembling;
+mod assembly;
 mod backup;
 mod block;
 mod checkpoint;
@@ -27,9 +29,11 @@ mod receiving;
 mod restore;
 mod sending;
 mod store;
+mod stored;
 mod taking;
 #[cfg(test)]
 mod tests;
+mod writer;
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -52,8 +56,10 @@ pub use receiving::{Arriving, Installed, Receipt};
 pub use restore::{Restored, restore};
 pub use sending::Offer;
 pub(crate) use store::hexadecimal;
-pub use store::{Kept, Origin, SnapshotStore, newest_on_disk, next_on_disk, state_on_disk};
+pub use store::{Kept, Origin, SnapshotStore, newest_on_disk, next_on_disk};
+pub use stored::StoredState;
 
+use assembling::Assembling;
 use checkpoint::Checkpoint;
 use checkpoints::Checkpoints;
 use pace::Pace;
@@ -125,6 +131,8 @@ pub struct SnapshotPoint<'a> {
 pub struct SnapshotStatus {
     /// Snapshots taken and proven.
     pub taken_count: u64,
+    /// Those among them that were made of a checkpoint.
+    pub assembled_count: u64,
     /// Snapshots that failed.
     pub failed_count: u64,
     /// Those among them whose rows were not what the tables had.
@@ -149,6 +157,7 @@ pub struct Snapshots {
     store: SnapshotStore,
     helper: Helper,
     taking: Option<Taking>,
+    assembling: Option<Assembling>,
     checkpoints: Checkpoints,
     receiving: Option<Receiving>,
     sendings: Sendings,
@@ -157,6 +166,8 @@ pub struct Snapshots {
     removals: VecDeque<PathBuf>,
     is_removing: bool,
     is_requested: bool,
+    /// Another replica needs a snapshot of this entry or a later one.
+    needed_index: u64,
     /// Bytes of log behind the last snapshot when it began, less what the journal's counter stood at.
     log_bytes_mark: i128,
     pace: Pace,
@@ -184,6 +195,7 @@ impl Snapshots {
             store,
             helper,
             taking: None,
+            assembling: None,
             checkpoints: Checkpoints::new(checkpoint),
             receiving: None,
             sendings: Sendings::default(),
@@ -191,6 +203,7 @@ impl Snapshots {
             removals: VecDeque::new(),
             is_removing: false,
             is_requested: false,
+            needed_index: 0,
             log_bytes_mark: 0,
             pace: Pace::default(),
             not_before_ns: 0,
@@ -220,11 +233,17 @@ impl Snapshots {
         self.is_requested = true;
     }
 
+    /// Asks for a snapshot of entry `index` or a later one, unless there is one.
+    pub(crate) fn request_from(&mut self, index: u64) {
+        self.needed_index = self.needed_index.max(index);
+    }
+
     /// Whether no operation is under way that changes files.
     pub(crate) fn is_at_rest(&self) -> bool {
         let is_taking = self.taking.as_ref().is_some_and(Taking::is_busy);
         let is_receiving = self.receiving.as_ref().is_some_and(Receiving::is_busy);
-        !is_taking && !is_receiving && !self.is_removing
+        let is_assembling = self.assembling.as_ref().is_some_and(Assembling::is_busy);
+        !is_taking && !is_assembling && !is_receiving && !self.is_removing
     }
 
     /// Takes the place of `former`, whose replica has started again within the process. Reads for other replicas may
@@ -236,7 +255,7 @@ impl Snapshots {
 
     /// Whether a snapshot is being taken.
     pub fn is_taking(&self) -> bool {
-        self.taking.is_some()
+        self.taking.is_some() || self.assembling.is_some()
     }
 
     /// Removes snapshots that were taken here behind entry `agreed`: their tables are not to be trusted. Not when that
@@ -257,6 +276,8 @@ impl Snapshots {
                 .to_owned());
         }
         self.drop_checkpoint(files);
+        self.distrust_checkpoints();
+        self.assembling.iter_mut().for_each(Assembling::cancel);
         let suspects = self.store.kept.extract_if(.., |kept| is_suspect(kept));
         for kept in suspects {
             files.unlink(&kept.path).map_err(|error| format!("a snapshot cannot be removed: {error}"))?;
@@ -315,7 +336,10 @@ impl Snapshots {
     ) -> bool {
         if let Some(log_position) = point.log_position.filter(|_| self.taking.is_none()) {
             if self.is_due(engine, journal, log_position.index, now_ns) {
-                self.begin(engine, journal, log_position, None, point.configuration);
+                match self.source_of_snapshot(engine, log_position.index) {
+                    Some(source) => self.assemble(io, engine, source),
+                    None => self.begin(engine, journal, log_position, None, point.configuration),
+                }
                 self.pace.begin(now_ns);
             } else if let Some(parts) = self.due_checkpoint(engine, journal, &point, now_ns) {
                 self.begin(engine, journal, log_position, Some(parts), point.configuration);
@@ -324,8 +348,11 @@ impl Snapshots {
         if let Some(taking) = &mut self.taking {
             let now = (point.committed, now_ns);
             if let Some(ended) = taking.drive(io, engine, &self.settings, &self.helper, now) {
-                self.on_ended(engine, ended, now_ns);
+                self.on_taken(engine, ended, now_ns);
             }
+        }
+        if let Some(ended) = self.assembling.as_mut().and_then(|it| it.drive(io, &self.helper, now_ns)) {
+            self.on_assembled(engine, ended, now_ns);
         }
         self.drive_receiving(io);
         self.drive_sending(io);
@@ -340,11 +367,22 @@ impl Snapshots {
             true => log_bytes >= i128::from(newest_bytes.saturating_mul(2).max(usual_bytes)),
             false => self.pace.is_due(log_bytes, usual_bytes, newest_bytes, now_ns),
         };
-        let is_wanted = self.is_requested || is_due;
         let newest = self.store.newest().map_or(0, |meta| meta.index);
-        // A file of the same name may be in removal.
-        let is_clear = self.removals.is_empty() && !self.is_removing;
-        is_wanted && is_clear && self.receiving.is_none() && now_ns >= self.not_before_ns && index > newest
+        let is_wanted = self.is_requested || is_due || newest < self.needed_index;
+        let is_clear = self.is_clear() && self.assembling.is_none();
+        is_wanted && is_clear && now_ns >= self.not_before_ns && index > newest
+    }
+
+    /// Whether a file may be begun. One of the same name may be in removal.
+    fn is_clear(&self) -> bool {
+        self.removals.is_empty() && !self.is_removing && self.receiving.is_none()
+    }
+
+    fn assemble(&mut self, io: &dyn Io, engine: &mut Engine, source: Checkpoint) {
+        assert!(self.taking.is_none() && self.assembling.is_none(), "one snapshot at a time");
+        engine.hold_checkpoint(true);
+        (self.attempt_count, self.is_requested) = (self.attempt_count + 1, false);
+        self.assembling = Some(Assembling::begin(io, source, &self.settings, self.attempt_count));
     }
 
     fn begin(
@@ -381,44 +419,62 @@ impl Snapshots {
         self.taking = Some(Taking::begin(engine, meta, checkpoint, &self.settings, self.attempt_count));
     }
 
-    fn on_ended(&mut self, engine: &mut Engine, ended: Ended, now_ns: u64) {
+    fn on_taken(&mut self, engine: &mut Engine, ended: Ended, now_ns: u64) {
         let taking = self.taking.take().expect("it has just ended");
-        let partition = self.settings.identity.partition;
         if taking.is_checkpoint() {
-            return self.on_checkpoint_ended(engine, taking, ended, now_ns);
+            self.on_checkpoint_ended(engine, taking, ended, now_ns);
+        } else if self.on_ended(taking.index(), ended, now_ns) {
+            self.outdate_checkpoint(engine);
         }
-        match ended {
-            Ended::Proven(meta, path) => {
-                tracing::debug!(partition, index = meta.index, bytes = meta.bytes, "snapshot proven");
-                self.pace.end(now_ns);
-                if meta.index <= self.status.newest_index {
-                    // One that came from a leader meanwhile goes further.
-                    return self.removals.push_back(path);
-                }
-                self.status.taken_count += 1;
-                self.checkpoints.is_wanted = true;
-                self.keep(Kept { meta, origin: Origin::Taken, path });
-            }
+    }
+
+    fn on_assembled(&mut self, engine: &mut Engine, ended: Ended, now_ns: u64) {
+        let Assembling { source, .. } = self.assembling.take().expect("it has just ended");
+        engine.hold_checkpoint(false);
+        if self.on_ended(source.index, ended, now_ns) {
+            self.status.assembled_count += 1;
+            self.log_bytes_mark = source.log_mark;
+        }
+    }
+
+    /// The snapshot of entry `index` has ended. Returns whether it is the newest one now.
+    fn on_ended(&mut self, index: u64, ended: Ended, now_ns: u64) -> bool {
+        let partition = self.settings.identity.partition;
+        let reason = match ended {
+            Ended::Proven(meta, path) => return self.on_proven(*meta, path, now_ns),
             Ended::Wrong(reason) => {
-                (self.status.failed_count, self.status.wrong_count) =
-                    (self.status.failed_count + 1, self.status.wrong_count + 1);
-                tracing::error!(partition, "{reason}; the next start does without a checkpoint");
+                self.status.wrong_count += 1;
+                self.distrust_checkpoints();
+                Some(reason)
+            }
+            Ended::Unreadable(reason) => {
                 self.replace_checkpoint(None);
-                self.not_before_ns = now_ns + RETRY_NS;
+                Some(reason)
             }
-            Ended::Failed(reason) => {
-                self.status.failed_count += 1;
-                self.is_requested = true;
-                self.not_before_ns = now_ns + RETRY_NS;
-                match reason {
-                    Some(reason) => {
-                        tracing::error!(partition, index = taking.index(), "snapshot given up: {reason}");
-                    }
-                    // Its entry was taken back: the next one may begin at once.
-                    None => self.not_before_ns = now_ns,
-                }
-            }
+            Ended::Failed(reason) => reason,
+        };
+        self.status.failed_count += 1;
+        self.is_requested = true;
+        // Without a reason its entry was taken back: the next one may begin at once.
+        self.not_before_ns = now_ns + if reason.is_some() { RETRY_NS } else { 0 };
+        if let Some(reason) = reason {
+            tracing::error!(partition, index, "snapshot given up: {reason}");
         }
+        false
+    }
+
+    fn on_proven(&mut self, meta: SnapshotMeta, path: PathBuf, now_ns: u64) -> bool {
+        let partition = self.settings.identity.partition;
+        tracing::debug!(partition, index = meta.index, bytes = meta.bytes, "snapshot proven");
+        self.pace.end(now_ns);
+        if meta.index <= self.status.newest_index {
+            // One that came from a leader meanwhile goes further.
+            self.removals.push_back(path);
+            return false;
+        }
+        self.status.taken_count += 1;
+        self.keep(Kept { meta, origin: Origin::Taken, path });
+        true
     }
 
     /// A proven one: what is older than the one before it goes.
@@ -483,7 +539,9 @@ impl Snapshots {
     /// When a call of [`Snapshots::drive`] is wanted, monotonic nanoseconds.
     pub fn next_deadline_ns(&self) -> Option<u64> {
         let reading = self.has_to_read().then_some(0);
-        self.taking.as_ref().and_then(Taking::next_deadline_ns).into_iter().chain(reading).min()
+        let taking = self.taking.as_ref().and_then(Taking::next_deadline_ns);
+        let assembling = self.assembling.as_ref().and_then(Assembling::next_deadline_ns);
+        [taking, assembling, reading].into_iter().flatten().min()
     }
 }
 

@@ -103,10 +103,9 @@ impl Sink for StateCheck {
 }
 
 /// A snapshot file being read front to back.
-pub(super) struct Blocks<'a> {
-    files: &'a dyn Files,
+pub(super) struct Blocks {
     file: File,
-    path: &'a Path,
+    path: PathBuf,
     identity: Identity,
     index: u64,
     length: u64,
@@ -118,10 +117,10 @@ pub(super) struct Blocks<'a> {
     ahead: Option<PartReader>,
 }
 
-impl<'a> Blocks<'a> {
+impl Blocks {
     pub(super) fn open(
-        files: &'a dyn Files,
-        path: &'a Path,
+        files: &dyn Files,
+        path: &Path,
         identity: Identity,
         index: u64,
         direct: bool,
@@ -135,18 +134,17 @@ impl<'a> Blocks<'a> {
     }
 
     fn of_file(
-        files: &'a dyn Files,
+        files: &dyn Files,
         file: File,
-        path: &'a Path,
+        path: &Path,
         identity: Identity,
         index: u64,
     ) -> Result<Self, SnapshotError> {
         let length = files.length(&file)?;
         let buffer = AlignedBuffer::new(SNAPSHOT_SLICE_BYTES);
         Ok(Self {
-            files,
             file,
-            path,
+            path: path.to_owned(),
             identity,
             index,
             length,
@@ -158,12 +156,21 @@ impl<'a> Blocks<'a> {
         })
     }
 
+    /// Runs `read` while another thread reads the file ahead.
+    pub(super) fn with_reader<T>(mut self, files: &dyn Files, read: impl FnOnce(Self) -> T) -> T {
+        assert!(self.offset == 0, "it reads from the start");
+        reading_ahead(files, &self.path.clone(), self.length, |reader| {
+            self.ahead = reader;
+            read(self)
+        })
+    }
+
     fn damaged(&self, what: &'static str) -> SnapshotError {
-        SnapshotError::Damaged { path: self.path.to_owned(), offset: self.offset, what }
+        SnapshotError::Damaged { path: self.path.clone(), offset: self.offset, what }
     }
 
     /// Reads `length` bytes of the block at hand from `from` on.
-    fn fill(&mut self, from: usize, length: usize) -> Result<(), SnapshotError> {
+    fn fill(&mut self, files: &dyn Files, from: usize, length: usize) -> Result<(), SnapshotError> {
         assert!(from < length && length.is_multiple_of(BLOCK_BYTES), "whole pages are read");
         if self.buffer.len() < length {
             let mut larger = AlignedBuffer::new(length);
@@ -178,12 +185,12 @@ impl<'a> Blocks<'a> {
             // What is wrong is told below.
             self.ahead = None;
         }
-        let read = self.files.read_at(&self.file, self.offset + from as u64, part)?;
+        let read = files.read_at(&self.file, self.offset + from as u64, part)?;
         if read == length - from { Ok(()) } else { Err(self.damaged("the file ends within a block")) }
     }
 
     /// The next block's kind and body; `None` at the end of the file.
-    fn next(&mut self) -> Result<Option<(Kind, &[u8])>, SnapshotError> {
+    fn next(&mut self, files: &dyn Files) -> Result<Option<(Kind, &[u8])>, SnapshotError> {
         let left = self.length - self.offset;
         if left == 0 {
             return Ok(None);
@@ -194,20 +201,20 @@ impl<'a> Blocks<'a> {
         // Most blocks have about this size. Those that are there already are taken to their ends.
         let usual = if self.ahead.is_some() { BLOCK_BYTES } else { SNAPSHOT_SLICE_BYTES };
         let first = left.min(usual as u64) as usize;
-        self.fill(0, first)?;
+        self.fill(files, 0, first)?;
         let Some(header) = BlockHeader::decode(&self.buffer) else {
             return Err(self.damaged("no block starts here"));
         };
         if header.identity != self.identity {
             let Identity { cluster, partition } = header.identity;
-            return Err(SnapshotError::Foreign { path: self.path.to_owned(), cluster, partition });
+            return Err(SnapshotError::Foreign { path: self.path.clone(), cluster, partition });
         }
         let padded = header.padded_bytes();
         if padded as u64 > left {
             return Err(self.damaged("a block is longer than the file"));
         }
         if padded > first {
-            self.fill(first, padded)?;
+            self.fill(files, first, padded)?;
         }
         let sum = computed_checksum(&self.buffer, header.length);
         if sum != stored_checksum(&self.buffer) {
@@ -223,9 +230,9 @@ impl<'a> Blocks<'a> {
         Ok(Some((header.kind, body)))
     }
 
-    fn head(&mut self) -> Result<SnapshotMeta, SnapshotError> {
+    fn head(&mut self, files: &dyn Files) -> Result<SnapshotMeta, SnapshotError> {
         let index = self.index;
-        let found = match self.next()? {
+        let found = match self.next(files)? {
             Some((Kind::Head, body)) => SnapshotMeta::take(index, body),
             _ => None,
         };
@@ -248,7 +255,7 @@ pub fn read(
     direct: bool,
     sink: &mut dyn Sink,
 ) -> Result<SnapshotMeta, SnapshotError> {
-    read_all(Blocks::open(files, path, identity, index, direct)?, sink)
+    read_all(files, Blocks::open(files, path, identity, index, direct)?, sink)
 }
 
 /// The same for a file that is open; `path` is what it was called.
@@ -259,35 +266,59 @@ pub(super) fn read_file(
     index: u64,
     sink: &mut dyn Sink,
 ) -> Result<SnapshotMeta, SnapshotError> {
-    read_all(Blocks::of_file(files, file, path, identity, index)?, sink)
+    read_all(files, Blocks::of_file(files, file, path, identity, index)?, sink)
 }
 
-pub(super) fn read_all(mut blocks: Blocks<'_>, sink: &mut dyn Sink) -> Result<SnapshotMeta, SnapshotError> {
-    let path = blocks.path;
-    let malformed = |error| SnapshotError::Load { path: path.to_owned(), error };
+pub(super) fn read_all(
+    files: &dyn Files,
+    blocks: Blocks,
+    sink: &mut dyn Sink,
+) -> Result<SnapshotMeta, SnapshotError> {
     sink.begin(blocks.length);
-    let mut meta = blocks.head()?;
-    let mut row_bytes = 0;
-    loop {
-        match blocks.next()? {
+    let mut reading = Reading::begin(files, blocks)?;
+    while reading.step(files, sink)? {}
+    Ok(reading.meta)
+}
+
+/// A file that is read and checked one block at a time.
+pub(super) struct Reading {
+    blocks: Blocks,
+    /// What it is of.
+    pub(super) meta: SnapshotMeta,
+    row_bytes: u64,
+}
+
+impl Reading {
+    /// Reads the head.
+    pub(super) fn begin(files: &dyn Files, mut blocks: Blocks) -> Result<Self, SnapshotError> {
+        Ok(Self { meta: blocks.head(files)?, blocks, row_bytes: 0 })
+    }
+
+    /// Hands the next block to `sink`. Returns false when that was the last one, and all of the file is sound.
+    pub(super) fn step(&mut self, files: &dyn Files, sink: &mut dyn Sink) -> Result<bool, SnapshotError> {
+        assert!(self.meta.block_count == 0, "nothing follows the trailer");
+        let Self { blocks, meta, row_bytes } = self;
+        let taken = match blocks.next(files)? {
             Some((Kind::Rows, body)) => {
-                row_bytes += body.len() as u64;
-                sink.rows(body).map_err(malformed)?;
+                *row_bytes += body.len() as u64;
+                sink.rows(body)
             }
-            Some((Kind::Sums, body)) => sink.sums(body).map_err(malformed)?,
-            Some((Kind::Parts, body)) => sink.parts(body).map_err(malformed)?,
+            Some((Kind::Sums, body)) => sink.sums(body),
+            Some((Kind::Parts, body)) => sink.parts(body),
             Some((Kind::Trailer, body)) => {
                 let trailer = Trailer::take(body);
-                let found = Trailer { block_count: blocks.number, bytes: blocks.offset, row_bytes };
+                let found =
+                    Trailer { block_count: blocks.number, bytes: blocks.offset, row_bytes: *row_bytes };
                 if trailer != Some(found) || blocks.offset != blocks.length {
                     return Err(blocks.damaged("the totals do not match"));
                 }
                 meta.block_count = found.block_count;
-                return Ok(meta);
+                return Ok(false);
             }
             Some((Kind::Head, _)) => return Err(blocks.damaged("a second head")),
             None => return Err(blocks.damaged("the trailer is missing")),
-        }
+        };
+        taken.map(|()| true).map_err(|error| SnapshotError::Load { path: blocks.path.clone(), error })
     }
 }
 
@@ -301,7 +332,7 @@ pub fn read_meta(
     identity: Identity,
     index: u64,
 ) -> Result<SnapshotMeta, SnapshotError> {
-    Blocks::open(files, path, identity, index, false)?.head()
+    Blocks::open(files, path, identity, index, false)?.head(files)
 }
 
 /// The same for a file that is open.
@@ -311,7 +342,7 @@ pub(super) fn read_meta_of(
     identity: Identity,
     index: u64,
 ) -> Result<SnapshotMeta, SnapshotError> {
-    Blocks::of_file(files, file, path, identity, index)?.head()
+    Blocks::of_file(files, file, path, identity, index)?.head(files)
 }
 
 /// Proves a snapshot: all of it is there, and its rows add up to what the tables held.
@@ -344,6 +375,7 @@ struct Counted<'a> {
     loader: StateLoader,
     ahead: &'a LoadAhead,
     spill: BlockingSpill<'a>,
+    watch: &'a mut dyn FnMut(&[u8]),
 }
 
 impl Sink for Counted<'_> {
@@ -354,6 +386,7 @@ impl Sink for Counted<'_> {
     fn rows(&mut self, slice: &[u8]) -> Result<(), LoadError> {
         self.ahead.add(slice.len() as u64);
         self.loader.take(slice)?;
+        (self.watch)(slice);
         self.spill.shrink_loading(&mut self.loader);
         Ok(())
     }
@@ -370,7 +403,7 @@ pub(super) fn load(
     index: u64,
     how: (&LoadAhead, &ColdFileSettings),
 ) -> Result<(SnapshotMeta, LoadedState), SnapshotError> {
-    load_blocks(Blocks::open(files, path, identity, index, false)?, how)
+    load_blocks(files, Blocks::open(files, path, identity, index, false)?, how, &mut |_| {})
 }
 
 /// The same while another thread reads the file.
@@ -381,21 +414,21 @@ pub(super) fn load_with_reader(
     index: u64,
     how: (&LoadAhead, &ColdFileSettings),
 ) -> Result<(SnapshotMeta, LoadedState), SnapshotError> {
-    let mut blocks = Blocks::open(files, path, identity, index, false)?;
-    reading_ahead(files, path, blocks.length, |reader| {
-        blocks.ahead = reader;
-        load_blocks(blocks, how)
-    })
+    let blocks = Blocks::open(files, path, identity, index, false)?;
+    blocks.with_reader(files, |blocks| load_blocks(files, blocks, how, &mut |_| {}))
 }
 
-fn load_blocks(
-    blocks: Blocks<'_>,
+/// The same for a file that is open. `watch` sees all rows.
+pub(super) fn load_blocks(
+    files: &dyn Files,
+    blocks: Blocks,
     (ahead, cold): (&LoadAhead, &ColdFileSettings),
+    watch: &mut dyn FnMut(&[u8]),
 ) -> Result<(SnapshotMeta, LoadedState), SnapshotError> {
-    let path = blocks.path;
-    let spill = BlockingSpill::new(blocks.files, cold, None);
-    let mut sink = Counted { loader: StateLoader::default(), ahead, spill };
-    let meta = read_all(blocks, &mut sink)?;
+    let path = &blocks.path.clone();
+    let spill = BlockingSpill::new(files, cold, None);
+    let mut sink = Counted { loader: StateLoader::default(), ahead, spill, watch };
+    let meta = read_all(files, blocks, &mut sink)?;
     let state = sink.loader.finish().map_err(|error| SnapshotError::Load { path: path.to_owned(), error })?;
     let sums: Vec<TableDigest> = state.table_digests().collect();
     check_digests(path, &meta, &sums)?;

@@ -1,4 +1,4 @@
-//! The start of a partition: the newest good snapshot, or a checkpoint that is newer, and the log behind it.
+//! The start of a partition: the newest good snapshot, or a checkpoint that is not older, and the log behind it.
 //!
 //! ```text
 //! checkpoint, if the log goes on from its entry          else
@@ -190,7 +190,8 @@ impl Start<'_> {
     /// Loads the checkpoint of entry `index`, if the log goes on from it.
     fn try_checkpoint(&self, index: u64) -> Result<Option<Sound>, Fatal> {
         let loaded = self.settings.ahead.take(index);
-        let Some((meta, loaded)) = loaded.or_else(|| self.settings.load_checkpoint(&*self.files, index))
+        let Some((meta, loaded)) =
+            loaded.or_else(|| self.settings.load_checkpoint(&*self.files, index, false))
         else {
             return Ok(None);
         };

@@ -13,14 +13,10 @@
 use std::path::{Path, PathBuf};
 
 use tidemill_core::io::{Files, IoError};
-use tidemill_engine::state::State;
 use tidemill_journal::Identity;
 
-use crate::spill::ColdFileSettings;
-
-use super::LoadAhead;
 use super::meta::SnapshotMeta;
-use super::read::{SnapshotError, load, read_meta};
+use super::read::read_meta;
 
 /// How a snapshot came here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,22 +96,6 @@ pub fn newest_on_disk(
 pub fn next_on_disk(files: &dyn Files, directory: &Path, index: u64) -> Option<u64> {
     let found = list(files, directory).ok()?;
     found.iter().map(|found| found.index).filter(|found| *found >= index).min()
-}
-
-/// The state after an entry, from the snapshot of it; `None` when there is none any more. Blocking.
-///
-/// # Errors
-/// It cannot be read or is damaged.
-pub fn state_on_disk(
-    files: &dyn Files,
-    directory: &Path,
-    identity: Identity,
-    index: u64,
-) -> Result<Option<(SnapshotMeta, Box<State>)>, SnapshotError> {
-    let found = list(files, directory)?.into_iter().find(|found| found.index == index);
-    let how = (&LoadAhead::default(), &ColdFileSettings::unused());
-    let loaded = found.map(|found| load(files, &found.path, identity, index, how)).transpose()?;
-    Ok(loaded.map(|(meta, loaded)| (meta, loaded.state)))
 }
 
 /// A snapshot that was read and holds what it should.

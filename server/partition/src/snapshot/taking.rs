@@ -24,7 +24,7 @@ use tidemill_engine::Engine;
 
 use super::SnapshotSettings;
 use super::block::{BlockHeader, Kind};
-use super::checkpoint::{self, Checkpoint, put_sums};
+use super::checkpoint::{self, Checkpoint, LogBehind, put_sums};
 use super::content::Content;
 use super::helper::{Helper, Task};
 use super::meta::{SnapshotMeta, Trailer};
@@ -53,11 +53,18 @@ enum Step {
 /// How it ended.
 pub(super) enum Ended {
     /// It is proven.
-    Proven(SnapshotMeta, PathBuf),
+    Proven(Box<SnapshotMeta>, PathBuf),
     /// It is gone; why, unless an undo took its entry back.
     Failed(Option<String>),
     /// It is gone, because its rows are not those that the tables had.
     Wrong(String),
+    /// It is gone, because the checkpoint that it was made of cannot be read.
+    Unreadable(String),
+}
+
+/// The pause behind a write that took so long.
+pub(super) fn pause_ns(took_ns: u64) -> u64 {
+    took_ns.saturating_mul(PAUSE_FACTOR).min(PAUSE_NS_MAX)
 }
 
 /// What a checkpoint has beside its rows.
@@ -65,7 +72,9 @@ pub(super) struct CheckpointParts {
     /// The file that has the other rows.
     pub(super) rows: File,
     /// Log behind the newest snapshot.
-    pub(super) log_bytes: u64,
+    pub(super) behind: LogBehind,
+    /// The journal's counter of bytes.
+    pub(super) log_mark: i128,
 }
 
 /// One snapshot or checkpoint on its way.
@@ -167,9 +176,9 @@ impl Taking {
 
     /// The checkpoint that has ended well.
     pub(super) fn into_checkpoint(self, path: PathBuf) -> Option<Checkpoint> {
-        let CheckpointParts { rows, log_bytes } = self.checkpoint?;
+        let CheckpointParts { rows, behind, log_mark } = self.checkpoint?;
         let (bytes, rows) = (self.offset, rows.path().to_owned());
-        Some(Checkpoint { bytes, log_bytes, path, rows })
+        Some(Checkpoint { index: self.meta.index, bytes, behind, log_mark, path, rows })
     }
 
     /// Takes the next step if there is one to take now.
@@ -198,15 +207,16 @@ impl Taking {
         }
         let last = || settings.directory.join(self.last_name());
         if matches!(self.step, Step::Prove(_)) && self.checkpoint.is_some() {
-            return Some(Ended::Proven(self.meta.clone(), last()));
+            return Some(Ended::Proven(Box::new(self.meta.clone()), last()));
         }
         if let Step::Prove(task) = &mut self.step {
             let task =
                 task.get_or_insert_with(|| start_proof(io, settings, helper, self.meta.index, self.direct));
             return match task.poll()? {
-                Ok(meta) => {
-                    Some(Ended::Proven(meta, settings.directory.join(name(self.meta.index, Origin::Taken))))
-                }
+                Ok(meta) => Some(Ended::Proven(
+                    Box::new(meta),
+                    settings.directory.join(name(self.meta.index, Origin::Taken)),
+                )),
                 Err(error) => {
                     self.is_wrong = matches!(error, SnapshotError::Digest { .. });
                     self.give_up(engine, Some(error.to_string()));
@@ -293,7 +303,7 @@ impl Taking {
         }
         if let Some(checkpoint) = self.checkpoint.as_ref().filter(|_| self.number == 1) {
             let mut body = Vec::new();
-            put_sums(&mut body, checkpoint.log_bytes, checkpoint.rows.path(), &self.sums);
+            put_sums(&mut body, checkpoint.behind, checkpoint.rows.path(), &self.sums);
             return self.put_block(settings, Kind::Sums, &body);
         }
         let mut content = std::mem::take(&mut self.content);
@@ -342,7 +352,7 @@ impl Taking {
             }
             Step::Write => {
                 let took_ns = now_ns.saturating_sub(self.write_began_ns);
-                self.pause_until_ns = now_ns + (took_ns * PAUSE_FACTOR).min(PAUSE_NS_MAX);
+                self.pause_until_ns = now_ns + pause_ns(took_ns);
                 let is_whole = self.is_trailer_made && self.sent == self.encoded.len();
                 match is_whole {
                     true if self.checkpoint.is_some() => Step::SyncRows,

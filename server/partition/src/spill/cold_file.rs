@@ -32,9 +32,9 @@ pub struct ColdFileSettings {
 }
 
 impl ColdFileSettings {
-    /// For readers of a state that keep all of it in memory.
-    pub fn unused() -> Self {
-        Self { directory: PathBuf::new(), direct: false, hot_bytes_max: usize::MAX, copied_above: usize::MAX }
+    /// For readers of a state, who keep so many bytes of its rows in memory and the others in `directory`.
+    pub fn for_readers(directory: &Path, hot_bytes_max: usize) -> Self {
+        Self { directory: directory.to_owned(), direct: false, hot_bytes_max, copied_above: usize::MAX }
     }
 
     /// Creates a file of rows. The next start removes it unless a checkpoint needs it.

@@ -29,6 +29,11 @@ impl Copies {
         self.is_looking
     }
 
+    /// So many bytes of rows have left memory: those that take their places are new.
+    pub(super) fn note_room(&mut self, bytes: usize) {
+        self.known_bytes = self.known_bytes.saturating_sub(bytes);
+    }
+
     /// Whether a look goes on.
     pub(super) fn are_looked_for(&self) -> bool {
         self.is_looking
@@ -57,5 +62,15 @@ mod tests {
         assert!(copies.are_wanted(2_100 << 20, 60 << 20, ABOVE), "changed rows are new as well");
         copies.end(2_000 << 20, 0);
         assert!(!copies.are_wanted(1_000 << 20, 0, ABOVE) && copies.are_wanted(1_070 << 20, 0, ABOVE));
+    }
+
+    #[test]
+    fn rows_are_new_when_others_have_made_room_for_them() {
+        let mut copies = Copies::default();
+        copies.end(1_000 << 20, 0);
+        copies.note_room(60 << 20);
+        assert!(!copies.are_wanted(1_000 << 20, 0, 64 << 20));
+        copies.note_room(10 << 20);
+        assert!(copies.are_wanted(1_000 << 20, 0, 64 << 20));
     }
 }

@@ -208,7 +208,10 @@ impl Spill {
         {
             self.reads.add_segment(range, Purpose::Sparse(range.segment));
         }
-        match spilling.search(&mut self.batch, search_for) {
+        let before = spilling.spillable_bytes();
+        let found = spilling.search(&mut self.batch, search_for);
+        self.copies.note_room(before.saturating_sub(spilling.spillable_bytes()));
+        match found {
             ColdSearch::More => return,
             ColdSearch::Full => {}
             ColdSearch::Ended => self.copies.end(spilling.spillable_bytes(), spilling.file_use().1),

@@ -6,6 +6,7 @@ use tidemill_partition::snapshot::CheckpointSettings;
 
 use super::cold_rows::{complete_all, create, instance_of, jobs, partition, variables_of};
 use super::jobs::deploy;
+use super::members::{decide, until_arrived};
 use super::world::{Course, QUIET, World};
 
 /// A snapshot after as much log as 40 instances write, and a checkpoint after a fifth of that.
@@ -25,7 +26,10 @@ fn add_instances(world: &mut World, count: u8) {
 
 /// A world with instances that wait, and a checkpoint that is newer than the last snapshot.
 fn filled(seed: u64, count: usize) -> World {
-    let mut world = World::with(seed, count, QUICK);
+    fill(World::with(seed, count, QUICK))
+}
+
+fn fill(mut world: World) -> World {
     (0..60).for_each(|_| world.calm_round());
     deploy(&mut world);
     add_instances(&mut world, 100);
@@ -70,6 +74,89 @@ fn starts_go_on_from_checkpoints() {
         complete_all(&mut world);
         assert!(jobs(&world).is_empty(), "{count} replicas");
     }
+}
+
+/// Adds instances until so many more snapshots were made of checkpoints.
+fn until_assembled(world: &mut World, count: u64) {
+    let assembled = |world: &World| partition(world, 0).snapshot_status().assembled_count;
+    let wanted = assembled(world) + count;
+    for _ in 0..200 {
+        if assembled(world) >= wanted {
+            return;
+        }
+        add_instances(world, 5);
+    }
+    panic!("no snapshot is made of a checkpoint: {:?}", partition(world, 0).snapshot_status());
+}
+
+#[test]
+fn a_snapshot_that_was_made_of_a_checkpoint_has_all_rows() {
+    let mut world = filled(94, 1);
+    complete_all(&mut world);
+    add_instances(&mut world, 100);
+    until_assembled(&mut world, 2);
+    assert_eq!(partition(&world, 0).snapshot_status().failed_count, 0);
+    let (waiting, snapshot) = (jobs(&world), partition(&world, 0).snapshot_status().newest_index);
+    assert!(partition(&world, 0).journal().first_index().get() > 1, "the log alone would not do");
+    corrupt(&world, ".checkpoint");
+    corrupt(&world, ".rows");
+    restart(&mut world, 1);
+    assert!(!has_loaded_checkpoint(&world, 0));
+    assert!(partition(&world, 0).snapshot_status().newest_index >= snapshot);
+    assert_eq!(jobs(&world), waiting);
+    complete_all(&mut world);
+    assert!(jobs(&world).is_empty());
+}
+
+#[test]
+fn a_start_beside_a_new_snapshot_loads_the_checkpoint() {
+    let mut world = filled(97, 1);
+    for _ in 0..2 {
+        let before = partition(&world, 0).snapshot_status().assembled_count;
+        while partition(&world, 0).snapshot_status().assembled_count == before {
+            create(&mut world, b'a');
+            world.heal();
+        }
+        restart(&mut world, 1);
+        assert!(has_loaded_checkpoint(&world, 0));
+    }
+}
+
+/// The copies are damaged, and memory has the rows.
+#[test]
+fn a_snapshot_is_taken_of_the_tables_when_the_file_of_rows_is_damaged() {
+    let mut world = filled(98, 1);
+    corrupt(&world, ".rows");
+    let status = |world: &World| *partition(world, 0).snapshot_status();
+    let before = status(&world);
+    for _ in 0..200 {
+        if status(&world).taken_count == before.taken_count {
+            add_instances(&mut world, 5);
+        }
+    }
+    let after = status(&world);
+    assert_eq!((after.taken_count, after.failed_count), (before.taken_count + 1, before.failed_count + 1));
+    assert_eq!(after.assembled_count, before.assembled_count);
+    assert!(paths(&world, ".tmp").iter().all(|path| !path.to_string_lossy().contains("snapshots")));
+}
+
+/// Consensus knows no log before the checkpoint, so the snapshot before it is of no use to the new replica.
+#[test]
+fn a_group_of_one_grows_after_a_start_from_a_checkpoint() {
+    let mut world = World::idle(99, 2);
+    (world.founder_count, world.course, world.retired) = (1, QUICK, Some(1));
+    world.start(0);
+    let mut world = fill(world);
+    until_assembled(&mut world, 1);
+    add_instances(&mut world, 20);
+    world.course.log_bytes = QUIET.log_bytes;
+    restart(&mut world, 1);
+    assert!(has_loaded_checkpoint(&world, 0));
+    decide(&mut world, &[1, 2]);
+    world.retired = None;
+    world.start(1);
+    until_arrived(&mut world, &[1, 2], |_| {});
+    assert_eq!(partition(&world, 1).snapshot_status().installed_count, 1);
 }
 
 fn corrupt(world: &World, suffix: &str) {

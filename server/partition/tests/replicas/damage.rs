@@ -42,7 +42,7 @@ impl World {
 #[derive(Clone)]
 pub struct Block {
     path: PathBuf,
-    offset: usize,
+    pub offset: usize,
     length: usize,
     pub indices: (u64, u64),
 }

@@ -7,6 +7,7 @@ mod checkpoints;
 mod clients;
 mod cold_rows;
 mod comparing;
+mod covered_log;
 mod damage;
 mod forced;
 mod hand_over;
@@ -19,6 +20,7 @@ mod reserve;
 mod restored;
 mod slow_disk;
 mod snapshots;
+mod stored_state;
 mod wiped;
 mod world;
 

@@ -21,7 +21,7 @@ fn configuration(world: &World, node: usize) -> Option<Configuration> {
 }
 
 /// The catalog decides: these should be the group.
-fn decide(world: &mut World, ids: &[u64]) {
+pub fn decide(world: &mut World, ids: &[u64]) {
     let target: Vec<NodeId> = ids.iter().copied().map(NodeId::new).collect();
     for partition in world.replicas.iter_mut().filter_map(|replica| replica.partition.as_mut()) {
         partition.set_target(&target);
@@ -41,7 +41,7 @@ fn has_arrived(world: &World, ids: &[u64]) -> bool {
 }
 
 /// Runs until the group is what was decided; `disturb` comes between.
-fn until_arrived(world: &mut World, ids: &[u64], mut disturb: impl FnMut(&mut World)) {
+pub fn until_arrived(world: &mut World, ids: &[u64], mut disturb: impl FnMut(&mut World)) {
     for _ in 0..1500 {
         if has_arrived(world, ids) {
             return;

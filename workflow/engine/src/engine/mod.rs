@@ -16,7 +16,7 @@ mod spilling;
 mod wanted_rows;
 
 pub use leftovers::Pending;
-pub use query::{QueryError, QueryResult};
+pub use query::{InstanceEvents, QueryError, QueryResult, instance_of_row};
 pub use snapshot::{StateCheck, StateCheckpointLoader, StateLoader};
 pub use spilling::Spilling;
 

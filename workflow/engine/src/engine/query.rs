@@ -23,6 +23,8 @@ use super::batch::panic_message;
 use crate::state::{ShownTime, VariableCollector};
 use crate::table::{MissingRows, WantedRows};
 
+pub use present::{InstanceEvents, instance_of_row};
+
 /// The result of a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueryResult {

@@ -39,6 +39,11 @@ impl Engine {
         self.state.end_checkpoint(is_kept);
     }
 
+    /// What the last checkpoint has in the file of rows stays there until this is called with `false`.
+    pub fn hold_checkpoint(&mut self, is_held: bool) {
+        self.state.hold_checkpoint(is_held);
+    }
+
     /// Appends the next rows to `out` until it has `max_bytes`. The last row and the rows that changed since the
     /// previous slice may exceed the limit.
     pub fn snapshot_slice(&mut self, max_bytes: usize, out: &mut Vec<u8>) -> SnapshotStep {

@@ -3,8 +3,7 @@
 //! ```text
 //! sums         version u32 | table count u32 | tables: number u16 | rows u64 | bytes u64 | digest 64 x u64
 //! rows         as in a snapshot
-//! segments     class u8 | length u32 | part count u32 | parts                      in their order in the file
-//! part         range i64 | hash u64 | offset u32 | length u32 | tables u16         tables: bits, in the order of the sums
+//! segments     the places of the other rows (listed.rs)
 //! ```
 //!
 //! Little-endian, no padding. The sums are of the tables whose rows may be in the file. A checkpoint belongs to one file,
@@ -12,7 +11,8 @@
 
 use super::cold::ColdUse;
 use super::key_range::{KeyRange, RangeSet};
-use super::segments::{CLASS_COUNT, ColdSegments, Part, PartState, Segment};
+use super::listed::ListedSegments;
+use super::segments::ColdSegments;
 use super::{Digest, LoadError, Registry, SnapshotLoader, SnapshotStep, TableId};
 
 const VERSION: u32 = 1;
@@ -59,49 +59,6 @@ impl TableSums {
     }
 }
 
-/// Appends a segment with the parts that count.
-pub(super) fn put_segment(segment: &Segment, out: &mut Vec<u8>) {
-    let parts = || segment.parts.iter().filter(|part| part.state != PartState::Gone);
-    out.push(segment.class);
-    out.extend_from_slice(&segment.length.to_le_bytes());
-    out.extend_from_slice(&(parts().count() as u32).to_le_bytes());
-    for part in parts() {
-        part.range.put(out);
-        out.extend_from_slice(&part.hash.to_le_bytes());
-        out.extend_from_slice(&part.offset.to_le_bytes());
-        out.extend_from_slice(&part.length.to_le_bytes());
-        out.extend_from_slice(&part.tables.to_le_bytes());
-    }
-}
-
-/// A segment and its parts, as a checkpoint lists them.
-pub(super) struct ListedParts {
-    pub(super) class: u8,
-    pub(super) length: u32,
-    pub(super) parts: Vec<Part>,
-}
-
-impl ListedParts {
-    fn take(bytes: &mut &[u8]) -> Option<Self> {
-        let [class] = take(bytes)?;
-        let length = u32::from_le_bytes(take(bytes)?);
-        let count = u32::from_le_bytes(take(bytes)?);
-        let part = |_| {
-            Some(Part {
-                range: KeyRange::take(take(bytes)?),
-                hash: u64::from_le_bytes(take(bytes)?),
-                offset: u32::from_le_bytes(take(bytes)?),
-                length: u32::from_le_bytes(take(bytes)?),
-                tables: u16::from_le_bytes(take(bytes)?),
-                cold_since: 0,
-                state: PartState::Cold,
-            })
-        };
-        let parts = (0..count).map(part).collect::<Option<_>>()?;
-        (usize::from(class) < CLASS_COUNT).then_some(Self { class, length, parts })
-    }
-}
-
 /// A state that can be written as a checkpoint.
 pub trait CheckpointState: Registry {
     /// Begins a checkpoint of the state after entry `entry_index`, like a snapshot, and appends its sums. Its slices have the
@@ -134,6 +91,11 @@ pub trait CheckpointState: Registry {
     fn end_checkpoint(&mut self, is_kept: bool) {
         self.parts_mut().0.cold.end_checkpoint(is_kept);
     }
+
+    /// What the last checkpoint has in the file of rows stays there, even when a later one is kept. Or that has ended.
+    fn hold_checkpoint(&mut self, is_held: bool) {
+        self.parts_mut().0.cold.hold_checkpoint(is_held);
+    }
 }
 
 impl<S: Registry> CheckpointState for S {}
@@ -143,6 +105,7 @@ impl<S: Registry> CheckpointState for S {}
 pub struct CheckpointLoader<S> {
     rows: SnapshotLoader<S>,
     sums: Vec<(TableId, TableSums)>,
+    listed: ListedSegments,
     segments: ColdSegments,
 }
 
@@ -163,6 +126,7 @@ impl<S: Registry + Default> CheckpointLoader<S> {
         is_own.then(|| Self {
             rows: SnapshotLoader::default(),
             sums: tables,
+            listed: ListedSegments::default(),
             segments: ColdSegments::default(),
         })
     }
@@ -178,7 +142,7 @@ impl<S: Registry + Default> CheckpointLoader<S> {
     /// Loads the places of other rows. `None` if they are malformed.
     pub fn take_parts(&mut self, mut bytes: &[u8]) -> Option<()> {
         while !bytes.is_empty() {
-            self.segments.load_segment(ListedParts::take(&mut bytes)?)?;
+            self.segments.load_segment(self.listed.take(&mut bytes)?);
         }
         Some(())
     }

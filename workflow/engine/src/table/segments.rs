@@ -5,9 +5,9 @@ use std::ops::Range;
 
 use super::ROW_BYTES_MAX;
 use super::any_table::VISITED_IN_SLICE_MAX;
-use super::checkpoint::{ListedParts, put_segment};
 use super::cold::{BatchPart, SEGMENT_BYTES, SegmentId, SegmentRange, WantedRows};
 use super::key_range::{KeyRange, RangeSet};
+use super::listed::{ListedSegment, put_segment};
 use super::spilling::part_hash;
 
 /// Each class of segments is twice as large as the one before.
@@ -92,6 +92,8 @@ pub struct ColdSegments {
     /// The parts that are cold or copied.
     by_range: BTreeSet<(KeyRange, SegmentId, u32)>,
     free: [VecDeque<u32>; CLASS_COUNT],
+    /// While the file is read by a checkpoint's places: how many of the free segments were free before.
+    free_before: Option<[usize; CLASS_COUNT]>,
     file_bytes: u64,
     cold_bytes: u64,
     /// The bytes of parts that are cold or copied.
@@ -108,7 +110,7 @@ pub struct ColdSegments {
     outdated_bytes: u64,
 }
 
-const fn class_bytes(class: usize) -> usize {
+pub(super) const fn class_bytes(class: usize) -> usize {
     SEGMENT_BYTES << class
 }
 
@@ -179,6 +181,9 @@ impl ColdSegments {
     fn take_free(&mut self, class: usize) -> Option<u32> {
         let number =
             self.free[class].front().copied().filter(|number| !self.is_awaited(SegmentId(*number)))?;
+        if let Some(counts) = &mut self.free_before {
+            counts[class] = counts[class].checked_sub(1)?;
+        }
         self.free[class].pop_front();
         self.segments[number as usize].is_listed = false;
         Some(number)
@@ -456,22 +461,21 @@ impl ColdSegments {
         }
     }
 
-    /// The next segment of the file that a checkpoint lists. `None` if it cannot be.
-    pub(super) fn load_segment(&mut self, listed: ListedParts) -> Option<()> {
-        let ListedParts { class, length, parts } = listed;
-        let bytes = class_bytes(usize::from(class));
-        let is_within = |part: &Part| {
-            part.length > 0 && part.offset.checked_add(part.length).is_some_and(|end| end <= length)
-        };
-        if length as usize > bytes || !parts.iter().all(is_within) {
-            return None;
-        }
+    /// The segments that the last checkpoint needs stay as they are, whatever later ones need. Or that has ended.
+    pub(super) fn hold_checkpoint(&mut self, is_held: bool) {
+        assert!(!is_held || self.free_before.is_none(), "one checkpoint is held at a time");
+        self.free_before = is_held.then(|| self.free.each_ref().map(VecDeque::len));
+    }
+
+    /// The next segment of the file that a checkpoint lists.
+    pub(super) fn load_segment(&mut self, listed: ListedSegment) {
+        let ListedSegment { start, class, length, parts } = listed;
         let id = SegmentId(self.add_segment(class));
         let segment = &mut self.segments[id.0 as usize];
+        assert_eq!(segment.start, start, "segments are listed in their order");
         (segment.length, segment.is_kept) = (length, !parts.is_empty());
         self.fill(id, parts);
         self.list_if_free(id);
-        Some(())
     }
 
     /// Where the last segment ends that has rows.
@@ -483,5 +487,49 @@ impl ColdSegments {
     /// All parts, in the order of their ranges.
     pub(super) fn sorted_parts(&self) -> impl Iterator<Item = &Part> {
         self.by_range.iter().map(|(_, id, number)| self.part(*id, *number))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Writes a segment with a copy of one range.
+    fn write(segments: &mut ColdSegments, number: i64) -> u32 {
+        let id = segments.begin(10).segment;
+        let part = BatchPart {
+            range: KeyRange::of(number << 10),
+            offset: 0,
+            length: 10,
+            idle_since: 0,
+            is_whole: true,
+        };
+        segments.end(id, vec![Part::new(&part, &[0; 10], 1, PartState::Copied, 0)]);
+        id.0
+    }
+
+    fn checkpoint(segments: &mut ColdSegments) {
+        segments.begin_snapshot(true);
+        assert!(segments.list_slice(usize::MAX, &mut Vec::new()));
+        segments.end_snapshot();
+        segments.end_checkpoint(true);
+    }
+
+    #[test]
+    fn segments_of_a_held_checkpoint_are_not_written_after_a_later_one() {
+        let mut segments = ColdSegments::default();
+        assert_eq!([1, 2].map(|number| write(&mut segments, number)), [0, 1]);
+        segments.outdate(KeyRange::of(1 << 10));
+        checkpoint(&mut segments);
+        segments.hold_checkpoint(true);
+        segments.outdate(KeyRange::of(2 << 10));
+        checkpoint(&mut segments);
+        assert_eq!(
+            [3, 4].map(|number| write(&mut segments, number)),
+            [0, 2],
+            "only the first one was free before"
+        );
+        segments.hold_checkpoint(false);
+        assert_eq!(write(&mut segments, 5), 1);
     }
 }

@@ -92,9 +92,9 @@ pub trait SpillingState: Registry {
     /// Adds rows that are to be written to the batch until it is full or a limited number of places was visited. The rows
     /// stay in memory until [`Self::freeze`].
     fn search_cold(&mut self, batch: &mut ColdBatch, search_for: SearchFor) -> ColdSearch {
-        let mut position = self.undo().search;
+        let mut position = self.undo().searches[search_for as usize];
         let found = search_from(self, &mut position, batch, search_for);
-        self.parts_mut().0.search = position;
+        self.parts_mut().0.searches[search_for as usize] = position;
         found
     }
 

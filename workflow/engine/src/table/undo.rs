@@ -87,8 +87,8 @@ pub struct Undo {
     pub(super) change: Change,
     /// The cold rows of all tables.
     pub(super) cold: ColdSegments,
-    /// The search for more of them.
-    pub(super) search: SearchPosition,
+    /// The searches for more of them, by what they are for.
+    pub(super) searches: [SearchPosition; 2],
     /// The tables whose rows may be cold.
     pub(super) spilling: Vec<TableId>,
 }

@@ -248,7 +248,7 @@ fn changed_files_are_refused_or_right() {
         }
         let target = SimDisk::new(1);
         let files = target.files();
-        let cold = crate::ColdFileSettings::unused();
+        let cold = crate::ColdFileSettings::for_readers(&path, usize::MAX);
         let options = tidemill_core::io::OpenOptions { write: true, create: true, ..Default::default() };
         let file = files.open(&path, options).expect("an empty disk");
         files.write_at(&file, 0, &bytes).expect("room");

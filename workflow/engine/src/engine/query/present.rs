@@ -3,18 +3,23 @@
 //! The events have the keys and values of those in the log. Their time is that of the last entry, since the state does
 //! not know when something began.
 
+use std::sync::LazyLock;
+
 use tidemill_record::value::{ProcessInstanceValue, Value, VariableValue};
 use tidemill_record::{
     DecisionIntent, DecisionRequirementsIntent, FormIntent, IncidentIntent, Intent, JobIntent,
     MessageStartEventSubscriptionIntent, PackedValue, ProcessInstanceIntent, ProcessIntent,
-    ProcessMessageSubscriptionIntent, RecordHeader, RecordType, RejectionType, UserTaskIntent, ValueType,
-    VariableIntent, put_record,
+    ProcessMessageSubscriptionIntent, RecordHeader, RecordType, RecordView, RejectionType, UserTaskIntent,
+    ValueType, VariableIntent, put_record,
 };
 
 use super::instance::ElementEntry;
 use crate::definition::Definitions;
 use crate::engine::Engine;
-use crate::state::{JobState, NumberRow, ProcessMessageSubscriptionRow, StartSubscriptionRow};
+use crate::state::{
+    ElementRow, JobState, NumberRow, ProcessMessageSubscriptionRow, StartSubscriptionRow, State,
+};
+use crate::table::{Key, Registry, SnapshotRow, TableId, WantedRows};
 
 /// Takes encoded records, one at a time.
 pub type TakeRecord<'t> = &'t mut dyn FnMut(&[u8]);
@@ -51,6 +56,69 @@ impl Events<'_, '_> {
     }
 }
 
+/// The key of the process instance that a row of a snapshot stands for, if it does.
+pub fn instance_of_row(row: &SnapshotRow<'_>) -> Option<i64> {
+    static ELEMENTS: LazyLock<TableId> = LazyLock::new(|| {
+        State::TABLES.iter().find(|(_, name)| *name == "elements").expect("it is declared").0
+    });
+    let key = (row.table == *ELEMENTS && row.key.len() == i64::BYTES).then(|| i64::read(row.key))?;
+    ElementRow::take(row.row).ok().filter(|element| element.process_instance_key == key).map(|_| key)
+}
+
+/// Tells what exists of instances, one at a time: their elements, each behind its scope, and what belongs to them.
+#[derive(Default)]
+pub struct InstanceEvents {
+    definitions: Definitions,
+    instance: i64,
+    /// Elements that are not told yet.
+    open: Vec<i64>,
+    record: Vec<u8>,
+    /// The events of one element.
+    records: Vec<u8>,
+}
+
+impl InstanceEvents {
+    /// This instance is told next.
+    pub fn begin(&mut self, instance: i64) {
+        self.instance = instance;
+        self.open.clear();
+        self.open.push(instance);
+    }
+
+    /// Tells the rest of the instance.
+    ///
+    /// # Errors
+    /// These rows have to come back into memory. The next call goes on where this one has stopped.
+    pub fn tell(&mut self, engine: &Engine, take: TakeRecord<'_>) -> Result<(), Vec<WantedRows>> {
+        while let Some(key) = self.open.last().copied() {
+            let children = engine.look(|_| self.gather(engine, key))?;
+            self.open.pop();
+            self.open.extend(children);
+            let mut rest = &self.records[..];
+            while !rest.is_empty() {
+                let (_, length) = RecordView::read(rest).expect("it was encoded here");
+                take(&rest[..length]);
+                rest = &rest[length..];
+            }
+        }
+        Ok(())
+    }
+
+    /// Encodes the events of an element, and returns its children.
+    fn gather(&mut self, engine: &Engine, key: i64) -> Vec<i64> {
+        let Self { definitions, instance, record, records, .. } = self;
+        records.clear();
+        // The child of a call activity is an instance of its own.
+        let row = engine.state.element(key).filter(|row| row.process_instance_key == *instance);
+        let Some(row) = row else { return Vec::new() };
+        let take = &mut |record: &[u8]| records.extend_from_slice(record);
+        let mut events = Events { time_ms: engine.time_ms(), take, record };
+        engine.element_events(definitions, ElementEntry { key, row }, &mut events);
+        let children = engine.state.children.range_from((key, i64::MIN));
+        children.take_while(|(scope, _)| *scope == key).map(|(_, child)| child).collect()
+    }
+}
+
 impl Engine {
     /// Tells what is deployed: processes, decisions, forms, and starts of instances by messages.
     pub fn deployed_events(&self, take: TakeRecord<'_>) {
@@ -73,29 +141,6 @@ impl Engine {
             let row = StartSubscriptionRow::take(row).expect("rows contain valid values");
             let intent = MessageStartEventSubscriptionIntent::Created.into();
             events.bytes(ValueType::MessageStartEventSubscription, intent, row.key, row.value);
-        }
-    }
-
-    /// The process instances that run, those that call before those that they have called.
-    pub fn running_instances(&self) -> Vec<i64> {
-        let elements = self.state.elements.rows_from(0).map(|(_, key, _)| key);
-        let is_instance =
-            |key: &i64| self.state.element(*key).is_some_and(|row| row.process_instance_key == *key);
-        let mut instances: Vec<i64> = elements.filter(is_instance).collect();
-        instances.sort_unstable();
-        instances
-    }
-
-    /// Tells what exists of an instance: its elements, each behind its scope, and what belongs to them.
-    pub fn instance_events(&self, key: i64, take: TakeRecord<'_>) {
-        let Some(row) = self.state.element(key) else { return };
-        let mut events = Events { time_ms: self.time_ms(), take, record: &mut Vec::new() };
-        let mut definitions = Definitions::default();
-        let mut open = vec![ElementEntry { key, row }];
-        while let Some(entry) = open.pop() {
-            self.element_events(&mut definitions, entry, &mut events);
-            // The child of a call activity is an instance of its own.
-            open.extend(self.children(entry.key).filter(|child| child.row.process_instance_key == key));
         }
     }
 

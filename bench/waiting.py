@@ -1,0 +1,154 @@
+#!/usr/bin/env python3
+"""A whole broker with many waiting instances: its speed beside one with few, its memory, and starts after kill -9.
+
+    bench/waiting.py --instances 1000000,10000000 --settings "--memory 2G"
+
+Each instance waits at a task and has 580 bytes of variables. At each size both brokers complete other instances in turn.
+Then the full one is killed under that load and started again, several times. Ten million take 60 GB of disk in --folder.
+"""
+from __future__ import annotations
+
+import argparse
+import http.client
+import json
+import pathlib
+import random
+import shlex
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+
+import in_turn
+from in_turn import Failed, Result
+from loaded_broker import ROOT, LoadedBroker
+
+FEW = 10_000
+VARIABLE_BYTES = 580
+# The load tool keeps a key of each instance, so a large number is made in several runs.
+FILL_SECONDS_MAX = 60
+START_SECONDS_MAX = 600
+PROCESS = """<?xml version="1.0" encoding="UTF-8"?>
+<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" xmlns:zeebe="http://camunda.org/schema/zeebe/1.0"
+    targetNamespace="bench">
+  <process id="waiting" isExecutable="true">
+    <startEvent id="start" />
+    <sequenceFlow id="to_task" sourceRef="start" targetRef="task" />
+    <serviceTask id="task"><extensionElements><zeebe:taskDefinition type="waiting" /></extensionElements></serviceTask>
+    <sequenceFlow id="to_end" sourceRef="task" targetRef="end" />
+    <endEvent id="end" />
+  </process>
+</definitions>
+"""
+
+
+def answers(address: str, method: str, path: str, body: object = None) -> bool:
+    connection = http.client.HTTPConnection(address, timeout=START_SECONDS_MAX)
+    try:
+        connection.request(method, path, body and json.dumps(body), {"content-type": "application/json"})
+        return connection.getresponse().status == 200
+    except (OSError, http.client.HTTPException):
+        return False
+    finally:
+        connection.close()
+
+
+class Waiting(LoadedBroker):
+    """A broker in which instances wait."""
+
+    def __init__(self, name: str, folder: pathlib.Path, arguments: argparse.Namespace) -> None:
+        settings = ["--partitions", str(arguments.partitions), *shlex.split(arguments.settings)]
+        super().__init__(name, arguments.tidemill, folder, settings)
+        self.tool, self.count = arguments.tidemill, 0
+        process, variables = folder / "waiting.bpmn", folder / "variables.json"
+        process.write_text(PROCESS, encoding="utf-8")
+        # The load tool adds a variable of its own.
+        variables.write_text(json.dumps({"order": random.Random(1).randbytes((VARIABLE_BYTES - 40) // 2).hex()}), encoding="utf-8")
+        self.fill_flags = ["--bpmn", process, "--variables", variables, "--create-only", "--worker-mode", "none", "--warmup", 0,
+                           "--concurrency", 512]
+
+    def fill(self, count: int) -> None:
+        """Until so many wait, or a few more."""
+        rate = 50_000.0
+        while self.count < count:
+            seconds = min(max((count - self.count) / rate, 0.1), FILL_SECONDS_MAX)
+            made = self.under_load(self.tool, *self.fill_flags, "--duration", round(seconds, 2))["started"]
+            if not made:
+                raise Failed(f"{self.name} takes no more than {self.count:,} instances")
+            self.count, rate = self.count + made, made / seconds
+            print(f"{self.name}: {self.count:,} wait, {self.memory_mb():,.0f} MB", file=sys.stderr)
+
+    def start_after_kill(self, after_seconds: float) -> tuple[float, float]:
+        """Kills it under load. Returns the seconds from its start to the first new instance, and until all partitions serve."""
+        command = [self.tool, "load", "--address", self.address, "--quiet", "--duration", str(after_seconds + 60)]
+        with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as load:
+            time.sleep(after_seconds)
+            self.servers[0].kill()
+            load.kill()
+        self.servers[0].wait()
+        began, process = time.monotonic(), self.launch()
+
+        def seconds_until(is_done: Callable[[], bool]) -> float:
+            while not is_done():
+                if process.poll() is not None or time.monotonic() - began > START_SECONDS_MAX:
+                    raise Failed(f"{self.name} does not start: {self.log_path.read_text(errors='replace')[-800:]}")
+                time.sleep(0.02)
+            return time.monotonic() - began
+
+        first = seconds_until(lambda: answers(self.rest, "POST", "/v2/process-instances", {"processDefinitionId": "waiting"}))
+        return first, seconds_until(lambda: answers(self.http, "GET", "/health/ready"))
+
+    def disk_gb(self) -> float:
+        sizes = subprocess.run(["du", "-sb", self.data_dir], capture_output=True, text=True).stdout
+        return int(sizes.split()[0]) / 1e9
+
+
+def measure(many: Waiting, few: Waiting, arguments: argparse.Namespace) -> str:
+    results: list[Result] = []
+    point = f"{many.count:,} waiting"
+    for number, _, broker in in_turn.rounds([many, few], [point], arguments.rounds):
+        assert isinstance(broker, Waiting)
+        result = broker.under_load(arguments.tidemill, "--duration", arguments.duration)
+        results.append({**result, "point": point, "system": broker.name, "round": number})
+    many.go_on()
+    disk_gb, chance = many.disk_gb(), random.Random()
+    starts = [many.start_after_kill(chance.uniform(0.3, 2) * arguments.duration) for _ in range(arguments.kills)]
+    lines = [in_turn.table(results, [point], [many.name, few.name], in_turn.figures("instances")), f"disk: {disk_gb:.1f} GB"]
+    if starts:
+        first, whole = (in_turn.spread(column) for column in zip(*starts))
+        lines.append(f"after kill -9, s: first answer {first}, all partitions {whole}")
+    return "\n".join(lines)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--tidemill", default=str(ROOT / "target/release/tidemill"), help="the binary")
+    parser.add_argument("--instances", default=[1_000_000], type=lambda text: sorted(map(int, text.split(","))),
+                        help="how many wait: several sizes with commas")
+    parser.add_argument("--settings", default="", help="more flags for both brokers")
+    parser.add_argument("--partitions", type=int, default=2)
+    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--duration", type=float, default=10, help="seconds of each round")
+    parser.add_argument("--kills", type=int, default=5)
+    parser.add_argument("--folder", help="where the data directories lie meanwhile")
+    arguments = parser.parse_args()
+    if not pathlib.Path(arguments.tidemill).exists():
+        raise Failed(f"no binary at {arguments.tidemill}: build it (./build) or give --tidemill")
+    with tempfile.TemporaryDirectory(prefix="tidemill-waiting-", dir=arguments.folder) as name:
+        brokers: list[Waiting] = []
+        try:
+            brokers.extend(Waiting(kind, pathlib.Path(name), arguments) for kind in ("many", "few"))
+            many, few = brokers
+            few.fill(FEW)
+            for count in arguments.instances:
+                few.pause()
+                many.fill(count)
+                print(measure(many, few, arguments), end="\n\n", flush=True)
+        finally:
+            for broker in brokers:
+                broker.end()
+
+
+if __name__ == "__main__":
+    main()
