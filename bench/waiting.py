@@ -73,7 +73,10 @@ class Waiting(LoadedBroker):
         rate = 50_000.0
         while self.count < count:
             seconds = min(max((count - self.count) / rate, 0.1), FILL_SECONDS_MAX)
-            made = self.under_load(self.tool, *self.fill_flags, "--duration", round(seconds, 2))["started"]
+            command = [self.tool, "load", "--address", self.address, "--json", *self.fill_flags, "--duration", round(seconds, 2)]
+            # It tells as a failure that none of them completes.
+            report = subprocess.run([str(word) for word in command], capture_output=True, text=True).stdout
+            made = json.loads(report)["ledger"]["acknowledged"] if report else 0
             if not made:
                 raise Failed(f"{self.name} takes no more than {self.count:,} instances")
             self.count, rate = self.count + made, made / seconds

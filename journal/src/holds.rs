@@ -12,6 +12,8 @@ use crate::shared::JournalHandle;
 #[derive(Debug)]
 struct Hold {
     next_index: AtomicU64,
+    /// The next entry that the consumer will read; 0 unless it follows the end of the log.
+    unread: AtomicU64,
     bytes_max: u64,
     is_strict: bool,
 }
@@ -26,7 +28,7 @@ pub struct LogHold {
 
 impl LogHold {
     pub(crate) fn new(journal: JournalHandle, next_index: u64, bytes_max: u64, is_strict: bool) -> Self {
-        let hold = Arc::new(Hold { next_index: next_index.into(), bytes_max, is_strict });
+        let hold = Arc::new(Hold { next_index: next_index.into(), unread: 0.into(), bytes_max, is_strict });
         let mut holds = journal.shared.holds.lock();
         holds.retain(|other| other.strong_count() > 0);
         holds.push(Arc::downgrade(&hold));
@@ -37,6 +39,12 @@ impl LogHold {
     /// Releases the entries before `next_index`.
     pub fn move_to(&self, next_index: u64) {
         self.hold.next_index.store(next_index, Ordering::Release);
+    }
+
+    /// The consumer will soon read on from this entry. While that is near the end of the log, new entries stay in memory for it.
+    pub fn read_on_from(&self, index: u64) {
+        assert!(index >= 1, "indices count from 1");
+        self.hold.unread.store(index, Ordering::Relaxed);
     }
 
     /// Returns the length of the log that the consumer has not read yet. Call this regularly: it also checks the limit
@@ -84,6 +92,13 @@ impl Holds {
             let is_needed = hold.next_index.load(Ordering::Acquire) <= last_index;
             is_needed && (hold.is_strict || bytes <= hold.bytes_max)
         })
+    }
+
+    /// The first entry from `index` on that a consumer will read on from.
+    pub(crate) fn first_unread(&self, index: u64) -> Option<u64> {
+        let holds = self.lock();
+        let unread = holds.iter().filter_map(Weak::upgrade).map(|hold| hold.unread.load(Ordering::Relaxed));
+        unread.filter(|unread| *unread >= index.max(1)).min()
     }
 
     pub(crate) fn is_any_exceeded(&self) -> bool {

@@ -57,6 +57,7 @@
 //!    generation. A mapped segment is never recycled. Segments are removed one by one, the oldest first.
 //! 4. The journal does not interpret records.
 
+mod backlog;
 pub mod calibrate;
 pub mod doctor;
 mod error;

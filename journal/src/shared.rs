@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use tidemill_core::io::{Files, WriteBuffer};
 
+use crate::backlog::Backlog;
 use crate::holds::{Holds, LogHold};
 use crate::layout::{BlockHeader, Identity};
 use crate::reader::Reader;
@@ -149,6 +150,8 @@ pub(crate) struct Shared {
     pub(crate) base_position: AtomicI64,
     pub(crate) segments: Mutex<Vec<Arc<SegmentView>>>,
     pub(crate) tail: Mutex<VecDeque<TailBlock>>,
+    /// Earlier blocks for consumers that follow the end of the log.
+    pub(crate) backlog: Backlog,
     /// Protect segments that consumers of the log need.
     pub(crate) holds: Holds,
 }

@@ -1,5 +1,6 @@
 //! All tests of this crate are one program. `cargo test -p tidemill-journal crash::` runs those of one file.
 
+mod backlog;
 mod common;
 mod crash;
 mod damage;

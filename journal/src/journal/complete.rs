@@ -8,6 +8,7 @@ use tidemill_core::ids::Index;
 use tidemill_core::io::{Completion, File, Io, IoError, Operation, Outcome};
 
 use super::{Journal, tokens};
+use crate::backlog::NEAR_ENTRY_COUNT;
 use crate::error::JournalFatal;
 use crate::options::FlushPolicy;
 use crate::shared::{SegmentView, TailBlock};
@@ -160,6 +161,10 @@ impl Journal {
             buffer: block.buffer,
             range: block.range,
         };
+        match self.shared.holds.first_unread(tail.first_index.saturating_sub(NEAR_ENTRY_COUNT)) {
+            Some(unread) => self.shared.backlog.add(&tail, unread),
+            None => self.shared.backlog.clear(),
+        }
         self.buffers.retain_for_readers(tail, &self.shared);
     }
 

@@ -75,6 +75,7 @@ impl Recovered {
             base_position: AtomicI64::new(self.last.next_position),
             segments: Mutex::new(segments),
             tail: Mutex::new(VecDeque::new()),
+            backlog: Default::default(),
             holds: Holds::default(),
         };
         JournalHandle { shared: Arc::new(shared), files }

@@ -98,6 +98,7 @@ impl Journal {
             base_position: AtomicI64::new(last.next_position),
             segments: Mutex::new(segments),
             tail: Mutex::new(VecDeque::with_capacity(options.buffer_count)),
+            backlog: Default::default(),
             holds: Holds::default(),
         };
         let lacks_space = preparer.is_stalled();

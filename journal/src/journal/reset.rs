@@ -29,6 +29,7 @@ impl Journal {
         for batch in self.closed_batches.drain(..).chain(self.open_batch.take()) {
             self.buffers.put(batch.into_buffer());
         }
+        self.shared.backlog.clear();
         {
             let mut tail = self.shared.lock_tail();
             while let Some(block) = tail.pop_back() {
@@ -98,6 +99,7 @@ impl Journal {
         let mut memory: Vec<_> = shared.lock_tail().drain(..).map(|block| block.buffer).collect();
         memory.extend(closed_batches.into_iter().chain(open_batch).map(super::Batch::into_buffer));
         buffers.release(io, memory);
+        shared.backlog.clear();
         // Readers see no entries during the change.
         shared.committed_index.store(0, Ordering::Release);
         let own = &self.shared;

@@ -63,6 +63,7 @@ impl Journal {
             block.is_truncated |= block.first_index > log_position.index;
             block.last_index = block.last_index.min(log_position.index);
         }
+        self.shared.backlog.clear();
         {
             let mut tail = self.shared.lock_tail();
             while tail.back().is_some_and(|block| block.last_index > log_position.index) {

@@ -199,8 +199,11 @@ impl Reader {
             .iter()
             .rev()
             .find(|block| block.first_index <= self.next_index && self.next_index <= block.last_index);
-        let Some(block) = found.cloned() else { return false };
+        let found = found.cloned();
         drop(tail);
+        let Some(block) = found.or_else(|| self.journal.shared.backlog.find(self.next_index)) else {
+            return false;
+        };
         self.set_tail_block(block);
         true
     }

@@ -20,7 +20,7 @@ use crate::files::{Day, Files};
 use crate::limits::{SEARCH_ANSWER_BYTES_MAX, SEARCH_COUNT_MAX, SEARCH_TIME_MAX};
 use crate::part::{Found, Item, Sums, add};
 use crate::question::{
-    self, Condition, Entity, Field, Kind, Order, Page, Question, Sql, Start, Test, Way, encode_cursor,
+    self, Condition, Entity, Field, Kind, MANY, Order, Page, Question, Sql, Start, Test, Way, encode_cursor,
 };
 use crate::seen::Seen;
 use crate::store::{Gate, is_damage};
@@ -31,8 +31,6 @@ use crate::{SearchError, render};
 const STEPS_BETWEEN_LOOKS: i32 = 10_000;
 /// Looks at the clock while matches are counted: 300,000 steps take some 50 ms. Beyond, an answer says that there are more.
 const COUNT_LOOKS_MAX: i64 = 30;
-/// From so many matches in a file on, they are met soon whatever the order.
-const MANY: usize = 1_000;
 /// Memory for what was found: an answer of the longest kind with all that was passed over.
 const FOUND_BYTES_MAX: usize = 4 * SEARCH_ANSWER_BYTES_MAX;
 
@@ -329,7 +327,7 @@ fn probe(question: &Question, reader: &Reader) -> Result<Vec<bool>, SearchError>
         return Ok(Vec::new());
     }
     let probes = question::probes(&question.filter).into_iter();
-    probes.map(|sql| Ok(count_up_to(reader, sql, MANY)? == MANY)).collect()
+    probes.map(|probe| Ok(count_up_to(reader, probe.sql, probe.many)? == probe.many)).collect()
 }
 
 /// How a file is gone through so that it costs little, however much is in it: rows that few conditions lead to are

@@ -141,7 +141,7 @@ fn lists_cost_no_more_where_there_is_more() {
     let folder = Folder::new("scale");
     // No search takes longer than it may by a clock that stands.
     let (clock, _) = Clock::simulated(Timestamp(START_MS));
-    let size = Size { ended: 50_000, span_ms: 2 * DAY_MS, running: 50_000, incidents: 500 };
+    let size = Size { ended: 50_000, span_ms: 2 * DAY_MS, running: 50_000, incidents: 1_000 };
     let history = filled(&folder, size, START_MS, clock);
     let mut slow = Vec::new();
     for (name, path, body) in lists(&history) {

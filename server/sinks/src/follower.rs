@@ -13,7 +13,7 @@ use crate::feed::{self, Batch, Next};
 use crate::limits::{SINK_REASON_LENGTH_MAX, SINK_REPAIR_WAIT, SINK_RETRY_PAUSE_MAX};
 use crate::{Failure, Gap, OnLag, Place, Setup, Sink};
 
-/// Time between two looks for new records while some come; short enough to find them in the writer's memory.
+/// Time between two looks for new records while some come. The journal keeps them in memory meanwhile.
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
 /// The same when there were none for a while. Those who ask the sink wake it at once.
 const IDLE_LOOK_AGAIN: Duration = Duration::from_millis(100);
@@ -171,7 +171,10 @@ impl Follower {
     /// Takes what comes next in the log.
     fn step(&self, feeding: &mut Feeding) -> Result<Rest, Failure> {
         let last = if feeding.sink.lacks_state() { self.bring_state(feeding)? } else { None };
-        match feed::next(&self.journal, feeding.place, last, &mut feeding.batch) {
+        let next = feed::next(&self.journal, feeding.place, last, &mut feeding.batch);
+        let read = if matches!(next, Next::Records) { feeding.batch.place() } else { feeding.place };
+        self.hold.read_on_from(read.index + 1);
+        match next {
             Next::End => return self.rest(feeding),
             Next::Records => self.deliver(feeding)?,
             Next::Gap(gap, next) => self.skip(feeding, gap, next)?,

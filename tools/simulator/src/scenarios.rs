@@ -7,16 +7,16 @@ mod loss;
 
 use tidemill_core::exit::ExitCode;
 
-use super::swarm::{FaultTimes, MS_NS, SECOND_NS, SMALL_CHECKPOINTS, Swarm};
+use super::swarm::{FaultTimes, MS_NS, SECOND_NS, Swarm};
 use super::trace::Trace;
 use super::world::World;
 use super::{Counts, Outcome, Plan, run_world};
 
 /// Names and descriptions of the scenarios with one broker.
-pub const SCENARIOS: [(&str, &str); 14] = [
+pub const SCENARIOS: [(&str, &str); 15] = [
     ("calm", "no faults at all"),
     ("cold", "variables leave memory at once, while disks are slow or full and processes are killed"),
-    ("checkpoints", "starts from checkpoints: the power fails or the process is killed every 2 s"),
+    ("checkpoints", "starts from checkpoints, and snapshots made of them, between kills and power losses"),
     ("power-loss", "the power fails every 3 s, with the loss of any unflushed sectors"),
     ("kill", "the process is killed every 3 s; the page cache remains"),
     ("io-error", "disk operations fail every 3 s: the process ends with exit code 20"),
@@ -33,6 +33,10 @@ pub const SCENARIOS: [(&str, &str); 14] = [
     (
         "crash-everywhere",
         "a short run that crashes at each of the first 500 disk operations, and at some later ones",
+    ),
+    (
+        "crash-in-checkpoints",
+        "the same while rows leave memory, and checkpoints and snapshots of them are written",
     ),
 ];
 
@@ -61,9 +65,9 @@ pub fn run(name: &'static str, plan: &Plan, trace: Trace) -> Outcome {
             proof = |counts| counts.thawed_rows;
         }
         "checkpoints" => {
-            (swarm.checkpoints, swarm.snapshot_log_bytes) = (SMALL_CHECKPOINTS, 64 << 10);
+            swarm.with_checkpoints();
             swarm.faults = FaultTimes { kill: 3 * second, power_loss: 5 * second, ..none };
-            proof = |counts| counts.checkpoint_starts.min(counts.assembled_snapshots);
+            proof = |counts| counts.checkpoint_starts;
         }
         "power-loss" => {
             swarm.faults = FaultTimes { power_loss: 3 * second, ..none };
@@ -105,7 +109,15 @@ pub fn run(name: &'static str, plan: &Plan, trace: Trace) -> Outcome {
             proof = |counts| counts.poisoned;
         }
         "rot" => return rot(plan, swarm, trace).with(name, |counts| counts.rotten_bits),
-        "crash-everywhere" => return crash_everywhere(plan, trace),
+        "crash-everywhere" => return crash_everywhere(plan, trace, |_| {}),
+        "crash-in-checkpoints" => {
+            let with_cold_rows = |swarm: &mut Swarm| {
+                swarm.with_checkpoints();
+                (swarm.hot_bytes_max, swarm.partition_count) = (0, 1);
+            };
+            let proof: Proof = |counts| counts.checkpoint_starts.min(counts.assembled_snapshots);
+            return crash_everywhere(plan, trace, with_cold_rows).with(name, proof);
+        }
         other => panic!("no scenario is called {other}"),
     }
     run_world(World::new(plan.seed, swarm, trace), World::run).with(name, proof)
@@ -173,12 +185,13 @@ const EACH_UNTIL: u64 = 500;
 const STRIDE_MAX: u64 = 61;
 
 /// Repeats the same short run, each time with a power loss at a later operation.
-fn crash_everywhere(plan: &Plan, mut trace: Trace) -> Outcome {
+fn crash_everywhere(plan: &Plan, mut trace: Trace, prepare: impl FnOnce(&mut Swarm)) -> Outcome {
     let mut swarm = Swarm::of_seed(plan.seed, 2, Some(1)).calm();
     swarm.faults_ns = swarm.faults_ns.min(2 * SECOND_NS);
     swarm.think_ns = 20 * MS_NS;
     swarm.segment_bytes_min = 32 << 10;
     swarm.segment_bytes_max = 64 << 10;
+    prepare(&mut swarm);
     let mut counts = Counts::default();
     let (mut at, mut hash, mut event_count) = (0, 0u64, 0);
     loop {

@@ -135,8 +135,8 @@ pub struct Swarm {
 }
 
 /// Checkpoints of states of any size.
-pub const SMALL_CHECKPOINTS: CheckpointSettings =
-    CheckpointSettings { log_bytes: 16 << 10, copied_above: 0, percent_in_file: 0 };
+const SMALL_CHECKPOINTS: CheckpointSettings =
+    CheckpointSettings { log_bytes: 8 << 10, copied_above: 0, percent_in_file: 0 };
 
 /// Default duration of the faults, seconds.
 pub const FAULTS_SECONDS: u64 = 60;
@@ -153,6 +153,12 @@ impl Swarm {
             alone.checkpoints = SMALL_CHECKPOINTS;
         }
         if broker_count == 1 { alone } else { alone.of_several(broker_count, &mut of_cluster) }
+    }
+
+    /// Takes several checkpoints between two snapshots, even in a short run.
+    pub fn with_checkpoints(&mut self) {
+        self.checkpoints = CheckpointSettings { log_bytes: 2 << 10, ..SMALL_CHECKPOINTS };
+        self.snapshot_log_bytes = 16 << 10;
     }
 
     /// Spreads it over several machines.

@@ -39,7 +39,7 @@ fn some_seeds_are_clean() {
 fn every_scenario_of_one_broker_runs_clean() {
     note_panics();
     for (scenario, _) in SCENARIOS {
-        if scenario != "crash-everywhere" && !scenario.starts_with("planted") {
+        if !scenario.starts_with("crash-") && !scenario.starts_with("planted") {
             check_clean(&Plan { scenario: Some(scenario), ..Plan::of_seed(3, 8) });
         }
     }

@@ -52,8 +52,21 @@ pub enum Way {
     InOrder(Option<String>),
 }
 
-/// One row for each thing that leads to rows which match, for all parts of a filter where there may be many.
-pub fn probes(condition: &Condition) -> Vec<Sql> {
+/// From so many matches in a file on, they are met soon whatever the order.
+pub const MANY: usize = 1_000;
+/// The same for incidents. Few instances have one, so that even thousands of them lie far apart.
+const MANY_INCIDENTS: usize = 10_000;
+
+/// Tells whether a part of a filter leads to many rows.
+pub struct Probe {
+    /// Gives one row for each thing that leads to rows which match.
+    pub sql: Sql,
+    /// So many are many.
+    pub many: usize,
+}
+
+/// One for each part of a filter where there may be many.
+pub fn probes(condition: &Condition) -> Vec<Probe> {
     let mut probes = Vec::new();
     match condition {
         Condition::All(all) => {
@@ -135,13 +148,13 @@ impl Link {
     }
 
     /// Nothing where there are never many.
-    fn probe(&self, conditions: &[&Condition]) -> Option<Sql> {
+    fn probe(&self, conditions: &[&Condition]) -> Option<Probe> {
         if !self.inner.ends_with(".instance") {
             return None;
         }
         let mut sql = Sql::new(format!("SELECT 1 FROM {} WHERE {}", self.rows, self.also), []);
         put_inner(conditions, &mut sql);
-        Some(sql)
+        Some(Probe { sql, many: if self.rows.starts_with("incident ") { MANY_INCIDENTS } else { MANY } })
     }
 
     /// Few are found first, many are looked for from each row that may match.

@@ -12,7 +12,7 @@ mod dates;
 mod field;
 mod parse;
 
-pub use compile::{Sql, Way, condition, items, matching, probes};
+pub use compile::{MANY, Sql, Way, condition, items, matching, probes};
 pub use cursor::encode as encode_cursor;
 pub use dates::{parse as parse_date, rfc3339};
 pub use field::{

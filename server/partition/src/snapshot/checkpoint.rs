@@ -34,7 +34,7 @@ const SMALL_FILE_BYTES: u64 = 256 << 20;
 /// When checkpoints are taken.
 #[derive(Clone, Copy, Debug)]
 pub struct CheckpointSettings {
-    /// After so many bytes of log, or as many as the last one had.
+    /// After so many bytes of log, or twice as many as the last one had.
     pub log_bytes: u64,
     /// Rows of instances that wait are written to the file of rows when there are more bytes of them in memory.
     pub copied_above: usize,

@@ -9,7 +9,7 @@ use tidemill_journal::Journal;
 use super::assembling::Assembling;
 use super::checkpoint::{Checkpoint, LogBehind};
 use super::taking::{CheckpointParts, Ended, Taking};
-use super::{RETRY_NS, SnapshotPoint, Snapshots};
+use super::{LOG_FACTOR, RETRY_NS, SnapshotPoint, Snapshots};
 
 /// The checkpoints of one partition.
 #[derive(Default)]
@@ -50,7 +50,9 @@ impl Snapshots {
         let log_mark = i128::from(journal.status().content_bytes);
         let (last_index, last_bytes) = kept.as_ref().map_or((0, 0), |kept| (kept.index, kept.bytes));
         let usual_bytes = self.settings.checkpoints.log_bytes;
-        let is_due = *is_wanted || log_mark - log_bytes_mark >= i128::from(usual_bytes.max(last_bytes));
+        let is_due = *is_wanted
+            || log_mark - log_bytes_mark
+                >= i128::from(usual_bytes.max(last_bytes.saturating_mul(LOG_FACTOR)));
         let rows = point.rows.filter(|_| is_due && !is_distrusted && now_ns >= *not_before_ns)?;
         let is_clear =
             !self.disk_full && self.is_clear() && self.assembling.as_ref().is_none_or(Assembling::has_opened);

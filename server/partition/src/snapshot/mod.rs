@@ -72,6 +72,8 @@ use taking::{CheckpointParts, Ended, TAKING, Taking};
 
 /// After a snapshot that failed the next one waits so long, nanoseconds.
 const RETRY_NS: u64 = 10_000_000_000;
+/// Where there are checkpoints, the log between two of them, and between two snapshots, is so many times as long as they are.
+const LOG_FACTOR: u64 = 2;
 const REMOVING: u64 = 2;
 
 /// How a partition takes snapshots.
@@ -166,7 +168,7 @@ pub struct Snapshots {
     removals: VecDeque<PathBuf>,
     is_removing: bool,
     is_requested: bool,
-    /// Another replica needs a snapshot of this entry or a later one.
+    /// A snapshot of this entry or a later one is wanted.
     needed_index: u64,
     /// Bytes of log behind the last snapshot when it began, less what the journal's counter stood at.
     log_bytes_mark: i128,
@@ -300,7 +302,9 @@ impl Snapshots {
         let between = self.settings.log_bytes.max(self.status.newest_bytes);
         let count = if self.status.has_loaded_checkpoint { 6 } else { 4 };
         let usual = self.settings.retention_bytes.saturating_add(between.saturating_mul(count));
-        self.is_requested |= journal.handle().segment_bytes() > usual;
+        if journal.handle().segment_bytes() > usual {
+            self.request_from(self.status.newest_index + 1);
+        }
     }
 
     /// Up to where the log is superfluous, for consensus.
@@ -364,7 +368,7 @@ impl Snapshots {
         let log_bytes = i128::from(journal.status().content_bytes) - self.log_bytes_mark;
         let (usual_bytes, newest_bytes) = (self.settings.log_bytes, self.status.newest_bytes);
         let is_due = match self.has_checkpoints(engine) {
-            true => log_bytes >= i128::from(newest_bytes.saturating_mul(2).max(usual_bytes)),
+            true => log_bytes >= i128::from(newest_bytes.saturating_mul(LOG_FACTOR).max(usual_bytes)),
             false => self.pace.is_due(log_bytes, usual_bytes, newest_bytes, now_ns),
         };
         let newest = self.store.newest().map_or(0, |meta| meta.index);
