@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """A whole broker with many waiting instances: its speed beside one with few, its memory, and starts after kill -9.
 
-    bench/waiting.py --instances 1000000,10000000 --settings "--memory 2G"
+    bench/waiting.py --instances 1000000,10000000,10500000:2G
 
 Each instance waits at a task and has 580 bytes of variables. At each size both brokers complete other instances in turn.
-Then the full one is killed under that load and started again, several times. Ten million take 60 GB of disk in --folder.
+Then the full one is killed under that load and started again, several times. A size like 10500000:2G is reached and measured
+after a start with --memory 2G. Ten million take 60 GB of disk in --folder.
 """
 from __future__ import annotations
 
@@ -60,7 +61,7 @@ class Waiting(LoadedBroker):
     def __init__(self, name: str, folder: pathlib.Path, arguments: argparse.Namespace) -> None:
         settings = ["--partitions", str(arguments.partitions), *shlex.split(arguments.settings)]
         super().__init__(name, arguments.tidemill, folder, settings)
-        self.tool, self.count = arguments.tidemill, 0
+        self.tool, self.count, self.first_command = arguments.tidemill, 0, self.command
         process, variables = folder / "waiting.bpmn", folder / "variables.json"
         process.write_text(PROCESS, encoding="utf-8")
         # The load tool adds a variable of its own.
@@ -102,6 +103,13 @@ class Waiting(LoadedBroker):
         first = seconds_until(lambda: answers(self.rest, "POST", "/v2/process-instances", {"processDefinitionId": "waiting"}))
         return first, seconds_until(lambda: answers(self.http, "GET", "/health/ready"))
 
+    def limit_memory(self, memory: str) -> None:
+        """Starts it again with this budget."""
+        self.end()
+        self.command = [*self.first_command, "--memory", memory]
+        process = self.launch()
+        in_turn.until(lambda: answers(self.http, "GET", "/health/ready"), self.name, process, START_SECONDS_MAX)
+
     def disk_gb(self) -> float:
         sizes = subprocess.run(["du", "-sb", self.data_dir], capture_output=True, text=True).stdout
         return int(sizes.split()[0]) / 1e9
@@ -124,11 +132,15 @@ def measure(many: Waiting, few: Waiting, arguments: argparse.Namespace) -> str:
     return "\n".join(lines)
 
 
+def sizes(text: str) -> list[tuple[int, str]]:
+    """Numbers of instances, each with the budget of memory from then on, or without."""
+    return [(int(count), memory) for count, _, memory in (size.partition(":") for size in text.split(","))]
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--tidemill", default=str(ROOT / "target/release/tidemill"), help="the binary")
-    parser.add_argument("--instances", default=[1_000_000], type=lambda text: sorted(map(int, text.split(","))),
-                        help="how many wait: several sizes with commas")
+    parser.add_argument("--instances", default="1000000", type=sizes, help="how many wait: growing sizes with commas")
     parser.add_argument("--settings", default="", help="more flags for both brokers")
     parser.add_argument("--partitions", type=int, default=2)
     parser.add_argument("--rounds", type=int, default=5)
@@ -144,7 +156,9 @@ def main() -> None:
             brokers.extend(Waiting(kind, pathlib.Path(name), arguments) for kind in ("many", "few"))
             many, few = brokers
             few.fill(FEW)
-            for count in arguments.instances:
+            for count, memory in arguments.instances:
+                if memory:
+                    many.limit_memory(memory)
                 few.pause()
                 many.fill(count)
                 print(measure(many, few, arguments), end="\n\n", flush=True)

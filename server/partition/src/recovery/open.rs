@@ -27,6 +27,21 @@ impl Partition {
     /// # Errors
     /// The journal or the hard state cannot be opened or is damaged, or the log cannot be replayed: the process ends.
     pub fn open(io: &mut dyn Io, settings: PartitionSettings) -> Result<Self, Fatal> {
+        let mut has_dropped_checkpoint = false;
+        match Self::try_open(io, settings.clone(), &mut has_dropped_checkpoint) {
+            Err(fatal) if has_dropped_checkpoint => {
+                tracing::warn!("{fatal}; the snapshot is loaded instead of the checkpoint");
+                Self::try_open(io, settings, &mut has_dropped_checkpoint)
+            }
+            opened => opened,
+        }
+    }
+
+    fn try_open(
+        io: &mut dyn Io,
+        settings: PartitionSettings,
+        has_dropped_checkpoint: &mut bool,
+    ) -> Result<Self, Fatal> {
         let kept = Box::new(settings.clone());
         let PartitionSettings { engine, mut journal, consensus, helper, .. } = settings;
         // A group of one that may have moved goes by its configuration instead: others may vote now.
@@ -76,9 +91,12 @@ impl Partition {
         let (files, cold) = (io.files(), settings.snapshots.cold_file());
         let mut spill = BlockingSpill::new(&*files, &cold, cold_file);
         let tables = (&mut *engine, &mut spill);
-        // A state that the log does not fit is not loaded again.
-        let mut replayed = replay(tables, &journal, id, &start, (committed, settled), &damages)
-            .inspect_err(|_| snapshots.drop_checkpoint(&*files))?;
+        let mut replayed =
+            replay(tables, &journal, id, &start, (committed, settled), &damages).inspect_err(|_| {
+                // Rows of it are damaged, or the log does not fit it.
+                *has_dropped_checkpoint = snapshots.status().has_loaded_checkpoint;
+                snapshots.drop_checkpoint(&*files);
+            })?;
         let cold_file = spill.into_file();
         if is_forced {
             let members = MemberSet::of(&[consensus.node.get()]).expect("one");
