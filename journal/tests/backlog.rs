@@ -49,5 +49,6 @@ fn entries_that_were_truncated_are_not_read_from_memory() {
     let kept = driver.journal.handle().reader().next().unwrap().expect("it is there").header;
     let (chain, next_position) = (Some(kept.checksum), kept.next_position().expect("sound"));
     driver.journal.truncate_after(LogPosition { index: 1, chain, term: 1, next_position });
+    driver.durable = 1;
     assert_eq!(operations_for(&mut driver, &disk, 50, 700), 0);
 }

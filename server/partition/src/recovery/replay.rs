@@ -1,4 +1,4 @@
-//! Reads the log at the start of a replica: its terms and its end for consensus, and what is known to be committed into the tables.
+//! Reads the log at the start of a replica: its terms and its end for consensus, and what is committed into the tables.
 
 use std::collections::VecDeque;
 

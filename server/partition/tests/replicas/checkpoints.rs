@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use tidemill_partition::snapshot::CheckpointSettings;
 
-use super::cold_rows::{complete_all, create, instance_of, jobs, partition, variables_of};
+use super::cold_rows::{complete, complete_all, create, instance_of, jobs, partition, variables_of};
 use super::jobs::deploy;
 use super::members::{decide, until_arrived};
 use super::world::{Course, QUIET, World};
@@ -175,6 +175,18 @@ fn a_start_does_without_a_damaged_checkpoint() {
     assert!(!has_loaded_checkpoint(&world, 0));
     complete_all(&mut world);
     assert!(jobs(&world).is_empty());
+}
+
+#[test]
+fn a_start_loads_the_snapshot_when_the_log_needs_damaged_rows_of_the_checkpoint() {
+    let mut world = filled(93, 1);
+    let (checkpoints, waiting) = (paths(&world, ".checkpoint"), jobs(&world));
+    complete(&mut world, &waiting[..1]);
+    assert_eq!(paths(&world, ".checkpoint"), checkpoints, "that is in the log alone");
+    corrupt(&world, ".rows");
+    restart(&mut world, 1);
+    assert!(!has_loaded_checkpoint(&world, 0));
+    assert_eq!(jobs(&world), waiting[1..]);
 }
 
 /// They are read when they are needed. Then the process ends, and the next start has all rows from snapshot and log.

@@ -66,7 +66,11 @@ pub fn instance_of(world: &mut World, job: i64) -> i64 {
 
 /// Changes the note of each instance, whose job ends with it.
 pub fn complete_all(world: &mut World) {
-    for some in jobs(world).chunks(30) {
+    complete(world, &jobs(world));
+}
+
+pub fn complete(world: &mut World, jobs: &[i64]) {
+    for some in jobs.chunks(30) {
         for job in some {
             let variables = note(b'z');
             let value = encoded(&JobValue { variables: Document(&variables), ..JobValue::default() });

@@ -15,8 +15,9 @@
 //! and the snapshots have everything that is in the file.
 //!
 //! Invariants
-//! - A range that is copied has one part with all of its rows in memory, which have not changed. What looks for a row that is not in memory, or for all rows of a scope,
-//!   ends with [`MissingRows`] if the range has a part on the disk.
+//! - A range that is copied has one part with all of its rows in memory, which have not changed.
+//! - What looks for a row that is not in memory, or for all rows of a scope, ends with [`MissingRows`] if the range has a part
+//!   on the disk.
 //! - A row changes in memory only. Rows that an uncommitted entry has changed do not leave, so undo never needs the disk.
 //! - The bytes in a segment never change. It is written again only when no part of it, no open snapshot and no checkpoint
 //!   needs it.
