@@ -24,6 +24,7 @@ use tidemill_core::io::BackendChoice;
 use tidemill_core::limits;
 use tidemill_gateway::{HandedSockets, PlacementSettings, RestAddress};
 use tidemill_model::encoding;
+use tidemill_partition::snapshot::CheckpointSettings;
 
 use crate::backup::StoreSettings;
 pub use cluster::ClusterConfig;
@@ -259,10 +260,14 @@ pub struct Settings {
     #[arg(long, env = "TIDEMILL_CONSOLE_HOST", value_name = "NAME,...", value_delimiter = ',', help_heading = SECURITY)]
     pub console_host: Option<Vec<String>>,
     /// Take a snapshot of a partition's state after so many bytes of its log: a start loads the newest snapshot and
-    /// replays the log behind it, so this bounds the time of a start. Under load a state that is larger than this is written
-    /// after as much log as its newest snapshot has bytes [default: 67108864, 64 MiB]
+    /// replays the log behind it, so this bounds the time of a start. A state that is larger than this is written less
+    /// often, and starts from checkpoints [default: 67108864, 64 MiB]
     #[arg(long, env = "TIDEMILL_SNAPSHOT_LOG_BYTES", value_name = "BYTES")]
     pub snapshot_log_bytes: Option<u64>,
+    /// Where many instances wait, take a checkpoint after so many times its size of log, 1 to 100. Less makes a start after
+    /// a crash quicker, and takes more of the processor and the disk until then [default: 8]
+    #[arg(long, env = "TIDEMILL_CHECKPOINT_LOG_FACTOR", value_name = "FACTOR")]
+    pub checkpoint_log_factor: Option<u64>,
     /// Keep at least so many bytes of each partition's log for readers of records (`tidemill records`), although
     /// snapshots cover it; while the disk is nearly full only what a start needs is kept. Older log is removed as
     /// snapshots are taken: a reader that is further behind is told the first position there is
@@ -360,6 +365,8 @@ pub struct Config {
     pub console_hosts: Vec<String>,
     /// Log bytes after which a snapshot is taken.
     pub snapshot_log_bytes: u64,
+    /// Log between two checkpoints, as a multiple of their size.
+    pub checkpoint_log_factor: u64,
     /// Log kept for readers of records; `None` takes the default for the disk.
     pub log_retention_bytes: Option<u64>,
     /// Memory that the broker may take, bytes.
@@ -552,6 +559,12 @@ impl Settings {
             let value = snapshot_log_bytes.to_string();
             return Err(ConfigError::OutOfRange { setting: "snapshot-log-bytes", value, range });
         }
+        let checkpoint_log_factor = self.checkpoint_log_factor.or(file.checkpoint_log_factor);
+        let checkpoint_log_factor = checkpoint_log_factor.unwrap_or(CheckpointSettings::USUAL.log_factor);
+        if !(1..=100).contains(&checkpoint_log_factor) {
+            let (value, range) = (checkpoint_log_factor.to_string(), "1 to 100".to_owned());
+            return Err(ConfigError::OutOfRange { setting: "checkpoint-log-factor", value, range });
+        }
         let placement = placement::resolve(&self, &file)?;
         let backup_key_file = self.backup_key_file.clone().or(file.backup_key_file.clone());
         let backup_store = self.backup_store.clone().or(file.backup_store.clone());
@@ -582,6 +595,7 @@ impl Settings {
             io: self.io.or(file.io).unwrap_or(IoChoice::Auto),
             may_lose,
             snapshot_log_bytes,
+            checkpoint_log_factor,
             log_retention_bytes: self.log_retention_bytes.or(file.log_retention_bytes),
             memory_bytes: memory::resolve(self.memory.or(file.memory))?,
             history,

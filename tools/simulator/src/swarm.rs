@@ -136,7 +136,7 @@ pub struct Swarm {
 
 /// Checkpoints of states of any size.
 const SMALL_CHECKPOINTS: CheckpointSettings =
-    CheckpointSettings { log_bytes: 8 << 10, copied_above: 0, percent_in_file: 0 };
+    CheckpointSettings { log_bytes: 8 << 10, log_factor: 0, copied_above: 0, percent_in_file: 0 };
 
 /// Default duration of the faults, seconds.
 pub const FAULTS_SECONDS: u64 = 60;

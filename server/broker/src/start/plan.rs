@@ -108,7 +108,10 @@ pub(super) fn settings(plan: &Plan, place: usize, partition: u32) -> PartitionSe
             retention_bytes: retention_bytes(plan),
             ahead: LoadAhead::default(),
             hot_bytes_max: plan.memory_share(HOT_ROWS_PART),
-            checkpoints: CheckpointSettings::USUAL,
+            checkpoints: CheckpointSettings {
+                log_factor: plan.config.checkpoint_log_factor,
+                ..CheckpointSettings::USUAL
+            },
         },
         helper: plan.helper.clone(),
         engine: EngineConfig {

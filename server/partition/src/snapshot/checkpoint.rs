@@ -34,8 +34,10 @@ const SMALL_FILE_BYTES: u64 = 256 << 20;
 /// When checkpoints are taken.
 #[derive(Clone, Copy, Debug)]
 pub struct CheckpointSettings {
-    /// After so many bytes of log, or twice as many as the last one had.
+    /// After so many bytes of log at least ...
     pub log_bytes: u64,
+    /// ... and after so many times the bytes of the last one. Each takes as long as there are rows in memory to look at.
+    pub log_factor: u64,
     /// Rows of instances that wait are written to the file of rows when there are more bytes of them in memory.
     pub copied_above: usize,
     /// A checkpoint has to leave out so many percent of a snapshot.
@@ -44,9 +46,10 @@ pub struct CheckpointSettings {
 
 impl CheckpointSettings {
     /// For brokers.
-    pub const USUAL: Self = Self { log_bytes: 32 << 20, copied_above: 64 << 20, percent_in_file: 50 };
+    pub const USUAL: Self =
+        Self { log_bytes: 32 << 20, log_factor: 8, copied_above: 64 << 20, percent_in_file: 50 };
     /// Without checkpoints.
-    pub const NONE: Self = Self { log_bytes: u64::MAX, copied_above: usize::MAX, percent_in_file: 50 };
+    pub const NONE: Self = Self { log_bytes: u64::MAX, copied_above: usize::MAX, ..Self::USUAL };
 }
 
 /// A checkpoint and its file of rows.

@@ -7,9 +7,9 @@ use tidemill_engine::Engine;
 use tidemill_journal::Journal;
 
 use super::assembling::Assembling;
-use super::checkpoint::{Checkpoint, LogBehind};
+use super::checkpoint::{Checkpoint, CheckpointSettings, LogBehind};
 use super::taking::{CheckpointParts, Ended, Taking};
-use super::{LOG_FACTOR, RETRY_NS, SnapshotPoint, Snapshots};
+use super::{RETRY_NS, SnapshotPoint, Snapshots};
 
 /// The checkpoints of one partition.
 #[derive(Default)]
@@ -49,10 +49,10 @@ impl Snapshots {
         let Checkpoints { kept, log_bytes_mark, is_wanted, not_before_ns, is_distrusted } = &self.checkpoints;
         let log_mark = i128::from(journal.status().content_bytes);
         let (last_index, last_bytes) = kept.as_ref().map_or((0, 0), |kept| (kept.index, kept.bytes));
-        let usual_bytes = self.settings.checkpoints.log_bytes;
+        let CheckpointSettings { log_bytes: usual_bytes, log_factor, .. } = self.settings.checkpoints;
         let is_due = *is_wanted
             || log_mark - log_bytes_mark
-                >= i128::from(usual_bytes.max(last_bytes.saturating_mul(LOG_FACTOR)));
+                >= i128::from(usual_bytes.max(last_bytes.saturating_mul(log_factor)));
         let rows = point.rows.filter(|_| is_due && !is_distrusted && now_ns >= *not_before_ns)?;
         let is_clear =
             !self.disk_full && self.is_clear() && self.assembling.as_ref().is_none_or(Assembling::has_opened);

@@ -72,7 +72,7 @@ use taking::{CheckpointParts, Ended, TAKING, Taking};
 
 /// After a snapshot that failed the next one waits so long, nanoseconds.
 const RETRY_NS: u64 = 10_000_000_000;
-/// Where there are checkpoints, the log between two of them, and between two snapshots, is so many times as long as they are.
+/// Where there are checkpoints, the log between two snapshots is so many times as long as they are.
 const LOG_FACTOR: u64 = 2;
 const REMOVING: u64 = 2;
 

@@ -3,8 +3,8 @@
 //! A look for rows without a copy visits all that are in memory. So it begins only when there are many new ones.
 
 /// A look begins when there are so many new rows, bytes, or this part of all.
-const NEW_BYTES_MIN: usize = 32 << 20;
-const NEW_PART: usize = 16;
+const NEW_BYTES_MIN: usize = 8 << 20;
+const NEW_PART: usize = 64;
 
 /// What is known of the rows in memory.
 #[derive(Default, Debug)]
@@ -56,10 +56,10 @@ mod tests {
         assert!(!copies.are_wanted(ABOVE, 0, ABOVE) && copies.are_wanted(ABOVE + 1, 0, ABOVE));
         assert!(copies.are_wanted(ABOVE + 1, 0, ABOVE), "it goes on");
         copies.end(100 << 20, 0);
-        assert!(!copies.are_wanted(130 << 20, 0, ABOVE) && copies.are_wanted(133 << 20, 0, ABOVE));
+        assert!(!copies.are_wanted(107 << 20, 0, ABOVE) && copies.are_wanted(109 << 20, 0, ABOVE));
         copies.end(2_000 << 20, 5);
-        assert!(!copies.are_wanted(2_100 << 20, 5, ABOVE), "a sixteenth is new");
-        assert!(copies.are_wanted(2_100 << 20, 60 << 20, ABOVE), "changed rows are new as well");
+        assert!(!copies.are_wanted(2_030 << 20, 5, ABOVE), "less than a 64th is new");
+        assert!(copies.are_wanted(2_030 << 20, 10 << 20, ABOVE), "changed rows are new as well");
         copies.end(2_000 << 20, 0);
         assert!(!copies.are_wanted(1_000 << 20, 0, ABOVE) && copies.are_wanted(1_070 << 20, 0, ABOVE));
     }
@@ -68,9 +68,9 @@ mod tests {
     fn rows_are_new_when_others_have_made_room_for_them() {
         let mut copies = Copies::default();
         copies.end(1_000 << 20, 0);
-        copies.note_room(60 << 20);
-        assert!(!copies.are_wanted(1_000 << 20, 0, 64 << 20));
         copies.note_room(10 << 20);
+        assert!(!copies.are_wanted(1_000 << 20, 0, 64 << 20));
+        copies.note_room(6 << 20);
         assert!(copies.are_wanted(1_000 << 20, 0, 64 << 20));
     }
 }

@@ -12,7 +12,12 @@ use super::world::{Course, QUIET, World};
 /// A snapshot after as much log as 40 instances write, and a checkpoint after a fifth of that.
 const QUICK: Course = Course {
     log_bytes: 64 << 10,
-    checkpoints: CheckpointSettings { log_bytes: 12 << 10, copied_above: 0, percent_in_file: 50 },
+    checkpoints: CheckpointSettings {
+        log_bytes: 12 << 10,
+        log_factor: 1,
+        copied_above: 0,
+        percent_in_file: 50,
+    },
     ..QUIET
 };
 
