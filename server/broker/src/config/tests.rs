@@ -55,6 +55,8 @@ fn unusable_settings_are_named() {
     assert!(error.to_string().contains("partitoins"), "{error}");
     let error = Settings { partitions: Some(0), ..Settings::default() }.resolve().unwrap_err();
     assert_eq!(error.to_string(), "partitions is 0, but has to be between 1 and 4095");
+    let error = Settings { checkpoint_log_factor: Some(0), ..Settings::default() }.resolve().unwrap_err();
+    assert_eq!(error.to_string(), "checkpoint-log-factor is 0, but has to be 1 to 100");
 }
 
 /// What people's editors and habits make of the file.
