@@ -5,13 +5,14 @@
 
 Each instance waits at a task and has 580 bytes of variables. At each size both brokers complete other instances in turn.
 Then the full one is killed under that load and started again, several times. A size like 10500000:2G is reached and measured
-after a start with --memory 2G. Ten million take 60 GB of disk in --folder.
+after a start with --memory 2G. Ten million take 50 GB of disk in --folder.
 """
 from __future__ import annotations
 
 import argparse
 import http.client
 import json
+import os
 import pathlib
 import random
 import shlex
@@ -44,10 +45,11 @@ PROCESS = """<?xml version="1.0" encoding="UTF-8"?>
 """
 
 
-def answers(address: str, method: str, path: str, body: object = None) -> bool:
+def answers(address: str, path: str, body: object) -> bool:
+    """Whether a request is carried out."""
     connection = http.client.HTTPConnection(address, timeout=START_SECONDS_MAX)
     try:
-        connection.request(method, path, body and json.dumps(body), {"content-type": "application/json"})
+        connection.request("POST", path, json.dumps(body), {"content-type": "application/json"})
         return connection.getresponse().status == 200
     except (OSError, http.client.HTTPException):
         return False
@@ -100,15 +102,21 @@ class Waiting(LoadedBroker):
                 time.sleep(0.02)
             return time.monotonic() - began
 
-        first = seconds_until(lambda: answers(self.rest, "POST", "/v2/process-instances", {"processDefinitionId": "waiting"}))
-        return first, seconds_until(lambda: answers(self.http, "GET", "/health/ready"))
+        first = seconds_until(lambda: answers(self.rest, "/v2/process-instances", {"processDefinitionId": "waiting"}))
+        return first, seconds_until(self.serves_all)
+
+    def serves_all(self) -> bool:
+        status = subprocess.run([self.tool, "status", "--json", "--address", self.address], capture_output=True, text=True,
+                                env={**os.environ, "TIDEMILL_HTTP_ADDRESS": self.http})
+        partitions = json.loads(status.stdout)["partitions"] if status.returncode == 0 else []
+        return bool(partitions) and all(partition["health"] == "HEALTHY" for partition in partitions)
 
     def limit_memory(self, memory: str) -> None:
         """Starts it again with this budget."""
         self.end()
         self.command = [*self.first_command, "--memory", memory]
         process = self.launch()
-        in_turn.until(lambda: answers(self.http, "GET", "/health/ready"), self.name, process, START_SECONDS_MAX)
+        in_turn.until(self.serves_all, self.name, process, START_SECONDS_MAX)
 
     def disk_gb(self) -> float:
         sizes = subprocess.run(["du", "-sb", self.data_dir], capture_output=True, text=True).stdout
