@@ -117,7 +117,10 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     #[cfg(feature = "sabotage")]
     if let Some(name) = &arguments.sabotage {
         return match failures.first() {
-            Some(seed) => Ok(output::line(&format!("{name}: found by seed {seed}"))),
+            Some(seed) => {
+                output::line(&format!("{name}: found by seed {seed}"));
+                Ok(())
+            }
             None => Err(CliError::Other(format!("{name}: not found within {} seeds", plans.len()))),
         };
     }
