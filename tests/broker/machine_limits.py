@@ -73,7 +73,7 @@ def with_locked_memory(kib):
 
 
 def little_locked_memory(kib, shards):
-    """Rings that do not all fit: every shard is portable, and a line says what to raise."""
+    """Rings that do not all fit: every shard is portable, and a line says what to raise. Some kernels let all fit."""
     if os.geteuid():
         raise Skipped("only root can give the capability up")
     broker = Broker(flags=["--shards", str(shards)])
@@ -81,11 +81,12 @@ def little_locked_memory(kib, shards):
     with broker, Client(broker.grpc) as client:
         health = json.loads(broker.get("/health")[1])
         line = next((line for line in broker.log().splitlines() if "locked memory" in line), "")
+        client.deploy("straight")
         if health["io"] == "uring":
-            raise Skipped("this kernel does not count rings as locked memory")
+            expect(not line, f"it runs on io_uring, and says: {line}")
+            return "this kernel does not count rings as locked memory: all shards have one"
         expect(health["io"] == "portable", f"/health says {health}")
         expect("ulimit -l" in line and f"of {shards} shards" in line, f"no line says what to raise: {broker.log()}")
-        client.deploy("straight")
         return line.split("WARN")[-1].strip()
 
 

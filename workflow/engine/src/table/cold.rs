@@ -127,6 +127,8 @@ pub(super) struct BatchPart {
     pub(super) idle_since: u64,
     /// Whether it has all rows of the range that are in memory.
     pub(super) is_whole: bool,
+    /// The parts of the range that were cold. If one comes back meanwhile, memory has more rows than this one.
+    pub(super) cold_count: usize,
 }
 
 impl ColdBatch {
@@ -161,7 +163,7 @@ impl ColdBatch {
     pub(super) fn add(
         &mut self,
         range: KeyRange,
-        idle_since: u64,
+        (idle_since, cold_count): (u64, usize),
         copy: impl FnOnce(&mut Self) -> bool,
     ) -> bool {
         let offset = self.bytes.len();
@@ -172,7 +174,7 @@ impl ColdBatch {
         }
         let length = (self.bytes.len() - offset) as u32;
         assert!(length > 0, "a range in memory has rows");
-        self.parts.push(BatchPart { range, offset: offset as u32, length, idle_since, is_whole });
+        self.parts.push(BatchPart { range, offset: offset as u32, length, idle_since, is_whole, cold_count });
         self.ranges.insert(range);
         true
     }

@@ -52,7 +52,7 @@ impl StagedRows {
         while let Some(StagedRow { range, .. }) = self.rows.get(self.next).copied() {
             let together = self.rows[self.next..].iter().take_while(|row| row.range == range);
             let mut taken_count = 0;
-            let has_room = batch.add(range, 0, |batch| {
+            let has_room = batch.add(range, (0, 0), |batch| {
                 together.map(|row| self.bytes_of(row)).all(|row| {
                     let fits = batch.push_encoded(row);
                     taken_count += usize::from(fits);

@@ -503,6 +503,7 @@ mod tests {
             length: 10,
             idle_since: 0,
             is_whole: true,
+            cold_count: 0,
         };
         segments.end(id, vec![Part::new(&part, &[0; 10], 1, PartState::Copied, 0)]);
         id.0

@@ -110,8 +110,9 @@ pub trait SpillingState: Registry {
             }
             let bytes = batch.bytes_of(part);
             // A copy has all rows of its range.
+            let is_whole = part.is_whole && self.undo().cold.of_range(part.range).count() == part.cold_count;
             let state = match search_for {
-                SearchFor::Copies if part.is_whole => PartState::Copied,
+                SearchFor::Copies if is_whole => PartState::Copied,
                 _ => PartState::Cold,
             };
             if state == PartState::Cold {
@@ -258,6 +259,7 @@ fn search_from<S: Registry + ?Sized>(
                 SearchFor::Room => position.idle_since,
                 SearchFor::Copies => position.idle_since.max(released.saturating_sub(RECENT_ENTRIES)),
             };
+            let known = || (idle_since, state.undo().cold.of_range(range).count());
             if undo.last_change(range) > idle_since {
                 position.spared_count += 1;
             } else if is_copied {
@@ -266,7 +268,7 @@ fn search_from<S: Registry + ?Sized>(
                 if free_bytes >= SLICE_BYTES {
                     return ColdSearch::More;
                 }
-            } else if batch.add(range, idle_since, |batch| copy_range(state, range, batch)) {
+            } else if batch.add(range, known(), |batch| copy_range(state, range, batch)) {
                 position.taken_count += 1;
                 if batch.bytes().len() >= full_bytes {
                     return ColdSearch::More;

@@ -170,6 +170,32 @@ fn what_can_be_undone_or_was_just_changed_stays_in_memory() {
 }
 
 #[test]
+fn a_copy_does_not_stand_for_rows_that_came_back_while_it_was_written() {
+    let mut state = State::new();
+    state.undo.begin_entry(1);
+    state.rows.put_bytes(&mut state.undo, 1, b"cold");
+    state.undo.release(1);
+    let mut spilled = Spilled::default();
+    spilled.spill(&mut state);
+    // Another table has nothing of the range on the disk.
+    state.undo.begin_entry(2);
+    state.sorted.put_bytes(&mut state.undo, (2, 3), b"new");
+    state.undo.release(2);
+    let (digest, mut batch) = (state.digest(), ColdBatch::default());
+    while state.search_cold(&mut batch, SearchFor::Copies) == ColdSearch::More {}
+    let segment = spilled.write(&mut state, &batch);
+    spilled.thaw_around(&mut state, 1);
+    state.freeze(segment, &batch, SearchFor::Copies);
+    assert!(
+        !state.undo.cold.is_copied(KeyRange::of(1)),
+        "a checkpoint would leave out the row that came back"
+    );
+    spilled.spill(&mut state);
+    spilled.thaw_all(&mut state);
+    assert_eq!((state.rows.get(&1), state.digest()), (Some(b"cold".as_slice()), digest));
+}
+
+#[test]
 fn space_is_used_again() {
     let mut state = filled(0..2_000);
     let mut spilled = Spilled::default();
