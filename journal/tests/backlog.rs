@@ -2,10 +2,18 @@
 
 use std::path::Path;
 
+use tidemill_core::io::Io;
 use tidemill_core::io::sim::SimDisk;
-use tidemill_journal::{Journal, LogPosition};
+use tidemill_journal::{Journal, LogHold, LogPosition};
 
 use crate::common::{Driver, assert_same, options, read_all, records_of};
+
+/// An empty log, and the hold of a consumer that does not follow it yet.
+fn held_log(io: &mut dyn Io) -> (Driver<'_>, LogHold) {
+    let (journal, _) = Journal::open(io, Path::new("log"), options()).unwrap();
+    let hold = journal.handle().hold(1, u64::MAX, false);
+    (Driver::new(io, journal), hold)
+}
 
 /// Writes so many blocks of one entry, and returns the operations of the disk that reading them takes.
 fn operations_for(driver: &mut Driver<'_>, disk: &SimDisk, count: u64, bytes: usize) -> u64 {
@@ -23,9 +31,7 @@ fn operations_for(driver: &mut Driver<'_>, disk: &SimDisk, count: u64, bytes: us
 fn what_a_follower_has_not_read_stays_in_memory_up_to_a_bound() {
     let disk = SimDisk::new(1);
     let mut io = disk.io(16);
-    let (journal, _) = Journal::open(&mut io, Path::new("log"), options()).unwrap();
-    let mut driver = Driver::new(&mut io, journal);
-    let hold = driver.journal.handle().hold(1, u64::MAX, false);
+    let (mut driver, hold) = held_log(&mut io);
     assert!(operations_for(&mut driver, &disk, 100, 500) > 0, "nobody follows yet");
     hold.read_on_from(101);
     assert_eq!(operations_for(&mut driver, &disk, 100, 500), 0);
@@ -41,9 +47,7 @@ fn what_a_follower_has_not_read_stays_in_memory_up_to_a_bound() {
 fn entries_that_were_truncated_are_not_read_from_memory() {
     let disk = SimDisk::new(2);
     let mut io = disk.io(16);
-    let (journal, _) = Journal::open(&mut io, Path::new("log"), options()).unwrap();
-    let mut driver = Driver::new(&mut io, journal);
-    let hold = driver.journal.handle().hold(1, u64::MAX, false);
+    let (mut driver, hold) = held_log(&mut io);
     hold.read_on_from(1);
     operations_for(&mut driver, &disk, 50, 500);
     let kept = driver.journal.handle().reader().next().unwrap().expect("it is there").header;
