@@ -208,16 +208,23 @@ async fn idle_connections_make_room_for_new_clients() {
 #[tokio::test]
 async fn a_crowd_of_uploads_leaves_room_for_others() {
     let world = World::start(Setup { client_count_max: 14, ..Default::default() });
-    let upload = b"POST /v2/deployments HTTP/1.1\r\nhost: x\r\ncontent-length: 100\r\n\r\nx";
-    let mut crowd = Vec::new();
+    let upload =
+        b"POST /v2/deployments HTTP/1.1\r\nhost: x\r\ncontent-type: multipart/form-data; boundary=b\r\n\
+                   content-length: 100\r\nexpect: 100-continue\r\n\r\n";
+    let (mut crowd, mut refused_count) = (Vec::new(), 0);
     for _ in 0..40 {
         let mut client = TcpStream::connect(world.gateway.rest_address().unwrap()).await.unwrap();
         // One that was closed at once cannot send.
         let _ = client.write_all(upload).await;
+        // Until its request is read it counts as idle, and would give way to the next one.
+        let mut status = [0; 12];
+        match client.read_exact(&mut status).await {
+            Ok(_) => assert_eq!(&status, b"HTTP/1.1 100"),
+            Err(_) => refused_count += 1,
+        }
         crowd.push(client);
     }
-    let refused = crowd.last_mut().unwrap().read(&mut [0]).await;
-    assert!(matches!(refused, Ok(0) | Err(_)), "the last one finds no room");
+    assert_eq!(refused_count, 40 - 12, "a seventh of the room is not for them");
     assert!(world.client().await.topology(TopologyRequest {}).await.is_ok());
     let mut probe = TcpStream::connect(world.gateway.metrics_address().unwrap()).await.unwrap();
     probe.write_all(b"GET /health HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n").await.unwrap();
