@@ -11,8 +11,17 @@ const DAY_MS: i64 = 24 * 3600 * 1000;
 const PACE_BYTES: i64 = 384 << 10;
 /// A pause lets so many seconds of that gather.
 const PACE_SECONDS_MAX: i64 = 10;
+/// Counting an instance takes processor time as well: so many of them take as much of the pace as one summary. The more
+/// instances end, the fewer rows are written.
+const COUNTED_PER_SUMMARY: i64 = 3;
+/// Counting alone is ahead of the pace from here on: a peak.
+const PEAK_BELOW: i64 = -PACE_BYTES * 5 / 4;
+/// However long a peak lasts, it is over soon after its end.
+const PACE_LEFT_MIN: i64 = -PACE_BYTES * 2;
 /// One of so many instances is kept like a remarkable one, chosen by the root of its calls: whole trees stay together.
 const SAMPLE_OF: u64 = 100;
+/// The same in a peak, whose samples would otherwise take the space that failures need.
+const PEAK_SAMPLE_OF: u64 = 10 * SAMPLE_OF;
 
 /// How much is kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -69,7 +78,8 @@ impl Budget {
     pub fn decide(&mut self, instance: &Instance, now_ms: i64) -> Level {
         self.refill(now_ms);
         let summary_bytes = Instance::own_bytes() as i64;
-        let is_wanted = instance.is_remarkable != 0 || is_sample(instance.root);
+        let sample_of = if self.pace_left < PEAK_BELOW { PEAK_SAMPLE_OF } else { SAMPLE_OF };
+        let is_wanted = instance.is_remarkable != 0 || is_sample(instance.root, sample_of);
         let level = match self.left {
             left if is_wanted && left > -self.day_bytes => Level::Full,
             left if left > self.hour_bytes() / 2 && self.pace_left > 0 => Level::Full,
@@ -82,15 +92,16 @@ impl Budget {
             Level::Counts => 0,
         };
         self.left -= bytes;
-        self.pace_left -= if is_wanted { 0 } else { bytes };
+        let paced = if is_wanted { 0 } else { bytes.max(summary_bytes / COUNTED_PER_SUMMARY) };
+        self.pace_left = (self.pace_left - paced).max(PACE_LEFT_MIN);
         level
     }
 }
 
-fn is_sample(root: i64) -> bool {
+fn is_sample(root: i64, of: u64) -> bool {
     // Keys of instances are not spread evenly.
     let mixed = (root as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    (mixed >> 32).is_multiple_of(SAMPLE_OF)
+    (mixed >> 32).is_multiple_of(of)
 }
 
 #[cfg(test)]
@@ -124,5 +135,29 @@ mod tests {
         assert_eq!(run(50, 7200, 1 << 30, 1), [0, 0, 50 * 7200], "remarkable ones are kept");
         let storm = run(2_000, 200, 100 << 20, 1);
         assert!(storm[2] * 1_000 < 150 << 20, "but even a storm of them has its bound: {storm:?}");
+    }
+
+    /// How many instances of each level end in a second, once a rate has lasted for a while.
+    fn steady(per_second: i64) -> [i64; 3] {
+        let (before, after) = (run(per_second, 20, 1 << 40, 0), run(per_second, 40, 1 << 40, 0));
+        [0, 1, 2].map(|level| (after[level] - before[level]) / 20)
+    }
+
+    #[test]
+    fn the_more_instances_end_the_fewer_rows_are_written() {
+        let [calm, busy, peak] = [2_000, 5_000, 20_000].map(steady);
+        assert_eq!(calm[0], 0, "each has a summary at least");
+        assert!((800..1_200).contains(&busy[1]) && (40..60).contains(&busy[2]), "{busy:?}");
+        assert!(peak[1] == 0 && (10..30).contains(&peak[2]), "{peak:?}");
+        assert_eq!(run(20_000, 5, 1 << 40, 1), [0, 0, 100_000], "remarkable ones are kept in a peak");
+    }
+
+    #[test]
+    fn a_long_peak_is_over_three_seconds_after_its_end() {
+        let mut budget = Budget::new(1 << 40);
+        let instance = Instance { key: 1, root: 1, bytes: 1_000, ..Instance::default() };
+        let levels: Vec<Level> = (0..2_000_000).map(|at| budget.decide(&instance, 1_000 + at / 20)).collect();
+        assert_eq!(levels.last(), Some(&Level::Counts));
+        assert_eq!(budget.decide(&instance, budget.as_of_ms + 3_000), Level::Full);
     }
 }
