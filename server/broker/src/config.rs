@@ -261,7 +261,7 @@ pub struct Settings {
     pub console_host: Option<Vec<String>>,
     /// Take a snapshot of a partition's state after so many bytes of its log: a start loads the newest snapshot and
     /// replays the log behind it, so this bounds the time of a start. A state that is larger than this is written less
-    /// often, and starts from checkpoints [default: 67108864, 64 MiB]
+    /// often; where most of it is instances that wait, it starts from checkpoints [default: 67108864, 64 MiB]
     #[arg(long, env = "TIDEMILL_SNAPSHOT_LOG_BYTES", value_name = "BYTES")]
     pub snapshot_log_bytes: Option<u64>,
     /// Where many instances wait, take a checkpoint after so many times its size of log, 1 to 100. Less makes a start after

@@ -17,7 +17,7 @@ use tidemill_record::value::Value;
 const INTERVAL_NS: u64 = 1_000_000_000;
 /// ... and while waiting jobs are being counted.
 const INTERVAL_COUNTING_NS: u64 = 25_000_000;
-/// Waiting jobs of a partition that are counted in one look: some 10 ns each.
+/// Waiting jobs of a partition that are counted in one look. Of a run of one type only the ends are read.
 const COUNTED_IN_LOOK_MAX: usize = 5_000;
 /// Process definitions whose instances are added up in one look.
 const DEFINITIONS_IN_LOOK_MAX: usize = 5_000;
@@ -245,6 +245,15 @@ const SHOWN_TABLE_BYTES: usize = 1 << 20;
 const WAITING: &str = "tidemill_waiting_jobs";
 const WAITING_SECONDS: &str = "tidemill_waiting_jobs_seconds";
 
+/// Cuts a run of keys of jobs where their type changes.
+fn by_type(mut run: &[(u128, i64)]) -> impl Iterator<Item = &[(u128, i64)]> {
+    std::iter::from_fn(move || {
+        let (first, last) = (run.first()?.0, run.last()?.0);
+        let count = if first == last { run.len() } else { run.partition_point(|key| key.0 == first) };
+        run.split_off(..count)
+    })
+}
+
 impl WaitingJobs {
     /// Goes on counting; `true` when there is more.
     fn look(&mut self, partition: &mut Partition, place: (&Registry, &JobTypes), now_ns: u64) -> bool {
@@ -270,8 +279,12 @@ impl WaitingJobs {
     fn count(&mut self, state: &State, label: impl Fn(&str) -> Box<str>) -> Result<bool, i64> {
         let from = self.next.take().unwrap_or((0, i64::MIN));
         let mut current: Option<(u128, Box<str>)> = None;
-        let mut keys = state.activatable.range_from(from);
-        for (job_type, key) in keys.by_ref().take(COUNTED_IN_LOOK_MAX) {
+        let runs = state.activatable.runs_from(from).flat_map(by_type);
+        let mut left_count = COUNTED_IN_LOOK_MAX;
+        for run in runs {
+            let (job_type, key) = run[0];
+            let taken = run.len().min(left_count);
+            let count = taken as i64;
             let label = match &current {
                 Some((known, label)) if *known == job_type => label,
                 _ => {
@@ -285,13 +298,17 @@ impl WaitingJobs {
             };
             match self.counted.get_mut(label) {
                 Some(waiting) => {
-                    (waiting.count, waiting.oldest) = (waiting.count + 1, waiting.oldest.min(key));
+                    (waiting.count, waiting.oldest) = (waiting.count + count, waiting.oldest.min(key));
                 }
-                None => drop(self.counted.insert(label.clone(), Waiting { count: 1, oldest: key })),
+                None => drop(self.counted.insert(label.clone(), Waiting { count, oldest: key })),
             }
+            if let Some(next) = run.get(taken) {
+                self.next = Some(*next);
+                return Ok(false);
+            }
+            left_count -= taken;
         }
-        self.next = keys.next();
-        Ok(self.next.is_none())
+        Ok(true)
     }
 
     /// Shows what was counted, and begins anew.

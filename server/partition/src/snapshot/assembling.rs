@@ -1,4 +1,4 @@
-//! A snapshot that the helper thread makes out of a checkpoint (`assembly.rs`), as the shard sees it.
+//! A snapshot that a helper thread makes out of a checkpoint (`assembly.rs`), as the shard sees it.
 //!
 //! The tables are not read for it, so later checkpoints go on meanwhile. However long it takes, the next start has little log
 //! to replay.
@@ -59,7 +59,7 @@ impl Assembling {
             let is_cancelled = self.is_cancelled;
             let step =
                 move || if is_cancelled { assembly.give_up(Ended::Failed(None)) } else { assembly.step() };
-            (self.task, self.step_ns) = (Some(helper.run(io.waker(), step)), now_ns);
+            (self.task, self.step_ns) = (Some(helper.run_behind(io.waker(), step)), now_ns);
         }
         let stepped = self.task.as_ref()?.poll()?;
         (self.task, self.has_opened) = (None, true);

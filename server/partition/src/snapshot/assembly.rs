@@ -1,4 +1,4 @@
-//! Makes a snapshot out of a checkpoint and the file of rows, one small step at a time. Blocking: for the helper thread.
+//! Makes a snapshot out of a checkpoint and the file of rows, one small step at a time. Blocking: for a helper thread.
 //!
 //! ```text
 //! open ─▶ rows of the checkpoint ─▶ the parts that it lists ─▶ fdatasync ─▶ proof ─▶ rename ─▶ fsync directory
@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use tidemill_core::io::{AlignedBuffer, BLOCK_BYTES, File, Files, IoError, OpenOptions};
 use tidemill_engine::StateCheck;
-use tidemill_engine::table::{ListedSegment, ListedSegments, LoadError, SEGMENT_BYTES};
+use tidemill_engine::table::{ListedSegment, ListedSegments, LoadError, SEGMENT_BYTES, unpack_rows};
 use tidemill_journal::Identity;
 
 use super::SnapshotSettings;
@@ -68,8 +68,7 @@ struct Found {
 impl Sink for Found {
     fn rows(&mut self, slice: &[u8]) -> Result<(), LoadError> {
         assert!(self.rows.is_empty(), "the rows before were written");
-        self.rows.extend_from_slice(slice);
-        Ok(())
+        unpack_rows(slice, &mut self.rows)
     }
 
     fn sums(&mut self, _body: &[u8]) -> Result<(), LoadError> {

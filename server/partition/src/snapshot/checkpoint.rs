@@ -36,7 +36,7 @@ const SMALL_FILE_BYTES: u64 = 256 << 20;
 pub struct CheckpointSettings {
     /// After so many bytes of log at least ...
     pub log_bytes: u64,
-    /// ... and after so many times the bytes of the last one. Each takes as long as there are rows in memory to look at.
+    /// ... and after so many times the bytes of the last one. Each takes as long as it is large.
     pub log_factor: u64,
     /// Rows of instances that wait are written to the file of rows when there are more bytes of them in memory.
     pub copied_above: usize,
@@ -47,7 +47,7 @@ pub struct CheckpointSettings {
 impl CheckpointSettings {
     /// For brokers.
     pub const USUAL: Self =
-        Self { log_bytes: 32 << 20, log_factor: 8, copied_above: 64 << 20, percent_in_file: 50 };
+        Self { log_bytes: 48 << 20, log_factor: 8, copied_above: 64 << 20, percent_in_file: 50 };
     /// Without checkpoints.
     pub const NONE: Self = Self { log_bytes: u64::MAX, copied_above: usize::MAX, ..Self::USUAL };
 }

@@ -1,19 +1,24 @@
-//! Blocking work off the shard: one thread for all partitions, in the order asked for. The simulator does it at once.
+//! Blocking work off the shard: two threads for all partitions, each in the order asked for. The simulator does it at once.
 
 use std::sync::{Arc, mpsc};
 
+use tidemill_core::background::give_way;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::io::Waker;
 use tidemill_core::shard::spawn_pinned;
 
 type Job = Box<dyn FnOnce() + Send>;
+type Jobs = mpsc::SyncSender<Job>;
 
 /// Jobs that may wait: a few of each partition.
 const WAITING_COUNT_MAX: usize = 1024;
 
-/// Runs blocking work. Clones share the thread.
+/// Runs blocking work. Clones share the threads.
 #[derive(Clone)]
-pub struct Helper(Option<mpsc::SyncSender<Job>>);
+pub struct Helper {
+    usual: Option<Jobs>,
+    behind: Option<Jobs>,
+}
 
 /// Work that the helper does.
 pub struct Task<T> {
@@ -34,23 +39,52 @@ impl<T> Task<T> {
     }
 }
 
+/// Starts a thread that calls `begin` and then does jobs, until nobody can send one.
+fn start_thread(name: &str, begin: fn()) -> Result<Jobs, Fatal> {
+    let (sender, receiver) = mpsc::sync_channel::<Job>(WAITING_COUNT_MAX);
+    let thread = spawn_pinned(name, None, move |_| {
+        begin();
+        receiver.into_iter().for_each(|job| job());
+        Ok(())
+    });
+    thread.map(|_| sender).map_err(|error| Fatal::new(ExitCode::Machine, error))
+}
+
+/// Hands `work` to a thread, or does it at once without one.
+fn run_on<T: Send + 'static>(
+    thread: Option<&Jobs>,
+    waker: Waker,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Task<T> {
+    let (sender, result) = mpsc::channel();
+    let task = Task { result, busy: Arc::default() };
+    let busy = Arc::clone(&task.busy);
+    let job: Job = Box::new(move || {
+        // The receiver may be gone.
+        let _ = sender.send(work());
+        drop(busy);
+        waker.wake();
+    });
+    match thread {
+        Some(thread) => assert!(thread.try_send(job).is_ok(), "a partition asks for one thing at a time"),
+        None => job(),
+    }
+    task
+}
+
 impl Helper {
-    /// Starts the thread; call it on a thread that is not pinned. It ends with the last clone.
+    /// Starts the threads; call it on a thread that is not pinned. They end with the last clone.
     ///
     /// # Errors
     /// No thread to be had.
     pub fn start() -> Result<Self, Fatal> {
-        let (sender, receiver) = mpsc::sync_channel::<Job>(WAITING_COUNT_MAX);
-        let thread = spawn_pinned("helper", None, move |_| {
-            receiver.into_iter().for_each(|job| job());
-            Ok(())
-        });
-        thread.map(|_| Self(Some(sender))).map_err(|error| Fatal::new(ExitCode::Machine, error))
+        let (usual, behind) = (start_thread("helper", || ())?, start_thread("helper-behind", give_way)?);
+        Ok(Self { usual: Some(usual), behind: Some(behind) })
     }
 
     /// Does all work at once, on the calling thread.
     pub fn inline() -> Self {
-        Self(None)
+        Self { usual: None, behind: None }
     }
 
     /// Hands `work` to the helper; `waker` wakes the shard when it is done.
@@ -58,19 +92,15 @@ impl Helper {
     /// # Panics
     /// When more waits than partitions can ask for.
     pub fn run<T: Send + 'static>(&self, waker: Waker, work: impl FnOnce() -> T + Send + 'static) -> Task<T> {
-        let (sender, result) = mpsc::channel();
-        let task = Task { result, busy: Arc::default() };
-        let busy = Arc::clone(&task.busy);
-        let job: Job = Box::new(move || {
-            // The receiver may be gone.
-            let _ = sender.send(work());
-            drop(busy);
-            waker.wake();
-        });
-        match &self.0 {
-            Some(thread) => assert!(thread.try_send(job).is_ok(), "a partition asks for one thing at a time"),
-            None => job(),
-        }
-        task
+        run_on(self.usual.as_ref(), waker, work)
+    }
+
+    /// The same for work that nobody waits for: on a busy core, shards and gateway threads go first.
+    pub fn run_behind<T: Send + 'static>(
+        &self,
+        waker: Waker,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Task<T> {
+        run_on(self.behind.as_ref(), waker, work)
     }
 }

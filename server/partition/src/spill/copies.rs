@@ -1,37 +1,49 @@
 //! When rows in memory get copies on the disk, for the next start.
 //!
-//! A look for rows without a copy visits all that are in memory. So it begins only when there are many new ones.
+//! A look for rows without a copy ends with a segment that is not full. So it begins when there are many new ones, and once
+//! behind each checkpoint: rows that were too young at the last look would else be in all later checkpoints.
 
 /// A look begins when there are so many new rows, bytes, or this part of all.
-const NEW_BYTES_MIN: usize = 8 << 20;
-const NEW_PART: usize = 64;
+const NEW_BYTES_MIN: usize = 4 << 20;
+const NEW_PART: usize = 1_024;
+
+/// How the tables stand.
+#[derive(Clone, Copy, Default, Debug)]
+pub(super) struct RowUse {
+    /// The memory of rows that may be copied, bytes.
+    pub(super) bytes: usize,
+    /// The bytes of all copies that were ever outdated.
+    pub(super) outdated_bytes: u64,
+    /// Snapshots and checkpoints that have begun.
+    pub(super) snapshot_count: u32,
+}
 
 /// What is known of the rows in memory.
 #[derive(Default, Debug)]
 pub(super) struct Copies {
     is_looking: bool,
-    /// The bytes of rows that were in memory after the last look, and of copies that were outdated then.
-    known_bytes: usize,
-    known_outdated: u64,
+    /// After the last look.
+    known: RowUse,
 }
 
 impl Copies {
-    /// Whether rows are to be copied now: there are so many bytes of them in memory, and of copies that are outdated.
-    pub(super) fn are_wanted(&mut self, bytes: usize, outdated: u64, above: usize) -> bool {
-        if bytes <= above {
+    /// Whether rows are to be copied now. None are while they take no more than `above` bytes.
+    pub(super) fn are_wanted(&mut self, now: RowUse, above: usize) -> bool {
+        if now.bytes <= above {
             self.is_looking = false;
             return false;
         }
-        self.known_bytes = self.known_bytes.min(bytes);
-        let changed = usize::try_from(outdated.saturating_sub(self.known_outdated)).unwrap_or(usize::MAX);
-        let new = (bytes - self.known_bytes).saturating_add(changed);
-        self.is_looking |= new > NEW_BYTES_MIN.min(above).max(bytes / NEW_PART);
+        self.known.bytes = self.known.bytes.min(now.bytes);
+        let changed = usize::try_from(now.outdated_bytes.saturating_sub(self.known.outdated_bytes));
+        let new = (now.bytes - self.known.bytes).saturating_add(changed.unwrap_or(usize::MAX));
+        self.is_looking |= new > NEW_BYTES_MIN.min(above).max(now.bytes / NEW_PART);
+        self.is_looking |= now.snapshot_count != self.known.snapshot_count;
         self.is_looking
     }
 
     /// So many bytes of rows have left memory: those that take their places are new.
     pub(super) fn note_room(&mut self, bytes: usize) {
-        self.known_bytes = self.known_bytes.saturating_sub(bytes);
+        self.known.bytes = self.known.bytes.saturating_sub(bytes);
     }
 
     /// Whether a look goes on.
@@ -40,8 +52,8 @@ impl Copies {
     }
 
     /// All rows have been looked at.
-    pub(super) fn end(&mut self, bytes: usize, outdated: u64) {
-        *self = Self { is_looking: false, known_bytes: bytes, known_outdated: outdated };
+    pub(super) fn end(&mut self, known: RowUse) {
+        *self = Self { is_looking: false, known };
     }
 }
 
@@ -49,28 +61,43 @@ impl Copies {
 mod tests {
     use super::*;
 
+    const ABOVE: usize = 64 << 20;
+
+    fn of_mib(mib: usize) -> RowUse {
+        RowUse { bytes: mib << 20, ..RowUse::default() }
+    }
+
     #[test]
     fn a_look_begins_when_many_rows_are_new_and_lasts_until_all_were_seen() {
-        const ABOVE: usize = 64 << 20;
         let mut copies = Copies::default();
-        assert!(!copies.are_wanted(ABOVE, 0, ABOVE) && copies.are_wanted(ABOVE + 1, 0, ABOVE));
-        assert!(copies.are_wanted(ABOVE + 1, 0, ABOVE), "it goes on");
-        copies.end(100 << 20, 0);
-        assert!(!copies.are_wanted(107 << 20, 0, ABOVE) && copies.are_wanted(109 << 20, 0, ABOVE));
-        copies.end(2_000 << 20, 5);
-        assert!(!copies.are_wanted(2_030 << 20, 5, ABOVE), "less than a 64th is new");
-        assert!(copies.are_wanted(2_030 << 20, 10 << 20, ABOVE), "changed rows are new as well");
-        copies.end(2_000 << 20, 0);
-        assert!(!copies.are_wanted(1_000 << 20, 0, ABOVE) && copies.are_wanted(1_070 << 20, 0, ABOVE));
+        assert!(!copies.are_wanted(of_mib(64), ABOVE) && copies.are_wanted(of_mib(65), ABOVE));
+        assert!(copies.are_wanted(of_mib(65), ABOVE), "it goes on");
+        copies.end(of_mib(100));
+        assert!(!copies.are_wanted(of_mib(103), ABOVE) && copies.are_wanted(of_mib(105), ABOVE));
+        copies.end(of_mib(20_000));
+        assert!(!copies.are_wanted(of_mib(20_015), ABOVE), "a small part is new");
+        let changed = RowUse { outdated_bytes: 10 << 20, ..of_mib(20_015) };
+        assert!(copies.are_wanted(changed, ABOVE), "changed rows are new as well");
+        copies.end(of_mib(2_000));
+        assert!(!copies.are_wanted(of_mib(1_000), ABOVE) && copies.are_wanted(of_mib(1_005), ABOVE));
     }
 
     #[test]
     fn rows_are_new_when_others_have_made_room_for_them() {
         let mut copies = Copies::default();
-        copies.end(1_000 << 20, 0);
-        copies.note_room(10 << 20);
-        assert!(!copies.are_wanted(1_000 << 20, 0, 64 << 20));
-        copies.note_room(6 << 20);
-        assert!(copies.are_wanted(1_000 << 20, 0, 64 << 20));
+        copies.end(of_mib(1_000));
+        copies.note_room(3 << 20);
+        assert!(!copies.are_wanted(of_mib(1_000), ABOVE));
+        copies.note_room(2 << 20);
+        assert!(copies.are_wanted(of_mib(1_000), ABOVE));
+    }
+
+    #[test]
+    fn one_look_follows_each_checkpoint() {
+        let (mut copies, behind) = (Copies::default(), RowUse { snapshot_count: 1, ..of_mib(1_000) });
+        copies.end(of_mib(1_000));
+        assert!(copies.are_wanted(behind, ABOVE));
+        copies.end(behind);
+        assert!(!copies.are_wanted(behind, ABOVE));
     }
 }

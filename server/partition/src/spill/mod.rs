@@ -37,7 +37,7 @@ pub use cold_file::ColdFileSettings;
 pub(crate) use cold_file::{BlockingSpill, ROWS_SUFFIX, open_rows};
 pub(crate) use waiting::{WaitingCommand, WaitingWork, Work};
 
-use copies::Copies;
+use copies::{Copies, RowUse};
 use reads::{Purpose, Read, Reads};
 
 /// After a failed write no rows leave memory for so long, ns.
@@ -170,6 +170,7 @@ impl Spill {
     /// Takes the next steps: reads what is missed, and lets rows leave memory.
     pub(crate) fn drive(&mut self, io: &mut dyn Io, engine: &mut Engine, now_ns: u64) {
         let mut spilling = engine.spilling();
+        spilling.note_outdated();
         if !self.reads.has_segment()
             && !spilling.has_saved_rows()
             && let Some(range) = spilling.wanted_segment()
@@ -186,12 +187,11 @@ impl Spill {
 
     /// What rows are to be written for, if there are too many in memory.
     fn wanted(&mut self, spilling: &Spilling<'_>) -> Option<SearchFor> {
-        let bytes = spilling.spillable_bytes();
-        if bytes > self.hot_bytes_max {
+        let now = row_use(spilling);
+        if now.bytes > self.hot_bytes_max {
             return Some(SearchFor::Room);
         }
-        let (_, outdated) = spilling.file_use();
-        self.copies.are_wanted(bytes, outdated, self.settings.copied_above).then_some(SearchFor::Copies)
+        self.copies.are_wanted(now, self.settings.copied_above).then_some(SearchFor::Copies)
     }
 
     fn may_write(&self, now_ns: u64) -> bool {
@@ -214,7 +214,7 @@ impl Spill {
         match found {
             ColdSearch::More => return,
             ColdSearch::Full => {}
-            ColdSearch::Ended => self.copies.end(spilling.spillable_bytes(), spilling.file_use().1),
+            ColdSearch::Ended => self.copies.end(row_use(&spilling)),
         }
         if self.batch.is_empty() {
             self.not_before_ns = now_ns + REST_NS;
@@ -339,6 +339,11 @@ impl Spill {
         let spills = wants_out && is_patient && can_go_on && !self.is_disk_full;
         spills.then_some(self.not_before_ns).into_iter().chain(self.waiting.has_ready().then_some(0)).min()
     }
+}
+
+fn row_use(spilling: &Spilling<'_>) -> RowUse {
+    let (bytes, (_, outdated_bytes)) = (spilling.spillable_bytes(), spilling.file_use());
+    RowUse { bytes, outdated_bytes, snapshot_count: spilling.snapshot_count() }
 }
 
 /// The bytes that a read has brought.

@@ -50,6 +50,16 @@ impl Spilling<'_> {
         self.0.spillable_bytes()
     }
 
+    /// Tells the tables which of their rows have lost their copies. Call it once a turn: then each call has little to do.
+    pub fn note_outdated(&mut self) {
+        self.0.note_outdated();
+    }
+
+    /// The number of snapshots and checkpoints that have begun.
+    pub fn snapshot_count(&self) -> u32 {
+        self.0.undo.snapshot_count()
+    }
+
     /// Adds rows to the batch until it is full or a limited number of places was visited. They stay in memory until
     /// [`Self::freeze`]. For room those leave at once that are on the disk already.
     pub fn search(&mut self, batch: &mut ColdBatch, search_for: SearchFor) -> ColdSearch {

@@ -66,7 +66,7 @@ pub trait AnyTable: SpillingTable {
     fn sums(&self) -> TableSums;
 
     /// Begins a snapshot. [`AnyTable::snapshot_slice`] will return each current row once. Rows that change before that
-    /// are added to the saved rows of `Undo`. Those in the ranges that are left out are not returned.
+    /// are added to the saved rows of `Undo`. A checkpoint has ranges that are left out, maybe none.
     fn begin_snapshot(&mut self, left_out: Option<&Arc<RangeSet>>);
 
     /// The hash of a row in the digest; `None` if the bytes are not a row of this table.

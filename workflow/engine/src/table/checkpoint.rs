@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! sums         version u32 | table count u32 | tables: number u16 | rows u64 | bytes u64 | digest 64 x u64
-//! rows         as in a snapshot
+//! rows         as in a snapshot, but the keys of ordered sets are packed (packed.rs)
 //! segments     the places of the other rows (listed.rs)
 //! ```
 //!
@@ -13,9 +13,9 @@ use super::cold::ColdUse;
 use super::key_range::{KeyRange, RangeSet};
 use super::listed::ListedSegments;
 use super::segments::ColdSegments;
-use super::{Digest, LoadError, Registry, SnapshotLoader, SnapshotStep, TableId};
+use super::{Digest, LoadError, Registry, SnapshotLoader, SnapshotStep, SpillingState, TableId, unpack_rows};
 
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 
 /// Takes bytes from the front.
 pub(super) fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
@@ -60,10 +60,11 @@ impl TableSums {
 }
 
 /// A state that can be written as a checkpoint.
-pub trait CheckpointState: Registry {
+pub trait CheckpointState: SpillingState {
     /// Begins a checkpoint of the state after entry `entry_index`, like a snapshot, and appends its sums. Its slices have the
     /// rows without a copy in the file. [`Self::checkpoint_parts`] has the places of the others.
     fn begin_checkpoint(&mut self, entry_index: u64, out: &mut Vec<u8>) {
+        self.note_outdated();
         self.begin_reading(entry_index, true);
         let spilling = &self.undo().spilling;
         out.extend_from_slice(&VERSION.to_le_bytes());
@@ -104,6 +105,8 @@ impl<S: Registry> CheckpointState for S {}
 #[derive(Debug)]
 pub struct CheckpointLoader<S> {
     rows: SnapshotLoader<S>,
+    /// The last slice, as a snapshot has it.
+    unpacked: Vec<u8>,
     sums: Vec<(TableId, TableSums)>,
     listed: ListedSegments,
     segments: ColdSegments,
@@ -125,6 +128,7 @@ impl<S: Registry + Default> CheckpointLoader<S> {
         let is_own = tables.iter().map(|(id, _)| id).eq(&own.undo().spilling) && sums.is_empty();
         is_own.then(|| Self {
             rows: SnapshotLoader::default(),
+            unpacked: Vec::new(),
             sums: tables,
             listed: ListedSegments::default(),
             segments: ColdSegments::default(),
@@ -136,7 +140,9 @@ impl<S: Registry + Default> CheckpointLoader<S> {
     /// # Errors
     /// [`LoadError`] if the slice is malformed or does not match the tables of this version.
     pub fn take_rows(&mut self, slice: &[u8]) -> Result<(), LoadError> {
-        self.rows.take(slice)
+        self.unpacked.clear();
+        unpack_rows(slice, &mut self.unpacked)?;
+        self.rows.take(&self.unpacked)
     }
 
     /// Loads the places of other rows. `None` if they are malformed.

@@ -10,8 +10,10 @@ use super::hash::hash_bytes;
 use super::index::{Index, Linked, NONE};
 use super::key::{Key, KeyBytes, sort_keys};
 use super::key_range::{ColdRanges, KeyRange, RangeLookup, RangeSet};
+use super::newest::NewestKeys;
 use super::pool::Pool;
 use super::slab::{BLOCK_BYTES_MAX, RowLocation, Slab};
+use super::slot_set::SlotSet;
 use super::tree::Tree;
 use super::{AnyTable, Digest, MemoryUse, TableId, Undo};
 use std::sync::Arc;
@@ -69,14 +71,17 @@ struct SnapshotRange {
 pub struct Table<K> {
     id: TableId,
     index: Index,
+    newest: NewestKeys,
     slots: Pool<Slot<K>>,
     slab: Slab,
     order: Option<Tree<K>>,
     digest: Digest,
     snapshot: u32,
     snapshot_range: Option<SnapshotRange>,
-    /// The open snapshot does not write rows of these ranges.
+    /// The open checkpoint does not write rows of these ranges.
     left_out: Option<Arc<RangeSet>>,
+    /// The slots of all rows without a copy on the disk. Only they are visited for checkpoints and for further copies.
+    uncopied: SlotSet,
     /// The bytes of all rows and their keys, also of those on the disk.
     content_bytes: usize,
     /// Rows that are on the disk.
@@ -117,6 +122,7 @@ impl<K: Key> Table<K> {
         Self {
             id,
             index: Index::default(),
+            newest: NewestKeys::coarse(),
             slots: Pool::new(),
             slab: Slab::new(),
             order: None,
@@ -124,6 +130,7 @@ impl<K: Key> Table<K> {
             snapshot: 0,
             snapshot_range: None,
             left_out: None,
+            uncopied: SlotSet::default(),
             content_bytes: 0,
             cold: ColdRanges::default(),
         }
@@ -136,13 +143,13 @@ impl<K: Key> Table<K> {
 
     /// Creates an empty table whose rows may leave memory in ranges of keys. Its keys are numbers.
     pub fn spilling(id: TableId) -> Self {
-        Self { cold: ColdRanges::of_spilling::<K>(), ..Self::new(id) }
+        Self { cold: ColdRanges::of_spilling::<K>(), newest: NewestKeys::fine(), ..Self::new(id) }
     }
 
     /// Creates an empty table whose rows may leave memory in ranges of keys, and whose keys can be scanned in order as far as
     /// they begin with the same number.
     pub fn ordered_spilling(id: TableId) -> Self {
-        Self { cold: ColdRanges::of_spilling::<K>(), ..Self::ordered(id) }
+        Self { order: Some(Tree::default()), ..Self::spilling(id) }
     }
 
     /// The number of rows.
@@ -267,7 +274,7 @@ impl<K: Key> Table<K> {
     }
 
     fn find_hashed(&self, key: &K, key_hash: u64) -> Option<u32> {
-        self.index.find(&self.slots, key_hash as u32, |slot| slot.key == *key)
+        self.index.find(&self.slots, key_hash as u32, self.newest.may_have(key), |slot| slot.key == *key)
     }
 
     #[inline]
@@ -320,7 +327,11 @@ impl<K: Key> Table<K> {
     fn store(&mut self, key: K, key_hash: u64, row_hash: u64, row: &[u8]) -> u32 {
         let location = self.slab.insert(row);
         let (hash, snapshot) = (key_hash as u32, self.snapshot);
-        self.slots.insert(Slot { key, hash, next: NONE, location: Some(location), row_hash, snapshot })
+        let slot =
+            self.slots.insert(Slot { key, hash, next: NONE, location: Some(location), row_hash, snapshot });
+        self.uncopied.insert(slot);
+        self.newest.note(&key);
+        slot
     }
 
     /// Adds a new slot to the index and the order.
@@ -345,6 +356,7 @@ impl<K: Key> Table<K> {
         let key = slot.key;
         let location = slot.location.take().expect("an indexed slot has a row");
         self.slots.remove(number);
+        self.uncopied.remove(number);
         self.slab.remove(location);
         if let Some(order) = &mut self.order {
             assert!(order.remove(&key), "every row's key is in the order");
@@ -377,7 +389,7 @@ impl<K: Key> AnyTable for Table<K> {
         MemoryUse {
             used: parts.iter().map(|(used, _)| used).sum(),
             rows: self.slab.bytes().0,
-            allocated: parts.iter().map(|(_, allocated)| allocated).sum(),
+            allocated: parts.iter().map(|(_, allocated)| allocated).sum::<usize>() + self.uncopied.bytes(),
         }
     }
 
@@ -404,10 +416,14 @@ impl<K: Key> AnyTable for Table<K> {
 
     fn snapshot_slice(&mut self, max_bytes: usize, out: &mut Vec<u8>) -> bool {
         let Some(mut snapshot_range) = self.snapshot_range else { return true };
-        let stop =
-            snapshot_range.end_slot.min(snapshot_range.next_slot.saturating_add(VISITED_IN_SLICE_MAX as u32));
         let mut left_out = RangeLookup::new(self.left_out.as_deref());
-        while out.len() < max_bytes && snapshot_range.next_slot < stop {
+        for _ in 0..VISITED_IN_SLICE_MAX {
+            if self.left_out.is_some() {
+                snapshot_range.next_slot = self.uncopied.skip_absent(snapshot_range.next_slot);
+            }
+            if out.len() >= max_bytes || snapshot_range.next_slot >= snapshot_range.end_slot {
+                break;
+            }
             let slot = self.slots.get(snapshot_range.next_slot);
             let location =
                 slot.location.filter(|_| slot.snapshot != self.snapshot && !left_out.has_key(&slot.key));

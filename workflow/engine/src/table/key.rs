@@ -57,6 +57,12 @@ impl KeyBytes {
     pub(super) fn as_slice(&self) -> &[u8] {
         &self.bytes[..self.length]
     }
+
+    /// Its first eight bytes as a number, which does not go down from a key to a larger one.
+    #[inline]
+    pub(super) fn first_word(&self) -> u64 {
+        u64::from_be_bytes(*self.bytes.first_chunk().expect("the longest key has more"))
+    }
 }
 
 macro_rules! integer_keys {

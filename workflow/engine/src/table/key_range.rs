@@ -7,9 +7,12 @@ use std::panic::resume_unwind;
 
 use super::cold::{ColdUse, MissingRows};
 use super::key::{KEY_BYTES_MAX, Key, KeyBytes};
+use super::tree::Tree;
 
 /// The binary logarithm of the number of keys in a range. An instance with one task takes about eight keys.
 const SHIFT: u32 = 6;
+/// Going through the keys of fewer ranges is quicker than a search for the first one behind them.
+const FAR_RANGES: u32 = 4;
 /// The bytes of the number with which the keys of these tables begin.
 pub(super) const NUMBER_BYTES: usize = i64::BYTES;
 
@@ -41,6 +44,13 @@ impl KeyRange {
         let mut bytes = [0; KEY_BYTES_MAX];
         number.write(&mut bytes[..NUMBER_BYTES]);
         K::read(&bytes[..K::BYTES])
+    }
+
+    /// Its keys in a tree, in order.
+    pub(super) fn keys_in<K: Key>(self, tree: &Tree<K>) -> impl Iterator<Item = K> {
+        let (first, last) = self.numbers().into_inner();
+        let end = last.checked_add(1).map(Self::first_key::<K>);
+        tree.range_from(Self::first_key(first)).take_while(move |key| end.is_none_or(|end| *key < end))
     }
 
     /// The number of its word in a [`RangeSet`].
@@ -137,6 +147,10 @@ impl<'a> RangeLookup<'a> {
         Self { known: (0, ranges.map_or(0, |ranges| ranges.word(0))), ranges }
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.ranges.is_none()
+    }
+
     /// Whether the range of a key is in the set.
     #[inline]
     pub fn has_key<K: Key>(&mut self, key: &K) -> bool {
@@ -146,6 +160,15 @@ impl<'a> RangeLookup<'a> {
             self.known = (range.word(), ranges.word(range.word()));
         }
         self.known.1 & range.bit() != 0
+    }
+
+    /// For a key that [`Self::has_key`] has just found: a key many ranges later, with only ranges of the set before it.
+    pub fn far_behind<K: Key>(&self, key: &K) -> Option<K> {
+        let range = KeyRange::of_key(KeyBytes::of(key).as_slice());
+        assert!(self.known.0 == range.word() && self.known.1 & range.bit() != 0, "it was just found");
+        let count = (self.known.1 >> range.bit().trailing_zeros()).trailing_ones();
+        let last = KeyRange(range.0 + i64::from(count - 1));
+        (count >= FAR_RANGES).then(|| KeyRange::first_key(*last.numbers().start()))
     }
 }
 

@@ -11,7 +11,7 @@ use super::checkpoint::take;
 use super::cold::DamagedRows;
 use super::key_range::KeyRange;
 use super::segments::{CLASS_COUNT, Part, PartState, Segment, class_bytes};
-use super::spilling::part_hash;
+use super::spilling::checked_rows;
 
 /// Appends a segment with the parts that count.
 pub(super) fn put_segment(segment: &Segment, out: &mut Vec<u8>) {
@@ -45,10 +45,7 @@ impl ListedSegment {
 
     /// The rows of each part, out of the bytes of the segment.
     pub fn rows<'a>(&self, segment: &'a [u8]) -> impl Iterator<Item = Result<&'a [u8], DamagedRows>> {
-        self.parts.iter().map(move |part| {
-            let rows = segment.get(part.offset as usize..(part.offset + part.length) as usize);
-            rows.filter(|rows| part_hash(rows) == part.hash).ok_or(DamagedRows)
-        })
+        self.parts.iter().map(move |part| checked_rows(segment, part.offset, part.length, part.hash))
     }
 }
 

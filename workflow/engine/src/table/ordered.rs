@@ -6,13 +6,20 @@ use super::cold::{ColdBatch, ColdUse};
 use super::hash::hash_bytes;
 use super::key::{Key, KeyBytes, sort_keys};
 use super::key_range::{ColdRanges, KeyRange, RangeLookup, RangeSet};
-use super::snapshot::put_row;
+use super::packed::put_packed;
+use super::snapshot::{HEADER_BYTES, put_row};
 use super::spilling::SpillingTable;
 use super::tree::Tree;
 use super::{AnyTable, Digest, MemoryUse, TableId, Undo};
 use std::sync::Arc;
 
 const KEY_SEED: u64 = 0x6f72_6465_7265_6421;
+/// A search in a tree takes as long as a visit to so many keys.
+const VISITS_OF_SEARCH: usize = 128;
+/// The most keys that a slice has.
+const KEYS_IN_SLICE_MAX: usize = 2_048;
+/// About what a packed key takes.
+const PACKED_BYTES: usize = 4;
 
 /// An ordered set of keys without rows.
 #[derive(Debug)]
@@ -23,7 +30,7 @@ pub struct Ordered<K> {
     snapshot: SnapshotPosition<K>,
     /// Keys that were added after the open snapshot began and that it has not reached. It must not contain them.
     added: Tree<K>,
-    /// The open snapshot does not write keys of these ranges.
+    /// The open checkpoint does not write keys of these ranges.
     left_out: Option<Arc<RangeSet>>,
     /// Keys of a snapshot that is being loaded.
     loaded: Vec<K>,
@@ -36,8 +43,8 @@ pub struct Ordered<K> {
 enum SnapshotPosition<K> {
     None,
     Begun,
-    /// All keys up to this one were written.
-    Until(K),
+    /// All keys before this one were written.
+    From(K),
 }
 
 impl<K: Key> Ordered<K> {
@@ -103,6 +110,12 @@ impl<K: Key> Ordered<K> {
         self.tree.range_from(from)
     }
 
+    /// The keys from `from` on in runs of neighbors, in a set whose keys stay in memory. No run is empty.
+    pub fn runs_from(&self, from: K) -> impl Iterator<Item = &[K]> + '_ {
+        assert!(!self.cold.spills(), "some keys may be on the disk");
+        self.tree.runs_from(from)
+    }
+
     /// The keys from `from` on that are in memory.
     pub fn range_of_hot(&self, from: K) -> impl Iterator<Item = K> + '_ {
         self.tree.range_from(from)
@@ -141,7 +154,7 @@ impl<K: Key> Ordered<K> {
         match &self.snapshot {
             SnapshotPosition::None => false,
             SnapshotPosition::Begun => true,
-            SnapshotPosition::Until(last) => key > last,
+            SnapshotPosition::From(next) => key >= next,
         }
     }
 
@@ -190,6 +203,44 @@ impl<K: Key> Ordered<K> {
         }
         is_there
     }
+
+    /// Up to `count_max` keys of the open snapshot from `first` on, and where the next ones begin.
+    fn next_keys(&mut self, first: K, count_max: usize) -> (Vec<K>, Option<K>) {
+        let mut keys = Vec::with_capacity(count_max);
+        let next = self.gather(first, count_max, &mut keys);
+        let mut added = Vec::new();
+        while let Some(key) = self.added.first().filter(|key| next.is_none_or(|next| *key < next)) {
+            self.added.remove(&key);
+            added.push(key);
+        }
+        if !added.is_empty() {
+            keys.retain(|key| added.binary_search(key).is_err());
+        }
+        (keys, next)
+    }
+
+    /// Adds keys that are not left out. Returns the first one that it has not looked at.
+    fn gather(&self, first: K, count_max: usize, keys: &mut Vec<K>) -> Option<K> {
+        let mut left_out = RangeLookup::new(self.left_out.as_deref());
+        let (mut runs, mut visited) = (self.tree.runs_from(first), 0);
+        loop {
+            let run = runs.next()?;
+            let room = if visited < VISITED_IN_SLICE_MAX { count_max - keys.len() } else { 0 };
+            let (taken, rest) = run.split_at(run.len().min(room));
+            match left_out.is_empty() {
+                true => keys.extend_from_slice(taken),
+                false => keys.extend(taken.iter().filter(|key| !left_out.has_key(*key))),
+            }
+            if let Some(next) = rest.first() {
+                return Some(*next);
+            }
+            visited += run.len();
+            let last = run.last().filter(|last| left_out.has_key(*last));
+            if let Some(far) = last.and_then(|last| left_out.far_behind(last)) {
+                (runs, visited) = (self.tree.runs_from(far), visited + VISITS_OF_SEARCH);
+            }
+        }
+    }
 }
 
 impl<K: Key> SpillingTable for Ordered<K> {
@@ -209,13 +260,17 @@ impl<K: Key> SpillingTable for Ordered<K> {
         None
     }
 
-    fn copy_range(&self, range: KeyRange, batch: &mut ColdBatch) -> bool {
-        let (first, last) = range.numbers().into_inner();
-        let keys = self.tree.range_from(KeyRange::first_key(first));
-        let end = last.checked_add(1).map(KeyRange::first_key::<K>);
-        let mut keys = keys.take_while(|key| end.is_none_or(|end| *key < end));
-        keys.all(|key| batch.push(self.id, &key, &[]))
+    fn skip_copied(&self, slot: u32) -> u32 {
+        slot
     }
+
+    fn copy_range(&self, range: KeyRange, batch: &mut ColdBatch) -> bool {
+        range.keys_in(&self.tree).all(|key| batch.push(self.id, &key, &[]))
+    }
+
+    fn note_copied(&mut self, _undo: &mut Undo, _key: &[u8]) {}
+
+    fn note_outdated(&mut self, _range: KeyRange) {}
 
     fn let_go(&mut self, undo: &mut Undo, key: &[u8], _row: &[u8]) {
         assert!(self.take(undo, K::read(key)), "the range has not changed");
@@ -299,21 +354,20 @@ impl<K: Key> AnyTable for Ordered<K> {
         let first = match self.snapshot {
             SnapshotPosition::None => return true,
             SnapshotPosition::Begun => self.tree.first(),
-            SnapshotPosition::Until(last) => self.tree.range_from(last).find(|key| *key > last),
+            SnapshotPosition::From(next) => Some(next),
         };
-        let mut left_out = RangeLookup::new(self.left_out.as_deref());
-        let keys = first.into_iter().flat_map(|first| self.tree.range_from(first));
-        for (visited, key) in keys.enumerate() {
-            if out.len() >= max_bytes || visited == VISITED_IN_SLICE_MAX {
-                return false;
-            }
-            if !self.added.remove(&key) && !left_out.has_key(&key) {
-                put_row(out, self.id, &key, &[]);
-            }
-            self.snapshot = SnapshotPosition::Until(key);
+        let key_bytes = if self.left_out.is_some() { PACKED_BYTES } else { HEADER_BYTES + K::BYTES };
+        let count_max = max_bytes.saturating_sub(out.len()).div_ceil(key_bytes).min(KEYS_IN_SLICE_MAX);
+        let (keys, next) = first.map(|first| self.next_keys(first, count_max)).unwrap_or_default();
+        match self.left_out {
+            Some(_) => put_packed(out, self.id, &keys),
+            None => keys.iter().for_each(|key| put_row(out, self.id, key, &[])),
         }
-        self.end_snapshot();
-        true
+        match next {
+            Some(next) => self.snapshot = SnapshotPosition::From(next),
+            None => self.end_snapshot(),
+        }
+        next.is_none()
     }
 
     fn end_snapshot(&mut self) {

@@ -110,11 +110,10 @@ pub trait Registry {
         *snapshot =
             SnapshotProgress { entry_index: Some(entry_index), table: 0, valid_index: Some(entry_index) };
         undo.cold.begin_snapshot(is_checkpoint);
-        let copied = undo.cold.copied();
-        let left_out = (is_checkpoint && !copied.is_empty()).then(|| Arc::new(copied.clone()));
+        let left_out = is_checkpoint.then(|| (Arc::new(undo.cold.copied().clone()), Arc::default()));
         for (id, _) in Self::TABLES {
             let (store, _) = self.store_mut(*id).expect("declared");
-            let left_out = left_out.as_ref().filter(|_| store.spills());
+            let left_out = left_out.as_ref().map(|(copied, none)| if store.spills() { copied } else { none });
             store.begin_snapshot(left_out);
         }
     }

@@ -108,6 +108,8 @@ pub struct ColdSegments {
     copied: RangeSet,
     /// The bytes of copies that counted once and do not any more.
     outdated_bytes: u64,
+    /// Ranges that have lost their copies since the tables were told last, which is once a turn.
+    outdated: Vec<KeyRange>,
 }
 
 pub(super) const fn class_bytes(class: usize) -> usize {
@@ -351,7 +353,13 @@ impl ColdSegments {
         self.outdated_bytes += u64::from(self.part(id, number).length);
         self.leave(id, number);
         self.copied.remove(range);
+        self.outdated.push(range);
         assert!(self.copy_of(range).is_none(), "a range has one copy");
+    }
+
+    /// Takes one of the ranges that have lost their copies.
+    pub(super) fn take_outdated(&mut self) -> Option<KeyRange> {
+        self.outdated.pop()
     }
 
     /// The copies in a segment do not count any more.

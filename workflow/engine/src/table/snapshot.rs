@@ -11,7 +11,7 @@ use super::key::{Key, KeyBytes};
 use super::{KEY_BYTES_MAX, Registry, TableDigest, TableId};
 use thiserror::Error;
 
-const HEADER_BYTES: usize = 2 + 1 + 4;
+pub(super) const HEADER_BYTES: usize = 2 + 1 + 4;
 
 /// The result of reading a slice of a snapshot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -59,12 +59,20 @@ pub enum LoadError {
     },
 }
 
+/// What stands before the key of a row.
+#[inline]
+pub(super) fn row_header(table: TableId, key_length: usize, row_length: usize) -> [u8; HEADER_BYTES] {
+    let mut header = [0; HEADER_BYTES];
+    header[..2].copy_from_slice(&table.0.to_le_bytes());
+    header[2] = key_length as u8;
+    header[3..].copy_from_slice(&(row_length as u32).to_le_bytes());
+    header
+}
+
 /// Appends a row to a slice.
 pub(super) fn put_row<K: Key>(out: &mut Vec<u8>, table: TableId, key: &K, row: &[u8]) {
     let key = KeyBytes::of(key);
-    out.extend_from_slice(&table.0.to_le_bytes());
-    out.push(key.as_slice().len() as u8);
-    out.extend_from_slice(&(row.len() as u32).to_le_bytes());
+    out.extend_from_slice(&row_header(table, K::BYTES, row.len()));
     out.extend_from_slice(key.as_slice());
     out.extend_from_slice(row);
 }

@@ -1,7 +1,8 @@
 //! How rows of a state are written to the disk in ranges of keys, leave memory, and come back.
 //!
 //! The search for rows that may be written goes round through the places of rows. A range that was changed since the last round
-//! stays, unless that would be most of them. So the search costs as much as there is in memory, however much is not.
+//! stays, unless that would be most of them. A search for room costs as much as there is in memory, and one for copies as
+//! much as there is without a copy.
 
 use super::any_table::VISITED_IN_SLICE_MAX;
 use super::checkpoint::TableSums;
@@ -11,8 +12,8 @@ use super::cold::{
 use super::hash::hash_bytes;
 use super::key_range::{KeyRange, RangeSet};
 use super::segments::{Part, PartState};
-use super::snapshot::SnapshotRows;
-use super::{Registry, TableId, Undo};
+use super::snapshot::{SnapshotRow, SnapshotRows};
+use super::{AnyTable, Registry, TableId, Undo};
 
 /// Rows that the last entries have changed are not copied: most of their instances end soon.
 const RECENT_ENTRIES: u64 = 4_096;
@@ -34,8 +35,17 @@ pub trait SpillingTable {
     /// The range of the row at a place.
     fn range_at(&self, slot: u32) -> Option<KeyRange>;
 
+    /// This place or a later one. No row before that one lacks a copy.
+    fn skip_copied(&self, slot: u32) -> u32;
+
     /// Adds the rows of a range to the batch. Returns false if they do not fit.
     fn copy_range(&self, range: KeyRange, batch: &mut ColdBatch) -> bool;
+
+    /// A row has a copy on the disk now.
+    fn note_copied(&mut self, undo: &mut Undo, key: &[u8]);
+
+    /// The rows of a range have no copy any more.
+    fn note_outdated(&mut self, range: KeyRange);
 
     /// Frees the memory of a row, which is on the disk now.
     fn let_go(&mut self, undo: &mut Undo, key: &[u8], row: &[u8]);
@@ -89,9 +99,17 @@ pub trait SpillingState: Registry {
         tables.map(|id| self.store(*id).expect("declared").memory().used).sum()
     }
 
+    /// Tells the tables which ranges have lost their copies. The table that changes a row does not know the others.
+    fn note_outdated(&mut self) {
+        while let Some(range) = self.parts_mut().0.cold.take_outdated() {
+            for_spilling(self, |table| table.note_outdated(range));
+        }
+    }
+
     /// Adds rows that are to be written to the batch until it is full or a limited number of places was visited. The rows
     /// stay in memory until [`Self::freeze`].
     fn search_cold(&mut self, batch: &mut ColdBatch, search_for: SearchFor) -> ColdSearch {
+        self.note_outdated();
         let mut position = self.undo().searches[search_for as usize];
         let found = search_from(self, &mut position, batch, search_for);
         self.parts_mut().0.searches[search_for as usize] = position;
@@ -115,8 +133,11 @@ pub trait SpillingState: Registry {
                 SearchFor::Copies if is_whole => PartState::Copied,
                 _ => PartState::Cold,
             };
-            if state == PartState::Cold {
-                let_go(self, bytes);
+            match state {
+                PartState::Copied => {
+                    for_rows(self, bytes, |table, undo, row| table.note_copied(undo, row.key))
+                }
+                _ => let_go(self, bytes),
             }
             let tables = tables_of(&self.undo().spilling, bytes);
             parts.push(Part::new(part, bytes, tables, state, self.undo().cold.snapshot_count()));
@@ -133,7 +154,9 @@ pub trait SpillingState: Registry {
         if !undo.cold.has(wanted) {
             return Ok(0);
         }
-        check(wanted, bytes)?;
+        if bytes.len() != wanted.length as usize || part_hash(bytes) != wanted.hash {
+            return Err(DamagedRows);
+        }
         if undo.cold.is_owed(wanted) {
             undo.saved.extend_from_slice(bytes);
         }
@@ -158,10 +181,7 @@ pub trait SpillingState: Registry {
 
     /// There is nothing of this range on the disk any more.
     fn forget_range(&mut self, range: KeyRange) {
-        for at in 0..self.undo().spilling.len() {
-            let id = self.undo().spilling[at];
-            self.store_mut(id).expect("declared").0.forget_range(range);
-        }
+        for_spilling(self, |table| table.forget_range(range));
     }
 
     /// Takes all rows in a segment back into memory, so that the segment can be written again.
@@ -188,10 +208,7 @@ pub trait SpillingState: Registry {
     fn give_segment(&mut self, segment: SegmentId, bytes: &[u8]) -> Result<(), DamagedRows> {
         let undo = self.parts_mut().0;
         let parts = undo.cold.of_segment(segment).filter(|part| undo.cold.is_owed(part));
-        let checked = parts.map(|part| {
-            let rows = bytes_of(&part, bytes)?;
-            check(&part, rows).map(|()| rows)
-        });
+        let checked = parts.map(|part| checked_rows(bytes, part.offset, part.length, part.hash));
         let rows: Vec<&[u8]> = checked.collect::<Result<_, _>>()?;
         rows.into_iter().for_each(|rows| undo.saved.extend_from_slice(rows));
         undo.cold.passed_in_snapshot(segment);
@@ -201,13 +218,30 @@ pub trait SpillingState: Registry {
 
 impl<S: Registry> SpillingState for S {}
 
-/// Frees the memory of these rows.
-fn let_go<S: Registry + ?Sized>(state: &mut S, rows: &[u8]) {
+/// Visits the tables whose rows may leave memory.
+fn for_spilling<S: Registry + ?Sized>(state: &mut S, visit: impl Fn(&mut dyn AnyTable)) {
+    for at in 0..state.undo().spilling.len() {
+        let id = state.undo().spilling[at];
+        visit(state.store_mut(id).expect("declared").0);
+    }
+}
+
+/// Visits these rows with their tables.
+fn for_rows<S: Registry + ?Sized>(
+    state: &mut S,
+    rows: &[u8],
+    visit: impl Fn(&mut dyn AnyTable, &mut Undo, SnapshotRow<'_>),
+) {
     for row in SnapshotRows::new(rows) {
         let row = row.expect("it was encoded here");
-        let (store, undo) = state.store_mut(row.table).expect("declared");
-        store.let_go(undo, row.key, row.row);
+        let (table, undo) = state.store_mut(row.table).expect("declared");
+        visit(table, undo, row);
     }
+}
+
+/// Frees the memory of these rows.
+fn let_go<S: Registry + ?Sized>(state: &mut S, rows: &[u8]) {
+    for_rows(state, rows, |table, undo, row| table.let_go(undo, row.key, row.row));
 }
 
 /// A copied range leaves memory. Returns the size of its rows.
@@ -247,6 +281,9 @@ fn search_from<S: Registry + ?Sized>(
             return position.end_round(released, batch.is_empty());
         };
         let table = state.store(*id).expect("declared");
+        if search_for == SearchFor::Copies {
+            position.slot = table.skip_copied(position.slot);
+        }
         if position.slot >= table.slot_count() {
             (position.table, position.slot) = (position.table + 1, 0);
             continue;
@@ -287,11 +324,17 @@ fn copy_range<S: Registry + ?Sized>(state: &S, range: KeyRange, batch: &mut Cold
     tables.all(|id| state.store(*id).expect("declared").copy_range(range, batch))
 }
 
-fn bytes_of<'a>(part: &WantedRows, segment: &'a [u8]) -> Result<&'a [u8], DamagedRows> {
-    segment.get(part.offset as usize..(part.offset + part.length) as usize).ok_or(DamagedRows)
+/// The rows of a part, out of the bytes of its segment.
+pub(super) fn checked_rows(
+    segment: &[u8],
+    offset: u32,
+    length: u32,
+    hash: u64,
+) -> Result<&[u8], DamagedRows> {
+    let rows = segment.get(offset as usize..(offset + length) as usize);
+    rows.filter(|rows| part_hash(rows) == hash).ok_or(DamagedRows)
 }
 
-fn check(part: &WantedRows, rows: &[u8]) -> Result<(), DamagedRows> {
-    let is_same = rows.len() == part.length as usize && part_hash(rows) == part.hash;
-    if is_same { Ok(()) } else { Err(DamagedRows) }
+fn bytes_of<'a>(part: &WantedRows, segment: &'a [u8]) -> Result<&'a [u8], DamagedRows> {
+    segment.get(part.offset as usize..(part.offset + part.length) as usize).ok_or(DamagedRows)
 }

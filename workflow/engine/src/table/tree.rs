@@ -133,6 +133,16 @@ impl<K: Key> Tree<K> {
         })
     }
 
+    /// The same, those of one leaf at a time. Going through many is several times quicker so.
+    pub fn runs_from(&self, from: K) -> impl Iterator<Item = &[K]> + '_ {
+        let (mut leaf, mut index) = self.seek(&from).unwrap_or((NONE, 0));
+        std::iter::from_fn(move || {
+            let node = (leaf != NONE).then(|| self.leaves.get(leaf))?;
+            leaf = node.next;
+            Some(&node.keys[std::mem::take(&mut index)..node.length])
+        })
+    }
+
     /// All keys in order.
     pub fn iter(&self) -> impl Iterator<Item = K> + '_ {
         self.first().into_iter().flat_map(|first| self.range_from(first))

@@ -296,6 +296,11 @@ impl Undo {
         (self.cold.live_bytes(), self.cold.outdated_bytes())
     }
 
+    /// The number of snapshots and checkpoints that have begun.
+    pub(crate) fn snapshot_count(&self) -> u32 {
+        self.cold.snapshot_count()
+    }
+
     /// The size of the file, bytes.
     pub(crate) fn cold_file_bytes(&self) -> u64 {
         self.cold.file_bytes()

@@ -6,6 +6,21 @@ use super::super::key_range::{KeyRange, NUMBER_BYTES, RangeSet};
 use super::super::spilling::SpillingTable;
 use super::{Digest, KEY_SEED, Key, KeyBytes, ROW_BYTES_MAX, Table, Undo, hash_bytes};
 
+impl<K: Key> Table<K> {
+    /// Visits the keys and slots of a range until `visit` returns false. Returns whether it has not.
+    fn all_in_range(&self, range: KeyRange, mut visit: impl FnMut(K, u32) -> bool) -> bool {
+        if self.index.len() == 0 {
+            return true;
+        }
+        let Some(order) = &self.order else {
+            assert_eq!(K::BYTES, NUMBER_BYTES, "keys with more parts have an order");
+            let mut keys = range.numbers().map(KeyRange::first_key::<K>);
+            return keys.all(|key| self.find_hot(&key).is_none_or(|slot| visit(key, slot)));
+        };
+        range.keys_in(order).all(|key| visit(key, self.find_hot(&key).expect("an ordered key has a row")))
+    }
+}
+
 impl<K: Key> SpillingTable for Table<K> {
     fn spills(&self) -> bool {
         self.cold.spills()
@@ -24,23 +39,30 @@ impl<K: Key> SpillingTable for Table<K> {
         slot.location.map(|_| KeyRange::of_key(KeyBytes::of(&slot.key).as_slice()))
     }
 
+    fn skip_copied(&self, slot: u32) -> u32 {
+        self.uncopied.skip_absent(slot)
+    }
+
     fn copy_range(&self, range: KeyRange, batch: &mut ColdBatch) -> bool {
-        if self.index.len() == 0 {
-            return true;
+        self.all_in_range(range, |key, slot| batch.push(self.id, &key, self.row_of(slot)))
+    }
+
+    fn note_copied(&mut self, undo: &mut Undo, key: &[u8]) {
+        let slot = self.find_hot(&K::read(key)).expect("the range has not changed");
+        // The open checkpoint will not visit it any more, and does not list the copy.
+        if self.left_out.is_some() {
+            self.save_for_snapshot(undo, slot);
         }
-        let mut push = |key: K, slot: u32| batch.push(self.id, &key, self.row_of(slot));
-        let Some(order) = &self.order else {
-            assert_eq!(K::BYTES, NUMBER_BYTES, "keys with more parts have an order");
-            let keys = range.numbers().map(KeyRange::first_key::<K>);
-            return keys
-                .filter_map(|key| Some((key, self.find_hot(&key)?)))
-                .all(|(key, slot)| push(key, slot));
-        };
-        let (first, last) = range.numbers().into_inner();
-        let keys = order.range_from(KeyRange::first_key(first));
-        let end = last.checked_add(1).map(KeyRange::first_key::<K>);
-        let mut keys = keys.take_while(|key| end.is_none_or(|end| *key < end));
-        keys.all(|key| push(key, self.find_hot(&key).expect("an ordered key has a row")))
+        self.uncopied.remove(slot);
+    }
+
+    fn note_outdated(&mut self, range: KeyRange) {
+        let mut uncopied = std::mem::take(&mut self.uncopied);
+        self.all_in_range(range, |_, slot| {
+            uncopied.insert(slot);
+            true
+        });
+        self.uncopied = uncopied;
     }
 
     fn let_go(&mut self, undo: &mut Undo, key: &[u8], row: &[u8]) {

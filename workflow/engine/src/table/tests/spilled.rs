@@ -3,8 +3,8 @@
 use super::random::Random;
 use super::registry::State;
 use crate::table::{
-    ColdBatch, ColdSearch, DamagedRows, KeyRange, MissingRows, Registry, SEGMENT_BYTES, SearchFor, SegmentId,
-    SnapshotLoader, SnapshotStep, SpillingState, WantedRows,
+    CheckpointLoader, CheckpointState, ColdBatch, ColdSearch, DamagedRows, KeyRange, MissingRows, Registry,
+    SEGMENT_BYTES, SearchFor, SegmentId, SnapshotLoader, SnapshotStep, SpillingState, WantedRows,
 };
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -241,6 +241,42 @@ fn damaged_rows_do_not_come_back() {
     *bytes.last_mut().unwrap() ^= 1;
     assert_eq!(state.give_segment(*segment, bytes), Err(DamagedRows));
     assert_eq!(state.thaw(&wanted, bytes), Err(DamagedRows));
+}
+
+/// Takes a checkpoint after an entry. Returns the slices of its rows, and its state with all rows in memory.
+fn checkpoint(state: &mut State, spilled: &Spilled, entry_index: u64) -> (Vec<Vec<u8>>, State) {
+    let (mut sums, mut slices, mut parts) = (Vec::new(), vec![Vec::new()], Vec::new());
+    state.begin_checkpoint(entry_index, &mut sums);
+    while state.snapshot_slice(usize::MAX, slices.last_mut().unwrap()) == SnapshotStep::More {
+        slices.push(Vec::new());
+    }
+    assert_eq!(state.checkpoint_parts(usize::MAX, &mut parts), SnapshotStep::Done);
+    state.end_checkpoint(true);
+    let mut loader = CheckpointLoader::<State>::new(&sums).unwrap();
+    slices.iter().for_each(|slice| loader.take_rows(slice).unwrap());
+    loader.take_parts(&parts).unwrap();
+    let mut loaded = *loader.finish().unwrap();
+    spilled.thaw_all(&mut loaded);
+    (slices, loaded)
+}
+
+#[test]
+fn rows_with_a_copy_are_not_visited_until_their_range_changes() {
+    let mut state = filled(0..50_000);
+    let mut spilled = Spilled::default();
+    spilled.write_all(&mut state, SearchFor::Copies);
+    assert_eq!(cold_count(&state), 0, "they are in memory as well");
+    let found = state.search_cold(&mut ColdBatch::default(), SearchFor::Copies);
+    assert_eq!(found, ColdSearch::Ended, "one slice passes over all of them");
+    assert_eq!(checkpoint(&mut state, &spilled, 1).0, [[0u8; 0]]);
+
+    state.undo.begin_entry(2);
+    state.due.remove(&mut state.undo, (30_000, 4));
+    state.undo.release(2);
+    let (slices, loaded) = checkpoint(&mut state, &spilled, 2);
+    assert!(slices.len() == 1 && (64 * 500..64 * 600).contains(&slices[0].len()), "the rows of one range");
+    assert!((0..50_000).all(|key| loaded.rows.get(&key) == state.rows.get(&key)));
+    assert!((0..50_000).all(|key| loaded.due.contains(&(key, 4)) == (key != 30_000)));
 }
 
 /// The slices of a snapshot of the state.
