@@ -148,6 +148,8 @@ pub(crate) struct Shared {
     /// The last index before the log and its first position, while the log has no segment.
     pub(crate) base_index: AtomicU64,
     pub(crate) base_position: AtomicI64,
+    /// Position behind the block that was written last.
+    pub(crate) written_position: AtomicI64,
     pub(crate) segments: Mutex<Vec<Arc<SegmentView>>>,
     pub(crate) tail: Mutex<VecDeque<TailBlock>>,
     /// Earlier blocks for consumers that follow the end of the log.
@@ -232,10 +234,9 @@ impl JournalHandle {
         self.shared.lock_segments().iter().map(|segment| segment.base_index + 1).collect()
     }
 
-    /// Position behind the newest block that is still in memory; `None` while there is none.
-    pub fn written_position(&self) -> Option<i64> {
-        let tail = self.shared.lock_tail();
-        tail.back().map(|block| block.header().next_position)
+    /// Position behind the block that was written last. After a truncation it is too high until the next write.
+    pub fn written_position(&self) -> i64 {
+        self.shared.written_position.load(Ordering::Relaxed)
     }
 
     /// Total length of the segments.

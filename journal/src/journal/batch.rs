@@ -230,6 +230,7 @@ pub(super) struct InFlightBlock {
     pub(super) first_index: u64,
     pub(super) last_index: u64,
     pub(super) first_position: i64,
+    pub(super) next_position: i64,
     pub(super) is_done: bool,
     /// All its entries were truncated meanwhile.
     pub(super) is_truncated: bool,

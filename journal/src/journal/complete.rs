@@ -153,6 +153,7 @@ impl Journal {
         if block.is_truncated {
             return self.recycle(block.buffer);
         }
+        self.shared.written_position.store(block.next_position, Ordering::Relaxed);
         self.publish_durable(block.last_index);
         let tail = TailBlock {
             view: block.view,

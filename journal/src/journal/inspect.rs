@@ -73,6 +73,7 @@ impl Recovered {
             durable_index: AtomicU64::new(self.last.index),
             base_index: AtomicU64::new(self.last.index),
             base_position: AtomicI64::new(self.last.next_position),
+            written_position: AtomicI64::new(self.last.next_position),
             segments: Mutex::new(segments),
             tail: Mutex::new(VecDeque::new()),
             backlog: Default::default(),

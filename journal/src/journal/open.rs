@@ -96,6 +96,7 @@ impl Journal {
             committed_index: AtomicU64::new(u64::MAX),
             base_index: AtomicU64::new(last.index),
             base_position: AtomicI64::new(last.next_position),
+            written_position: AtomicI64::new(last.next_position),
             segments: Mutex::new(segments),
             tail: Mutex::new(VecDeque::with_capacity(options.buffer_count)),
             backlog: Default::default(),

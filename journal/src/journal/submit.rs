@@ -128,6 +128,7 @@ impl Journal {
             first_index: before.index + 1,
             last_index: last.index,
             first_position: before.next_position,
+            next_position: last.next_position,
             is_done: false,
             is_truncated: false,
         };

@@ -238,8 +238,7 @@ impl Following {
         let state = self.control.lock();
         let acknowledged = state.acknowledged;
         let is_behind = acknowledged.index < self.journal.readable_index();
-        let written = self.journal.written_position().unwrap_or(acknowledged.next_position + 1);
-        let lag = if is_behind { written - acknowledged.next_position } else { 0 };
+        let lag = if is_behind { self.journal.written_position() - acknowledged.next_position } else { 0 };
         // The last record may be old because there was none since.
         let since_ns = state.behind_since_ns.map_or(0, |since| now.monotonic_ns.saturating_sub(since));
         let age_ms = now.wall.ms().saturating_sub(state.delivered_ms).max(0);

@@ -34,6 +34,17 @@ fn a_sink_sees_all_records_in_order_and_goes_on_after_a_restart() {
 }
 
 #[test]
+fn lag_is_counted_behind_blocks_that_are_too_large_to_stay_in_memory() {
+    let (mut log, target) = (Log::new(2), Target::new());
+    let (sinks, _) = start(vec![setup("a", &target, u64::MAX, OnLag::Skip)]);
+    sinks.add_partition(1, log.handle()).unwrap();
+    sinks.pause("a", LONG).unwrap();
+    log.append(3, 600 << 10);
+    assert_eq!(sinks.list()[0].lag_records, 6);
+    sinks.stop();
+}
+
+#[test]
 fn a_paused_sink_rests_and_misses_nothing() {
     let (mut log, target) = (Log::new(2), Target::new());
     let (sinks, _) = start(vec![setup("a", &target, u64::MAX, OnLag::Skip)]);
