@@ -1,8 +1,9 @@
 //! Sinks see everything once and in order, also over restarts.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use tidemill_sinks::OnLag;
+use tidemill_sinks::{OnLag, Sinks};
 
 use crate::log::Log;
 use crate::target::{Target, caught_up, setup, start, until};
@@ -33,12 +34,18 @@ fn a_sink_sees_all_records_in_order_and_goes_on_after_a_restart() {
     sinks.stop();
 }
 
-#[test]
-fn lag_is_counted_behind_blocks_that_are_too_large_to_stay_in_memory() {
-    let (mut log, target) = (Log::new(2), Target::new());
+/// An empty log, and the sink "a" on it, which is paused.
+fn paused() -> (Log, Arc<Target>, Sinks) {
+    let (log, target) = (Log::new(2), Target::new());
     let (sinks, _) = start(vec![setup("a", &target, u64::MAX, OnLag::Skip)]);
     sinks.add_partition(1, log.handle()).unwrap();
     sinks.pause("a", LONG).unwrap();
+    (log, target, sinks)
+}
+
+#[test]
+fn lag_is_counted_behind_blocks_that_are_too_large_to_stay_in_memory() {
+    let (mut log, _, sinks) = paused();
     log.append(3, 600 << 10);
     assert_eq!(sinks.list()[0].lag_records, 6);
     sinks.stop();
@@ -46,10 +53,7 @@ fn lag_is_counted_behind_blocks_that_are_too_large_to_stay_in_memory() {
 
 #[test]
 fn a_paused_sink_rests_and_misses_nothing() {
-    let (mut log, target) = (Log::new(2), Target::new());
-    let (sinks, _) = start(vec![setup("a", &target, u64::MAX, OnLag::Skip)]);
-    sinks.add_partition(1, log.handle()).unwrap();
-    sinks.pause("a", LONG).unwrap();
+    let (mut log, target, sinks) = paused();
     log.append(5, 10);
     assert_eq!(sinks.catch_up("a", &[1], LONG), vec![1_u32], "nobody waits for a paused sink");
     assert_eq!(sinks.list()[0].lag_records, 10);

@@ -70,13 +70,15 @@ mod tests {
     #[test]
     fn a_look_begins_when_many_rows_are_new_and_lasts_until_all_were_seen() {
         let mut copies = Copies::default();
-        assert!(!copies.are_wanted(of_mib(64), ABOVE) && copies.are_wanted(of_mib(65), ABOVE));
-        assert!(copies.are_wanted(of_mib(65), ABOVE), "it goes on");
+        let just_above = RowUse { bytes: ABOVE + 1, ..RowUse::default() };
+        assert!(!copies.are_wanted(of_mib(64), ABOVE) && copies.are_wanted(just_above, ABOVE));
+        assert!(copies.are_wanted(just_above, ABOVE), "it goes on");
         copies.end(of_mib(100));
         assert!(!copies.are_wanted(of_mib(103), ABOVE) && copies.are_wanted(of_mib(105), ABOVE));
-        copies.end(of_mib(20_000));
-        assert!(!copies.are_wanted(of_mib(20_015), ABOVE), "a small part is new");
-        let changed = RowUse { outdated_bytes: 10 << 20, ..of_mib(20_015) };
+        copies.end(RowUse { outdated_bytes: 10 << 20, ..of_mib(20_000) });
+        let grown = RowUse { outdated_bytes: 10 << 20, ..of_mib(20_015) };
+        assert!(!copies.are_wanted(grown, ABOVE), "a small part is new");
+        let changed = RowUse { outdated_bytes: 20 << 20, ..grown };
         assert!(copies.are_wanted(changed, ABOVE), "changed rows are new as well");
         copies.end(of_mib(2_000));
         assert!(!copies.are_wanted(of_mib(1_000), ABOVE) && copies.are_wanted(of_mib(1_005), ABOVE));
