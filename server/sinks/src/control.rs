@@ -25,8 +25,8 @@ pub struct State {
     pub acknowledged: Place,
     /// Time of the last record that was delivered, epoch ms.
     pub delivered_ms: i64,
-    /// Since when the sink has not been at the end of the log, monotonic ns.
-    pub behind_since_ns: Option<u64>,
+    /// When the sink was last seen at the end of the log, or was set up, monotonic ns.
+    pub at_end_ns: u64,
     /// Why it does not go on; empty when it does.
     pub failure: String,
     /// What it has missed since the start.
@@ -36,14 +36,14 @@ pub struct State {
 }
 
 impl Control {
-    pub fn new() -> Self {
+    pub fn new(now_ns: u64) -> Self {
         let state = State {
             is_stopped: false,
             paused_until_ns: None,
             wanted_index: 0,
             acknowledged: Place::START,
             delivered_ms: 0,
-            behind_since_ns: None,
+            at_end_ns: now_ns,
             failure: String::new(),
             skipped_records: 0,
             last_gap: None,

@@ -75,7 +75,8 @@ impl Follower {
     pub fn new(setup: Setup, partition: u32, journal: JournalHandle, clock: Clock) -> Self {
         // All that there is, until the sink has said where it stands.
         let hold = Arc::new(journal.hold(1, setup.log_bytes, setup.on_lag == OnLag::Refuse));
-        let (control, feeding, retry_pause) = (Arc::new(Control::new()), None, RETRY_PAUSE);
+        let (control, feeding, retry_pause) =
+            (Arc::new(Control::new(clock.monotonic_ns())), None, RETRY_PAUSE);
         Self { partition, setup, journal, hold, control, clock, feeding, retry_pause }
     }
 
@@ -131,9 +132,13 @@ impl Follower {
 
     /// Opens the sink where that has not happened, and takes the next step with it.
     fn feed(&self, feeding: Option<Feeding>) -> Result<Option<(Feeding, Rest)>, Failure> {
-        let now_ns = self.clock.monotonic_ns();
+        let (now_ns, readable_index) = (self.clock.monotonic_ns(), self.journal.readable_index());
         let (is_stopped, is_paused) = {
-            let state = self.control.lock();
+            let mut state = self.control.lock();
+            // One that is paused or fails is not late until there is something for it.
+            if state.acknowledged.index >= readable_index {
+                state.at_end_ns = now_ns;
+            }
             (state.is_stopped, state.is_paused(now_ns))
         };
         let mut feeding = match feeding {
@@ -228,10 +233,7 @@ impl Follower {
         let now_ns = self.clock.monotonic_ns();
         feeding.unflushed_since_ns.get_or_insert(now_ns);
         let last_ms = feeding.batch.last_timestamp();
-        self.control.update(|state| {
-            state.behind_since_ns.get_or_insert(now_ns);
-            state.delivered_ms = last_ms.unwrap_or(state.delivered_ms);
-        });
+        self.control.update(|state| state.delivered_ms = last_ms.unwrap_or(state.delivered_ms));
         self.flush_when_due(feeding)
     }
 
@@ -271,7 +273,7 @@ impl Follower {
 
     /// Lets the log grow, or somebody ask for more.
     fn rest(&self, feeding: &mut Feeding) -> Result<Rest, Failure> {
-        self.control.lock().behind_since_ns = None;
+        self.control.lock().at_end_ns = self.clock.monotonic_ns();
         self.flush_when_due(feeding)?;
         feeding.looks_without_record = feeding.looks_without_record.saturating_add(1);
         let is_idle = feeding.looks_without_record > IDLE_LOOK_COUNT;

@@ -64,7 +64,8 @@ impl Sinks {
     pub fn start(setups: Vec<Setup>, clock: Clock, metrics: Registry) -> std::io::Result<Self> {
         let has_any = !setups.is_empty();
         let running = Mutex::new(Running { setups, ..Running::default() });
-        let sinks = Self(Arc::new(Inner { clock, metrics, running, watch: Control::new() }));
+        let watch = Control::new(clock.monotonic_ns());
+        let sinks = Self(Arc::new(Inner { clock, metrics, running, watch }));
         if has_any {
             let inner = Arc::clone(&sinks.0);
             let watcher = std::thread::Builder::new().name("sinks".into()).spawn(move || inner.watch())?;
@@ -240,7 +241,7 @@ impl Following {
         let is_behind = acknowledged.index < self.journal.readable_index();
         let lag = if is_behind { self.journal.written_position() - acknowledged.next_position } else { 0 };
         // The last record may be old because there was none since.
-        let since_ns = state.behind_since_ns.map_or(0, |since| now.monotonic_ns.saturating_sub(since));
+        let since_ns = now.monotonic_ns.saturating_sub(state.at_end_ns);
         let age_ms = now.wall.ms().saturating_sub(state.delivered_ms).max(0);
         let lag_seconds = (since_ns as f64 / 1e9).min(age_ms as f64 / 1e3);
         SinkStatus {

@@ -31,7 +31,7 @@ pub struct SinkStatus {
     pub next_position: i64,
     /// Records that it has not acknowledged.
     pub lag_records: u64,
-    /// How old the oldest of them is, seconds.
+    /// For how long the oldest record that it has not taken yet has waited, seconds.
     pub lag_seconds: f64,
     /// Log that waits for it, bytes.
     pub held_log_bytes: u64,
@@ -47,7 +47,7 @@ pub struct SinkMetrics {
 
 const GAUGES: [(&str, &str); 3] = [
     ("tidemill_sink_lag_records", "Records that a sink has not acknowledged."),
-    ("tidemill_sink_lag_seconds", "Age of the oldest record that a sink has not acknowledged."),
+    ("tidemill_sink_lag_seconds", "Age of the oldest record that a sink has not taken yet."),
     ("tidemill_sink_held_log_bytes", "Log that waits for a sink."),
 ];
 const SKIPPED: &str = "tidemill_sink_skipped_records_total";

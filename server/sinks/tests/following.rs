@@ -1,8 +1,11 @@
 //! Sinks see everything once and in order, also over restarts.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use tidemill_core::metrics::Registry;
+use tidemill_core::time::Clock;
 use tidemill_sinks::{OnLag, Sinks};
 
 use crate::log::Log;
@@ -52,6 +55,31 @@ fn lag_is_counted_behind_blocks_that_are_too_large_to_stay_in_memory() {
 }
 
 #[test]
+fn lag_in_seconds_grows_while_a_sink_hangs_fails_or_is_paused() {
+    let stops: [fn(&Target, &Sinks); 3] = [
+        |target, _| target.hangs.store(true, Ordering::Release),
+        |target, _| target.failures.store(u32::MAX, Ordering::Release),
+        |_, sinks| sinks.pause("a", LONG).unwrap(),
+    ];
+    for stop in stops {
+        let (mut log, target) = (Log::new(2), Target::new());
+        let (clock, time) = Clock::simulated(Clock::system().wall());
+        let setups = vec![setup("a", &target, u64::MAX, OnLag::Skip)];
+        let sinks = Sinks::start(setups, clock, Registry::new()).unwrap();
+        sinks.add_partition(1, log.handle()).unwrap();
+        stop(&target, &sinks);
+        time.advance_ns(2_000_000_000);
+        assert_eq!(sinks.list()[0].lag_seconds, 0.0, "nothing waits");
+        log.append(5, 10);
+        time.advance_ns(7_000_000_000);
+        let lag_seconds = sinks.list()[0].lag_seconds;
+        assert!((7.0..=9.0).contains(&lag_seconds), "{lag_seconds}");
+        target.hangs.store(false, Ordering::Release);
+        sinks.stop();
+    }
+}
+
+#[test]
 fn a_paused_sink_rests_and_misses_nothing() {
     let (mut log, target, sinks) = paused();
     log.append(5, 10);
@@ -84,5 +112,5 @@ fn another_log_is_followed_from_its_beginning() {
         until("the other log is followed", || target.positions() == expected);
         sinks.stop();
     }
-    assert_eq!(target.restarts.load(std::sync::atomic::Ordering::Acquire), 2);
+    assert_eq!(target.restarts.load(Ordering::Acquire), 2);
 }
