@@ -9,8 +9,8 @@ use crate::tables::Instance;
 const DAY_MS: i64 = 24 * 3600 * 1000;
 /// Bytes that a second of log may bring of ordinary instances, so that peaks cost little processor time.
 const PACE_BYTES: i64 = 384 << 10;
-/// A pause lets so many seconds of that gather.
-const PACE_SECONDS_MAX: i64 = 10;
+/// A pause lets so many seconds of that gather. A peak writes all of it at once, and searches wait for that write.
+const PACE_SECONDS_MAX: i64 = 5;
 /// Counting an instance takes processor time as well: so many of them take as much of the pace as one summary. The more
 /// instances end, the fewer rows are written.
 const COUNTED_PER_SUMMARY: i64 = 3;

@@ -505,7 +505,8 @@ impl Store {
         if self.pruned != Some(now) {
             let days_ms = i64::from(self.settings.days) * 24 * 3600 * 1000;
             Counts::fold(&self.running, self.projector.budget.as_of_ms - days_ms).map_err(Failure::of)?;
-            if self.pruned.is_some() {
+            // These counts go wrong only while a gap in the log is not filled. With a million instances this takes seconds.
+            if self.pruned.is_some() && self.gate.is_incomplete() {
                 Counts::recount_running(&self.running).map_err(Failure::of)?;
             }
             self.pruned = Some(now);

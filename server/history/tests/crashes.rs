@@ -8,7 +8,8 @@ use rusqlite::Connection;
 use tidemill_history::{Request, SearchError};
 use tidemill_sinks::{Gap, OpenSink};
 
-use crate::streams::{Folder, Log, all_streams, history};
+use crate::crowd::{Crowd, Size};
+use crate::streams::{Folder, Log, START_MS, all_streams, history};
 
 /// Set for the process that is to be killed: the folder that it writes to.
 const VICTIM: &str = "TIDEMILL_HISTORY_VICTIM";
@@ -145,6 +146,25 @@ fn rows_do_not_depend_on_when_they_are_written() {
     let count: i64 = running.query_row(differing, [], |row| row.get(0)).unwrap();
     assert_eq!(count, 0);
     assert!(running.query_row("SELECT count(*) FROM now", [], |row| row.get::<_, i64>(0)).unwrap() > 10);
+}
+
+/// With a million of them that made the history five seconds late.
+#[test]
+fn what_runs_is_not_counted_anew_when_a_day_begins() {
+    let folder = Folder::new("days");
+    let mut store = history(&folder.0).open(1).unwrap();
+    let running = Connection::open(folder.0.join("1").join("open.db")).unwrap();
+    running.execute("INSERT INTO now VALUES (-1, 'of no instance', 1, 0)", []).unwrap();
+    let (size, mut write_count) =
+        (Size { ended: 3_000, span_ms: 3 * 24 * 3600 * 1000, running: 5, incidents: 0 }, 0);
+    Crowd::write(size, START_MS, &mut |batch| {
+        store.deliver(&batch).unwrap();
+        store.flush().unwrap();
+        write_count += 1;
+    });
+    assert!(write_count >= 3, "each day has a write");
+    let sql = "SELECT count(*) FROM now WHERE definition = -1";
+    assert_eq!(running.query_row(sql, [], |row| row.get::<_, i64>(0)), Ok(1));
 }
 
 #[test]
