@@ -2,6 +2,8 @@
 //! snapshot holds the engine up, and how fast the state is there again. All times are processor time, so that other
 //! programs on the machine count little.
 
+mod slices;
+
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
@@ -10,13 +12,12 @@ use tidemill_core::histogram::{Histogram, HistogramSnapshot};
 use tidemill_core::io::raw::process_cpu_ns;
 use tidemill_engine::StateLoader;
 use tidemill_engine::state::State;
-use tidemill_engine::table::{Registry, SEGMENT_BYTES, SnapshotStep, TableId};
+use tidemill_engine::table::{Registry, TableId};
 
 use crate::cold_file::ColdFile;
 use crate::lone_engine::{LoneEngine, completion, creation, task};
+pub use slices::Pauses;
 
-/// The bytes of a snapshot that are read at a time, as a partition does.
-const SLICE_BYTES: usize = 8 << 10;
 /// The job type of instances that are completed; the others wait for a worker that never comes.
 const WORKED: &str = "worked";
 
@@ -79,8 +80,8 @@ pub struct Measured {
     pub commands: HistogramSnapshot,
     /// Bytes of a snapshot.
     pub snapshot_bytes: u64,
-    /// The longest time that one slice of the snapshot took, microseconds.
-    pub slice_max_us: f64,
+    /// The longest slices of snapshots and checkpoints.
+    pub pauses: Pauses,
     /// Time until a snapshot in memory is a state again, seconds.
     pub load_s: f64,
     /// The tables that have rows, the largest first.
@@ -135,29 +136,6 @@ fn work(alone: &mut LoneEngine, count: u64, noise: &[u8]) -> (f64, Histogram) {
     ((process_cpu_ns() - begin) as f64 / 1e3 / count as f64, commands)
 }
 
-/// Reads a snapshot in slices, as a partition does. Returns them and the longest time of one, microseconds.
-fn snapshot(alone: &mut LoneEngine) -> (Vec<Vec<u8>>, f64) {
-    let (mut slices, mut longest_us) = (Vec::new(), 0f64);
-    // A partition goes on with the same memory.
-    let mut slice = vec![0; 2 * SEGMENT_BYTES];
-    alone.engine.begin_snapshot(alone.entry_index);
-    loop {
-        slice.clear();
-        if let Some(file) = &alone.cold_file {
-            file.give_segment(&mut alone.engine);
-        }
-        let begin = process_cpu_ns();
-        let step = alone.engine.snapshot_slice(SLICE_BYTES, &mut slice);
-        longest_us = longest_us.max((process_cpu_ns() - begin) as f64 / 1e3);
-        slices.push(slice.clone());
-        match step {
-            SnapshotStep::More => {}
-            SnapshotStep::Done => return (slices, longest_us),
-            SnapshotStep::Dropped => unreachable!("no entry is undone"),
-        }
-    }
-}
-
 /// The memory that this process occupies, bytes.
 fn resident_bytes() -> f64 {
     let statistics = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
@@ -203,7 +181,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Measured>, String> {
         assert!(elements as u64 >= *count, "every instance waits");
         let (instance_us, commands) = work(&mut alone, settings.worked_count, &noise);
         let digest = alone.engine.digest();
-        let (slices, slice_max_us) = snapshot(&mut alone);
+        let (slices, pauses) = slices::measure(&mut alone);
         let snapshot_bytes = slices.iter().map(|slice| slice.len() as u64).sum();
         let begin = process_cpu_ns();
         let mut loading = StateLoader::default();
@@ -218,7 +196,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Measured>, String> {
             instance_us,
             commands: commands.snapshot(),
             snapshot_bytes,
-            slice_max_us,
+            pauses,
             load_s,
             tables,
         }
@@ -229,7 +207,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Measured>, String> {
 /// The figures as a table.
 pub fn to_text(measured: &[Measured]) -> String {
     let mut text = format!(
-        "{:>12} {:>10} {:>10} {:>12} {:>11} {:>12} {:>12} {:>8}",
+        "{:>12} {:>10} {:>10} {:>12} {:>11} {:>12} {:>12} {:>12} {:>14} {:>8}",
         "waiting",
         "bytes each",
         "resident",
@@ -237,18 +215,22 @@ pub fn to_text(measured: &[Measured]) -> String {
         "command p99",
         "snapshot MB",
         "slice max us",
+        "least of 3",
+        "of checkpoint",
         "load s"
     );
     for row in measured {
         text += &format!(
-            "\n{:>12} {:>10.0} {:>10.0} {:>12.2} {:>11.1} {:>12.1} {:>12.0} {:>8.2}",
+            "\n{:>12} {:>10.0} {:>10.0} {:>12.2} {:>11.1} {:>12.1} {:>12.0} {:>12.0} {:>14} {:>8.2}",
             row.waiting_count,
             row.bytes_each,
             row.resident_each,
             row.instance_us,
             row.command_p99_us(),
             row.snapshot_bytes as f64 / 1e6,
-            row.slice_max_us,
+            row.pauses.snapshot_us,
+            row.pauses.snapshot_own_us,
+            row.pauses.checkpoint_own_us.map_or("-".to_owned(), |us| format!("{us:.0}")),
             row.load_s
         );
     }
@@ -274,7 +256,8 @@ pub fn to_json(measured: &[Measured]) -> Json {
             json!({
                 "waiting": row.waiting_count, "bytes_each": row.bytes_each, "resident_each": row.resident_each,
                 "instance_us": row.instance_us, "command_p99_us": row.command_p99_us(),
-                "snapshot_bytes": row.snapshot_bytes, "slice_max_us": row.slice_max_us, "load_s": row.load_s,
+                "snapshot_bytes": row.snapshot_bytes, "slice_max_us": row.pauses.snapshot_us, "load_s": row.load_s,
+                "slice_own_max_us": row.pauses.snapshot_own_us, "checkpoint_slice_own_max_us": row.pauses.checkpoint_own_us,
                 "table_bytes": row.tables.iter().map(|table| (table.name, table.bytes)).collect::<BTreeMap<_, _>>(),
             })
         })
@@ -320,9 +303,11 @@ mod tests {
             let waits_for = WaitsFor::Job;
             let settings =
                 Settings { counts: vec![2_000], waits_for, variable_bytes: 580, worked_count: 20, cold };
-            run(&settings).unwrap()[0].bytes_each
+            run(&settings).unwrap().remove(0)
         };
         let (hot, cold) = (measure(None), measure(Some((std::env::temp_dir(), 0))));
-        assert!(hot > 1_200.0 && cold <= 700.0, "{hot} {cold}");
+        assert!(hot.bytes_each > 1_200.0 && cold.bytes_each <= 700.0, "{hot:?} {cold:?}");
+        let has_checkpoint = [hot, cold].map(|measured| measured.pauses.checkpoint_own_us.is_some());
+        assert_eq!(has_checkpoint, [false, true]);
     }
 }
