@@ -17,7 +17,7 @@ const INTERVAL_NS: u64 = 1_000_000_000;
 const INTERVAL_NEAR_NS: u64 = 50_000_000;
 /// The part of the budget that is left to what runs, in percent: new instances are refused before.
 const RESERVE_PERCENT: u64 = 10;
-/// The part of the budget that running instances may take before those that wait leave memory: one in so many bytes.
+/// The part of the budget that running instances may take at most, before those that wait leave memory: one in so many bytes.
 pub const HOT_ROWS_PART: u64 = 4;
 /// So much more has to be free, in percent, before the broker tells that there is memory again: instances that come and go
 /// at the limit are no news.

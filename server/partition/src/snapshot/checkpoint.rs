@@ -47,7 +47,7 @@ pub struct CheckpointSettings {
 impl CheckpointSettings {
     /// For brokers.
     pub const USUAL: Self =
-        Self { log_bytes: 48 << 20, log_factor: 8, copied_above: 64 << 20, percent_in_file: 50 };
+        Self { log_bytes: 48 << 20, log_factor: 12, copied_above: 64 << 20, percent_in_file: 50 };
     /// Without checkpoints.
     pub const NONE: Self = Self { log_bytes: u64::MAX, copied_above: usize::MAX, ..Self::USUAL };
 }

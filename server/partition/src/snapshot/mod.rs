@@ -96,7 +96,7 @@ pub struct SnapshotSettings {
     pub retention_bytes: u64,
     /// What was loaded before the partition is opened.
     pub ahead: LoadAhead,
-    /// Rows of instances beyond so many bytes are not kept in memory when the state is loaded, nor later.
+    /// Rows of instances beyond so many bytes are not kept in memory when the state is loaded. Later fewer may be.
     pub hot_bytes_max: usize,
     /// When checkpoints are taken.
     pub checkpoints: CheckpointSettings,

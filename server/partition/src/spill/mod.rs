@@ -13,6 +13,7 @@
 //! - A row comes back only with the bytes that its hash in memory is of. When it cannot be read, the process ends without the
 //!   checkpoint, and the next start has all rows from snapshot and log.
 
+mod allowance;
 mod cold_file;
 mod copies;
 mod reads;
@@ -37,6 +38,7 @@ pub use cold_file::ColdFileSettings;
 pub(crate) use cold_file::{BlockingSpill, ROWS_SUFFIX, open_rows};
 pub(crate) use waiting::{WaitingCommand, WaitingWork, Work};
 
+use allowance::Allowance;
 use copies::{Copies, RowUse};
 use reads::{Purpose, Read, Reads};
 
@@ -72,8 +74,7 @@ pub(crate) struct Spill {
     token_base: Token,
     helper: Helper,
     file: ColdFile,
-    /// Rows beyond so many bytes leave memory.
-    hot_bytes_max: usize,
+    allowance: Allowance,
     copies: Copies,
     batch: ColdBatch,
     buffer: WriteBuffer,
@@ -96,7 +97,7 @@ impl Spill {
     ) -> Self {
         Self {
             partition,
-            hot_bytes_max: settings.hot_bytes_max,
+            allowance: Allowance::new(settings.hot_bytes_max),
             settings,
             token_base,
             helper,
@@ -118,7 +119,7 @@ impl Spill {
     }
 
     pub(crate) fn set_hot_bytes_max(&mut self, bytes: usize) {
-        self.hot_bytes_max = bytes;
+        self.allowance.set_share(bytes);
     }
 
     pub(crate) fn set_disk_full(&mut self, full: bool) {
@@ -171,6 +172,7 @@ impl Spill {
     pub(crate) fn drive(&mut self, io: &mut dyn Io, engine: &mut Engine, now_ns: u64) {
         let mut spilling = engine.spilling();
         spilling.note_outdated();
+        self.allowance.advance(now_ns);
         if !self.reads.has_segment()
             && !spilling.has_saved_rows()
             && let Some(range) = spilling.wanted_segment()
@@ -188,7 +190,7 @@ impl Spill {
     /// What rows are to be written for, if there are too many in memory.
     fn wanted(&mut self, spilling: &Spilling<'_>) -> Option<SearchFor> {
         let now = row_use(spilling);
-        if now.bytes > self.hot_bytes_max {
+        if now.bytes > self.allowance.bytes() {
             return Some(SearchFor::Room);
         }
         self.copies.are_wanted(now, self.settings.copied_above).then_some(SearchFor::Copies)
@@ -293,7 +295,8 @@ impl Spill {
             .and_then(|bytes| give(engine, &read, bytes).map_err(|error| error.to_string()));
         match outcome {
             Ok(row_count) => {
-                if let Purpose::Rows { waiter, .. } = &read.purpose {
+                if let Purpose::Rows { waiter, rows } = &read.purpose {
+                    self.allowance.note_needed(rows.iter().map(|(_, place)| place.len()).sum());
                     self.thawed_row_count += row_count as u64;
                     self.waiting.on_read(*waiter);
                 }
@@ -332,7 +335,7 @@ impl Spill {
 
     /// When a call of [`Self::drive`] is wanted, monotonic ns.
     pub(crate) fn next_deadline_ns(&self, engine: &Engine) -> Option<u64> {
-        let wants_out = engine.spillable_bytes() > self.hot_bytes_max || self.copies.are_looked_for();
+        let wants_out = engine.spillable_bytes() > self.allowance.bytes() || self.copies.are_looked_for();
         let is_patient = self.waiting.rounds_max() < ROUNDS_PATIENT;
         // What is being created, written or read wakes the shard.
         let can_go_on = self.write.is_none() && !matches!(self.file, ColdFile::Creating(_));

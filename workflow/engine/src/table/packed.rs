@@ -5,23 +5,28 @@
 //! key           length of the beginning that it shares with the key before u8 | its other bytes
 //! ```
 
-use super::key::{KEY_BYTES_MAX, Key};
+use super::key::{KEY_BYTES_MAX, Key, KeyBytes};
 use super::snapshot::{HEADER_BYTES, SnapshotRows, row_header};
 use super::{LoadError, TableId};
 
 /// Appends ascending keys as one row, if there are some.
 pub(super) fn put_packed<K: Key>(out: &mut Vec<u8>, table: TableId, keys: &[K]) {
-    let mut whole = vec![0; keys.len() * K::BYTES];
-    keys.iter().zip(whole.chunks_exact_mut(K::BYTES)).for_each(|(key, bytes)| key.write(bytes));
-    let Some((mut last, others)) = whole.split_at_checked(K::BYTES) else { return };
-    let start = out.len();
+    let Some((first, others)) = keys.split_first() else { return };
+    let (start, mut last) = (out.len(), KeyBytes::of(first));
     out.resize(start + HEADER_BYTES, 0);
     out.extend_from_slice(&[K::BYTES as u8, 0]);
-    out.extend_from_slice(last);
-    for key in others.chunks_exact(K::BYTES) {
-        let shared = shared_length(last, key);
-        out.push(shared as u8);
-        out.extend_from_slice(&key[shared..]);
+    out.extend_from_slice(last.as_slice());
+    for key in others.iter().map(KeyBytes::of) {
+        let bytes = &key.as_slice()[..K::BYTES];
+        let shared = shared_length(&last.as_slice()[..K::BYTES], bytes);
+        match bytes[shared..] {
+            // The usual case needs no call to copy.
+            [own] => out.extend_from_slice(&[shared as u8, own]),
+            ref own => {
+                out.push(shared as u8);
+                out.extend_from_slice(own);
+            }
+        }
         last = key;
     }
     let (header, row) = out[start..].split_at_mut(HEADER_BYTES);

@@ -191,7 +191,7 @@ pub trait SpillingState: Registry {
     fn thaw_segment(&mut self, segment: SegmentId, bytes: &[u8]) -> Result<(), DamagedRows> {
         self.parts_mut().0.cold.outdate_segment(segment);
         let parts: Vec<WantedRows> = self.undo().cold.of_segment(segment).collect();
-        parts.iter().try_for_each(|part| self.thaw(part, bytes_of(part, bytes)?).map(drop))
+        parts.iter().try_for_each(|part| self.thaw(part, rows_at(bytes, part.offset, part.length)?).map(drop))
     }
 
     /// The segment whose rows the open snapshot needs next ([`Self::give_segment`]). Until then its slices are empty.
@@ -331,10 +331,9 @@ pub(super) fn checked_rows(
     length: u32,
     hash: u64,
 ) -> Result<&[u8], DamagedRows> {
-    let rows = segment.get(offset as usize..(offset + length) as usize);
-    rows.filter(|rows| part_hash(rows) == hash).ok_or(DamagedRows)
+    Some(rows_at(segment, offset, length)?).filter(|rows| part_hash(rows) == hash).ok_or(DamagedRows)
 }
 
-fn bytes_of<'a>(part: &WantedRows, segment: &'a [u8]) -> Result<&'a [u8], DamagedRows> {
-    segment.get(part.offset as usize..(part.offset + part.length) as usize).ok_or(DamagedRows)
+fn rows_at(segment: &[u8], offset: u32, length: u32) -> Result<&[u8], DamagedRows> {
+    segment.get(offset as usize..(offset + length) as usize).ok_or(DamagedRows)
 }
