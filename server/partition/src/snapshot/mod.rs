@@ -339,14 +339,17 @@ impl Snapshots {
         now_ns: u64,
     ) -> bool {
         if let Some(log_position) = point.log_position.filter(|_| self.taking.is_none()) {
-            if self.is_due(engine, journal, log_position.index, now_ns) {
+            let checkpoint = self.due_checkpoint(engine, journal, &point, now_ns);
+            // On a slow disk the next snapshot is due when one ends, and there would never be a first checkpoint.
+            let goes_first = checkpoint.is_some() && self.checkpoints.kept.is_none() && !self.is_urgent();
+            if !goes_first && self.is_due(engine, journal, log_position.index, now_ns) {
                 match self.source_of_snapshot(engine, log_position.index) {
                     Some(source) => self.assemble(io, engine, source),
                     None => self.begin(engine, journal, log_position, None, point.configuration),
                 }
                 self.pace.begin(now_ns);
-            } else if let Some(parts) = self.due_checkpoint(engine, journal, &point, now_ns) {
-                self.begin(engine, journal, log_position, Some(parts), point.configuration);
+            } else if checkpoint.is_some() {
+                self.begin(engine, journal, log_position, checkpoint, point.configuration);
             }
         }
         if let Some(taking) = &mut self.taking {
@@ -372,9 +375,14 @@ impl Snapshots {
             false => self.pace.is_due(log_bytes, usual_bytes, newest_bytes, now_ns),
         };
         let newest = self.store.newest().map_or(0, |meta| meta.index);
-        let is_wanted = self.is_requested || is_due || newest < self.needed_index;
+        let is_wanted = is_due || self.is_urgent();
         let is_clear = self.is_clear() && self.assembling.is_none();
         is_wanted && is_clear && now_ns >= self.not_before_ns && index > newest
+    }
+
+    /// Whether somebody waits for a snapshot.
+    fn is_urgent(&self) -> bool {
+        self.is_requested || self.store.newest().map_or(0, |meta| meta.index) < self.needed_index
     }
 
     /// Whether a file may be begun. One of the same name may be in removal.

@@ -59,6 +59,20 @@ fn restart(world: &mut World, count: usize) {
     (0..60).for_each(|_| world.calm_round());
 }
 
+/// So it is on a disk that takes longer for a snapshot than the log for the next one.
+#[test]
+fn checkpoints_are_taken_although_a_snapshot_is_always_due() {
+    let mut world = World::with(89, 1, Course { log_bytes: 1, ..QUICK });
+    (0..60).for_each(|_| world.calm_round());
+    deploy(&mut world);
+    add_instances(&mut world, 100);
+    let before = partition(&world, 0).snapshot_status();
+    let before = (before.checkpoint_count, before.taken_count);
+    add_instances(&mut world, 100);
+    let after = partition(&world, 0).snapshot_status();
+    assert!(after.checkpoint_count > before.0 && after.taken_count > before.1, "{before:?} {after:?}");
+}
+
 #[test]
 fn starts_go_on_from_checkpoints() {
     for count in [1, 3] {
