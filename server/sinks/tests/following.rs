@@ -72,6 +72,8 @@ fn lag_in_seconds_grows_while_a_sink_hangs_fails_or_is_paused() {
         assert_eq!(sinks.list()[0].lag_seconds, 0.0, "nothing waits");
         log.append(5, 10);
         time.advance_ns(7_000_000_000);
+        // It takes some turns meanwhile, which must not make the lag begin anew.
+        std::thread::sleep(Duration::from_millis(400));
         let lag_seconds = sinks.list()[0].lag_seconds;
         assert!((7.0..=9.0).contains(&lag_seconds), "{lag_seconds}");
         target.hangs.store(false, Ordering::Release);
