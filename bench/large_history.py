@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 """A broker with a large history beside one without: how late the history is under load, and what it costs.
 
-    TIDEMILL_HISTORY_FOLDER=ENDED cargo test --release -p tidemill-history -- --ignored lists_of_millions
-    bench/large_history.py --ended ENDED
+    TIDEMILL_HISTORY_FOLDER=/ENDED cargo test --release -p tidemill-history -- --ignored lists_of_millions
+    bench/large_history.py --ended /ENDED
 
 The first command writes a month of ten million ended instances, and the broker begins with these days. Then both brokers get
-running instances and incidents. ENDED stays as it is; it has to be on the file system of --folder.
+running instances and incidents. /ENDED is an absolute path. It stays as it is, and has to be on the file system of --folder.
 """
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ import json
 import os
 import pathlib
 import shutil
-import subprocess
+import sys
 import tempfile
 import time
 import urllib.request
@@ -56,9 +56,8 @@ def give_days(broker: Waiting, ended: pathlib.Path) -> None:
 def raise_incidents(broker: Waiting, count: int, folder: pathlib.Path) -> None:
     process = folder / "failing.bpmn"
     process.write_text(FAILING, encoding="utf-8")
-    flags = ["--bpmn", process, "--create-only", "--worker-mode", "none", "--warmup", 0, "--mode", "open", "--rate", count, "--duration", 1]
-    # It tells as a failure that none of them completes.
-    subprocess.run([str(word) for word in (broker.tool, "load", "--address", broker.address, *flags)], capture_output=True)
+    made = broker.begin_instances("--bpmn", process, "--mode", "open", "--rate", count, "--duration", 1)
+    print(f"{broker.name}: {made:,} instances with an incident", file=sys.stderr)
 
 
 def post(broker: Waiting, path: str, body: object) -> dict[str, Any]:

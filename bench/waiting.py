@@ -5,7 +5,7 @@
 
 Each instance waits at a task and has 580 bytes of variables. At each size both brokers complete other instances in turn.
 Then the full one is killed under that load and started again, several times. A size like 10500000:2G is reached and measured
-after a start with --memory 2G. Ten million take 50 GB of disk in --folder.
+after a start with --memory 2G. Ten million take 60 GB of disk in --folder.
 """
 from __future__ import annotations
 
@@ -68,18 +68,21 @@ class Waiting(LoadedBroker):
         process.write_text(PROCESS, encoding="utf-8")
         # The load tool adds a variable of its own.
         variables.write_text(json.dumps({"order": random.Random(1).randbytes((VARIABLE_BYTES - 40) // 2).hex()}), encoding="utf-8")
-        self.fill_flags = ["--bpmn", process, "--variables", variables, "--create-only", "--worker-mode", "none", "--warmup", 0,
-                           "--concurrency", 512]
+        self.fill_flags = ["--bpmn", process, "--variables", variables, "--concurrency", 512]
+
+    def begin_instances(self, *flags: object) -> int:
+        """Runs the load tool without a worker. Returns how many instances have begun."""
+        command = [self.tool, "load", "--address", self.address, "--json", "--create-only", "--worker-mode", "none", "--warmup", 0, *flags]
+        # It tells as a failure that none of them completes.
+        report = subprocess.run([str(word) for word in command], capture_output=True, text=True).stdout
+        return json.loads(report)["ledger"]["acknowledged"] if report else 0
 
     def fill(self, count: int) -> None:
         """Until so many wait, or a few more."""
         rate = 50_000.0
         while self.count < count:
             seconds = min(max((count - self.count) / rate, 0.1), FILL_SECONDS_MAX)
-            command = [self.tool, "load", "--address", self.address, "--json", *self.fill_flags, "--duration", round(seconds, 2)]
-            # It tells as a failure that none of them completes.
-            report = subprocess.run([str(word) for word in command], capture_output=True, text=True).stdout
-            made = json.loads(report)["ledger"]["acknowledged"] if report else 0
+            made = self.begin_instances(*self.fill_flags, "--duration", round(seconds, 2))
             if not made:
                 raise Failed(f"{self.name} takes no more than {self.count:,} instances")
             self.count, rate = self.count + made, made / seconds
