@@ -204,3 +204,37 @@ fn compaction_respects_holds_up_to_their_limits() {
     drop(strict);
     assert!(!journal.is_hold_exceeded(), "a dropped hold has no effect");
 }
+
+/// Cuts a log of 1.2 MB to its last entry and writes 0.9 MB more. Returns the new segments that were no recycled ones, and the
+/// size of the log right after the cut.
+fn cut_and_write(spare_bytes: u64) -> (u64, u64) {
+    let disk = SimDisk::new(9);
+    let mut io = disk.io(16);
+    let journal = open(&mut io).expect("an empty disk");
+    let mut driver = Driver::new(&mut io, journal);
+    for _ in 0..300 {
+        driver.append_and_wait(1, 3000).expect("no fault");
+    }
+    let (before, longest) = (driver.journal.status(), driver.journal.handle().segment_bytes());
+    let zeroed_before = before.segment_count - before.recycled_count;
+    assert!(driver.journal.compact_gradually(Index::new(299), 0, spare_bytes) > 0);
+    let cut_bytes = driver.journal.handle().segment_bytes();
+    for _ in 0..225 {
+        driver.append_and_wait(1, 3000).expect("no fault");
+        driver.journal.compact_gradually(Index::new(299), 0, spare_bytes);
+        assert!(driver.journal.handle().segment_bytes() <= longest, "spare segments take no more room");
+    }
+    let (first, status) = (driver.journal.first_index().get(), driver.journal.status());
+    let expected: Vec<_> = (first..=525).map(|index| (index, records_of(index, 3000))).collect();
+    assert!(first <= 300, "what is needed stays");
+    assert_same(&read_all(driver.journal.handle().reader(), first), &expected);
+    (status.segment_count - status.recycled_count - zeroed_before, cut_bytes)
+}
+
+#[test]
+fn a_log_that_is_cut_far_is_not_written_twice() {
+    const SEGMENT: u64 = 128 * 1024;
+    let (without, all) = (cut_and_write(0), cut_and_write(u64::MAX));
+    assert!(without.0 >= 5 && all.0 <= 1, "only the one that was ready is new: {without:?}, {all:?}");
+    assert_eq!(cut_and_write(3 * SEGMENT).1, without.1 + 3 * SEGMENT, "no more stay than are allowed");
+}

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use tidemill_core::ids::Index;
@@ -9,50 +10,72 @@ use tidemill_core::io::{Io, Operation};
 
 use super::{Journal, tokens};
 use crate::recovery::recycled_name;
+use crate::shared::SegmentView;
 
 impl Journal {
     /// Removes segments whose entries are all at or before `index`, even if a hold protects them. They
     /// are recycled or deleted in the background. Segments that a reader uses stay until the next call. Returns the
     /// number of removed segments.
     pub fn compact(&mut self, index: Index) -> usize {
-        self.remove_segments(index, 0, false)
+        self.remove_segments(index, None, 0)
     }
 
     /// Like [`Journal::compact`], but keeps segments that a hold protects, and the newest segments with at least
     /// `keep_bytes` in total for readers of old records.
     pub fn compact_keeping(&mut self, index: Index, keep_bytes: u64) -> usize {
-        self.remove_segments(index, keep_bytes, true)
+        self.remove_segments(index, Some(keep_bytes), 0)
     }
 
-    fn remove_segments(&mut self, index: Index, keep_bytes: u64, respects_holds: bool) -> usize {
-        let mut gone = Vec::new();
-        {
-            let mut segments = self.shared.lock_segments();
-            let mut bytes: u64 = segments.iter().map(|segment| segment.bytes).sum();
-            // The last segment stays, because its header contains the position before the log. That header must be
-            // durable: with several writes in flight, the previous segment can be complete before the first block of
-            // this one.
-            while segments.len() > 1
-                && bytes - segments[0].bytes >= keep_bytes
-                && segments[0].last_index.load(Ordering::Acquire) <= index.get()
-                && segments[1].base_index <= index.get()
-                && segments[1].base_index < self.synced_index
-                && segments[0].sealed.load(Ordering::Acquire)
-                && !(respects_holds
-                    && self.shared.holds.protects(segments[0].last_index.load(Ordering::Acquire), bytes))
-                && segments[0].retire()
-            {
-                bytes -= segments[0].bytes;
-                gone.push(segments.remove(0));
-            }
-        }
-        for segment in &gone {
-            assert!(segment.base_index <= self.durable_index, "compaction of what is not durable");
-            let is_wanted = segment.bytes >= self.options.segment_bytes_max
+    /// Like [`Journal::compact_keeping`], but up to `spare_bytes` of the other segments stay until they can be recycled. Call
+    /// it again for each segment that is taken into use.
+    ///
+    /// A new segment is filled with zeros before its entries are written. So without spare ones, a log that is cut seldom and
+    /// far is written twice.
+    pub fn compact_gradually(&mut self, index: Index, keep_bytes: u64, spare_bytes: u64) -> usize {
+        self.remove_segments(index, Some(keep_bytes), spare_bytes)
+    }
+
+    /// Without `keep_bytes`, holds do not count either.
+    fn remove_segments(&mut self, index: Index, keep_bytes: Option<u64>, spare_bytes: u64) -> usize {
+        let mut segments = self.shared.lock_segments();
+        let removable = &segments[..self.removable_count(&segments, index, keep_bytes)];
+        let mut left_bytes: u64 = removable.iter().map(|segment| segment.bytes).sum();
+        let mut count = 0;
+        for segment in removable {
+            let is_full_size = segment.bytes >= self.options.segment_bytes_max;
+            let is_wanted = is_full_size
                 && self.recyclable.len() + self.removals.recycling_count() < self.options.recycle_count_max;
+            let is_spare = is_full_size && !is_wanted && left_bytes <= spare_bytes;
+            if is_spare || !segment.retire() {
+                break;
+            }
+            assert!(segment.base_index <= self.durable_index, "compaction of what is not durable");
             self.removals.add(segment.path.clone(), is_wanted.then_some((segment.generation, segment.bytes)));
+            (left_bytes, count) = (left_bytes - segment.bytes, count + 1);
         }
-        gone.len()
+        segments.drain(..count);
+        count
+    }
+
+    /// How many of the oldest segments nobody needs.
+    fn removable_count(&self, segments: &[Arc<SegmentView>], index: Index, keep_bytes: Option<u64>) -> usize {
+        let mut bytes: u64 = segments.iter().map(|segment| segment.bytes).sum();
+        // The last segment stays, because its header contains the position before the log. That header must be
+        // durable: with several writes in flight, the previous segment can be complete before the first block of
+        // this one.
+        let is_removable = |(segment, next): &(&Arc<SegmentView>, &Arc<SegmentView>)| {
+            let last_index = segment.last_index.load(Ordering::Acquire);
+            let is_kept = keep_bytes.is_some_and(|keep_bytes| {
+                bytes - segment.bytes < keep_bytes || self.shared.holds.protects(last_index, bytes)
+            });
+            bytes -= segment.bytes;
+            !is_kept
+                && last_index <= index.get()
+                && next.base_index <= index.get()
+                && next.base_index < self.synced_index
+                && segment.sealed.load(Ordering::Acquire)
+        };
+        segments.iter().zip(segments.iter().skip(1)).take_while(is_removable).count()
     }
 
     /// Whether a strict hold exceeds its limit, so that the partition must refuse new commands.

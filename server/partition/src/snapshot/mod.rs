@@ -18,6 +18,7 @@ mod backup;
 mod block;
 mod checkpoint;
 mod checkpoints;
+mod compaction;
 mod content;
 mod driver;
 mod helper;
@@ -38,7 +39,6 @@ mod writer;
 use std::collections::VecDeque;
 use std::path::PathBuf;
 
-use tidemill_core::ids::Index;
 use tidemill_core::io::{Completion, File, Files, Io, Operation, Token};
 use tidemill_engine::Engine;
 use tidemill_engine::table::DIGEST_VERSION;
@@ -62,6 +62,7 @@ pub use stored::StoredState;
 use assembling::Assembling;
 use checkpoint::Checkpoint;
 use checkpoints::Checkpoints;
+use compaction::Compaction;
 use pace::Pace;
 use receiving::{RECEIVING, Receiving};
 use sending::{SENDING, Sendings};
@@ -175,8 +176,7 @@ pub struct Snapshots {
     pace: Pace,
     not_before_ns: u64,
     disk_full: bool,
-    /// Segments that the journal had taken into use at the last compaction; more may have become superfluous since.
-    compacted_at: Option<u64>,
+    compaction: Compaction,
     status: SnapshotStatus,
 }
 
@@ -210,7 +210,7 @@ impl Snapshots {
             pace: Pace::default(),
             not_before_ns: 0,
             disk_full: false,
-            compacted_at: None,
+            compaction: Compaction::default(),
             status,
         }
     }
@@ -291,7 +291,7 @@ impl Snapshots {
     pub fn set_disk_full(&mut self, full: bool) {
         self.disk_full = full;
         self.is_requested |= full;
-        self.compacted_at = None;
+        self.compaction.repeat();
     }
 
     /// So many bytes of log lie behind what the start has loaded.
@@ -364,7 +364,7 @@ impl Snapshots {
         self.drive_receiving(io);
         self.drive_sending(io);
         self.drive_removals(io);
-        self.compact(journal)
+        self.compact(journal, now_ns)
     }
 
     fn is_due(&self, engine: &Engine, journal: &Journal, index: u64, now_ns: u64) -> bool {
@@ -497,7 +497,7 @@ impl Snapshots {
         let gone = self.store.kept.len().saturating_sub(before);
         self.removals.extend(self.store.kept.drain(..gone).map(|kept| kept.path));
         self.store.kept.push(kept);
-        self.compacted_at = None;
+        self.compaction.repeat();
     }
 
     fn drive_removals(&mut self, io: &mut dyn Io) {
@@ -509,22 +509,6 @@ impl Snapshots {
             assert!(submitted.is_ok(), "room was checked above");
             self.is_removing = true;
         }
-    }
-
-    fn compact(&mut self, journal: &mut Journal) -> bool {
-        let segment_count = journal.status().segment_count;
-        if self.compacted_at == Some(segment_count) {
-            return false;
-        }
-        self.compacted_at = Some(segment_count);
-        let Some(covered) = self.superfluous() else { return false };
-        let index = Index::new(covered.index);
-        let gone = match self.disk_full {
-            true => journal.compact(index),
-            false => journal.compact_keeping(index, self.settings.retention_bytes),
-        };
-        self.status.compacted_segment_count += gone as u64;
-        gone > 0
     }
 
     /// Takes a completion that [`Snapshots::owns`].

@@ -117,7 +117,7 @@ impl Snapshots {
         self.sendings
             .offers
             .retain(|offer| !matches!(offer, Offer::Opened { to: other, .. } if *other == to));
-        self.compacted_at = None;
+        self.compaction.repeat();
     }
 
     /// Ends all transfers: leadership is lost.
@@ -125,7 +125,7 @@ impl Snapshots {
         self.sendings.transfers.clear();
         self.sendings.trailing.clear();
         self.sendings.offers.clear();
-        self.compacted_at = None;
+        self.compaction.repeat();
     }
 
     /// `to` has its snapshot; the log behind it stays for a while, until it has the entry `target`.
@@ -148,7 +148,7 @@ impl Snapshots {
             matched(trailing.to) < trailing.target && now_ns < trailing.until_ns
         });
         if self.sendings.trailing.len() < before {
-            self.compacted_at = None;
+            self.compaction.repeat();
         }
     }
 

@@ -1,5 +1,6 @@
 //! Snapshots against the simulated disk: crashes, damage, full disks, restarts, transfers.
 
+mod compaction;
 mod crash;
 mod damage;
 mod life;
