@@ -9,6 +9,9 @@
 //! All leaves have the same depth. All nodes except the root have at least [`NODE_LENGTH_MIN`] keys or children. This
 //! is less than half of the maximum, so that adding and removing the same key does not split and merge a node
 //! repeatedly.
+//!
+//! Most changes are near the one before. A search for such a key begins at the parent of the leaf that was changed last (the
+//! finger), so it takes as long among millions of keys as among hundreds.
 
 use super::key::Key;
 use super::pool::Pool;
@@ -43,6 +46,31 @@ struct Path {
     pub leaf: u32,
 }
 
+/// A parent of leaves, and the keys that belong below it.
+#[derive(Clone, Copy, Debug)]
+struct Finger<K> {
+    parent: u32,
+    /// The smallest key that belongs there, unless it is the first parent.
+    start: Option<K>,
+    /// The smallest key that belongs to the next parent, if there is one.
+    end: Option<K>,
+}
+
+impl<K: Key> Finger<K> {
+    #[inline]
+    fn covers(&self, key: &K) -> bool {
+        self.start.as_ref().is_none_or(|start| start <= key) && self.end.as_ref().is_none_or(|end| key < end)
+    }
+}
+
+impl<K: Key> Inner<K> {
+    /// The index of the child below which `key` belongs.
+    #[inline]
+    fn child_for(&self, key: &K) -> usize {
+        self.keys[..self.length - 1].partition_point(|separator| separator <= key)
+    }
+}
+
 /// An ordered set of keys.
 #[derive(Debug)]
 pub struct Tree<K> {
@@ -52,11 +80,13 @@ pub struct Tree<K> {
     /// The number of levels of inner nodes.
     depth: usize,
     length: usize,
+    /// Dropped when inner nodes split, merge or exchange children.
+    finger: Option<Finger<K>>,
 }
 
 impl<K: Key> Default for Tree<K> {
     fn default() -> Self {
-        Self { leaves: Pool::new(), inners: Pool::new(), root: NONE, depth: 0, length: 0 }
+        Self { leaves: Pool::new(), inners: Pool::new(), root: NONE, depth: 0, length: 0, finger: None }
     }
 }
 
@@ -105,7 +135,7 @@ impl<K: Key> Tree<K> {
         if self.root == NONE {
             return None;
         }
-        let leaf = self.leaves.get(self.path(end).leaf);
+        let leaf = self.leaves.get(self.leaf_for(end));
         match leaf.keys[..leaf.length].partition_point(|key| key < end) {
             0 if leaf.previous == NONE => None,
             0 => {
@@ -156,17 +186,19 @@ impl<K: Key> Tree<K> {
             self.length = 1;
             return true;
         }
-        let path = self.path(&key);
-        let leaf = self.leaves.get(path.leaf);
+        let number = self.leaf_to_change(&key);
+        let leaf = self.leaves.get_mut(number);
         let index = leaf.keys[..leaf.length].partition_point(|other| *other < key);
         if index < leaf.length && leaf.keys[index] == key {
             return false;
         }
         self.length += 1;
         if leaf.length < NODE_LENGTH {
-            insert_at(self.leaves.get_mut(path.leaf), index, key);
+            insert_at(leaf, index, key);
         } else {
-            let (separator, right) = self.split_leaf(path.leaf, index, key);
+            let path = self.path(&key);
+            assert_eq!(path.leaf, number, "the finger leads where the root does");
+            let (separator, right) = self.split_leaf(number, index, key);
             self.insert_above(&path, separator, right);
         }
         true
@@ -208,7 +240,7 @@ impl<K: Key> Tree<K> {
         if self.root == NONE {
             return None;
         }
-        let number = self.path(from).leaf;
+        let number = self.leaf_for(from);
         let leaf = self.leaves.get(number);
         let index = leaf.keys[..leaf.length].partition_point(|key| key < from);
         match index < leaf.length {
@@ -217,11 +249,52 @@ impl<K: Key> Tree<K> {
         }
     }
 
+    /// The leaf to which `key` belongs.
+    #[inline]
+    fn leaf_for(&self, key: &K) -> u32 {
+        let (node, depth) = match &self.finger {
+            Some(finger) if finger.covers(key) => (finger.parent, 1),
+            _ => (self.root, self.depth),
+        };
+        (0..depth).fold(node, |node, _| {
+            let inner = self.inners.get(node);
+            inner.children[inner.child_for(key)]
+        })
+    }
+
+    /// The same, and the finger moves there.
+    #[inline]
+    fn leaf_to_change(&mut self, key: &K) -> u32 {
+        if self.depth == 0 {
+            return self.root;
+        }
+        let parent = match &self.finger {
+            Some(finger) if finger.covers(key) => finger.parent,
+            _ => self.move_finger(key),
+        };
+        let parent = self.inners.get(parent);
+        parent.children[parent.child_for(key)]
+    }
+
+    /// Returns the parent of the leaf to which `key` belongs.
+    fn move_finger(&mut self, key: &K) -> u32 {
+        assert!(self.depth > 0, "leaves have parents");
+        let (mut parent, mut start, mut end) = (self.root, None, None);
+        for _ in 1..self.depth {
+            let inner = self.inners.get(parent);
+            let (before, behind) = inner.keys[..inner.length - 1].split_at(inner.child_for(key));
+            (parent, start, end) =
+                (inner.children[before.len()], before.last().or(start), behind.first().or(end));
+        }
+        self.finger = Some(Finger { parent, start: start.copied(), end: end.copied() });
+        parent
+    }
+
     fn path(&self, key: &K) -> Path {
         let mut path = Path { steps: [(NONE, 0); DEPTH_MAX], leaf: self.root };
         for step in &mut path.steps[..self.depth] {
             let inner = self.inners.get(path.leaf);
-            let child = inner.keys[..inner.length - 1].partition_point(|separator| separator <= key);
+            let child = inner.child_for(key);
             *step = (path.leaf, child);
             path.leaf = inner.children[child];
         }
@@ -264,6 +337,7 @@ impl<K: Key> Tree<K> {
                 insert_child(inner, child, separator, right);
                 return;
             }
+            self.finger = None;
             let middle = NODE_LENGTH / 2;
             let mut upper = *inner;
             let promoted = inner.keys[middle - 1];
@@ -291,17 +365,23 @@ impl<K: Key> Tree<K> {
         if self.root == NONE {
             return false;
         }
-        let path = self.path(key);
-        let leaf = self.leaves.get_mut(path.leaf);
+        let number = self.leaf_to_change(key);
+        let leaf = self.leaves.get_mut(number);
         let Ok(index) = leaf.keys[..leaf.length].binary_search(key) else { return false };
         leaf.keys.copy_within(index + 1..leaf.length, index);
         leaf.length -= 1;
         self.length -= 1;
-        let mut is_small = leaf.length < NODE_LENGTH_MIN;
+        if leaf.length < if self.depth == 0 { 1 } else { NODE_LENGTH_MIN } {
+            let path = self.path(key);
+            assert_eq!(path.leaf, number, "the finger leads where the root does");
+            self.rebalance(&path);
+        }
+        true
+    }
+
+    /// The leaf at the end of `path` has become too small.
+    fn rebalance(&mut self, path: &Path) {
         for level in (0..self.depth).rev() {
-            if !is_small {
-                return true;
-            }
             let (parent, child) = path.steps[level];
             // The node is rebalanced with its left neighbor, or with the right one if it is the first child.
             let left = child.saturating_sub(1);
@@ -310,10 +390,11 @@ impl<K: Key> Tree<K> {
             } else {
                 self.rebalance_inners(parent, left);
             }
-            is_small = self.inners.get(parent).length < NODE_LENGTH_MIN;
+            if self.inners.get(parent).length >= NODE_LENGTH_MIN {
+                return;
+            }
         }
         self.shrink_root();
-        true
     }
 
     /// Replaces a root that has only one child, and removes an empty leaf.
@@ -326,7 +407,7 @@ impl<K: Key> Tree<K> {
         } else if self.inners.get(self.root).length == 1 {
             let child = self.inners.get(self.root).children[0];
             self.inners.remove(self.root);
-            self.root = child;
+            (self.root, self.finger) = (child, None);
             self.depth -= 1;
         }
     }
@@ -366,6 +447,7 @@ impl<K: Key> Tree<K> {
     }
 
     fn rebalance_inners(&mut self, parent: u32, left_child: usize) {
+        self.finger = None;
         let parent_node = *self.inners.get(parent);
         let (left_number, right_number) =
             (parent_node.children[left_child], parent_node.children[left_child + 1]);

@@ -76,6 +76,30 @@ fn a_tree_is_an_ordered_set() {
     }
 }
 
+/// Changes stay at one place for a while, as nodes split and merge around it.
+#[test]
+fn changes_near_each_other_are_like_any_others() {
+    const SPAN: u64 = 60_000;
+    let mut random = Random::new(5);
+    let (mut tree, mut model) = (Tree::default(), BTreeSet::new());
+    for burst in 0..400 {
+        let (first, is_growing) = (random.below(SPAN) as i64, random.below(4) < [3, 1][burst / 200]);
+        let step = [-1, 1][random.below(2) as usize];
+        for at in 0..random.below(3_000) as i64 {
+            let key = (first + at * step, 0);
+            match is_growing {
+                true => assert_eq!(tree.insert(key), model.insert(key), "{key:?}"),
+                false => assert_eq!(tree.remove(&key), model.remove(&key), "{key:?}"),
+            }
+            let near = (key.0 + random.below(80) as i64 - 40, 0);
+            assert_eq!(tree.first_from(&near), model.range(near..).next().copied());
+        }
+        if burst % 20 == 19 {
+            assert_same(&tree, &model, &mut random, SPAN);
+        }
+    }
+}
+
 #[test]
 fn ascending_keys_fill_their_leaves() {
     let mut tree = Tree::default();
