@@ -52,7 +52,7 @@ impl Digest {
         Some(digest)
     }
 
-    /// The bucket for the hash of a key. It uses the high bits, because the hash index uses the low ones.
+    /// The bucket for the hash of a key.
     #[inline]
     pub(super) fn bucket(key_hash: u64) -> usize {
         (key_hash >> 58) as usize % BUCKET_COUNT

@@ -1,8 +1,10 @@
-//! The hash function of tables, for the keys of indexes, the rows of digests and the texts in keys.
+//! The hash functions of tables, for the keys of indexes, the rows of digests and the texts in keys.
 //!
-//! It is implemented here because replicas of different versions and machines compare digests. No library or processor
-//! may change it. The algorithm multiplies 64x64 to 128 bits over 16-byte blocks, as in the wyhash family. It does not
+//! They are implemented here because replicas of different versions and machines compare digests. No library or processor
+//! may change them. The algorithm multiplies 64x64 to 128 bits over 16-byte blocks, as in the wyhash family. It does not
 //! resist deliberate collisions. Rows with a text hash in the key therefore contain the text to compare it.
+
+use super::key::KeyBytes;
 
 const SECRET: [u64; 4] =
     [0x9e37_79b9_7f4a_7c15, 0xbf58_476d_1ce4_e5b9, 0x94d0_49bb_1331_11eb, 0xd6e8_feb8_6659_fd93];
@@ -38,6 +40,23 @@ pub(super) fn hash_bytes(seed: u64, bytes: &[u8]) -> u64 {
     fold(state ^ SECRET[3], bytes.len() as u64 ^ SECRET[1])
 }
 
+/// The hash of a key in the index of a table. It is in memory alone, so it may change.
+///
+/// Keys that begin with neighboring numbers get neighboring buckets. New keys ascend, so they use a few lines of the processor's
+/// cache after one another, however large the index is. Within its line a key has a random place: else keys at regular
+/// distances would share the buckets of a small index.
+#[inline]
+pub(super) fn index_hash(key: &KeyBytes) -> u32 {
+    /// The binary logarithms of the number of neighbors, and of the buckets in a line.
+    const NEIGHBORS: u32 = 10;
+    const LINE: u32 = 4;
+    let number = key.first_word();
+    let first = fold((number >> NEIGHBORS) ^ SECRET[0], SECRET[1]);
+    let start = key.later_words().fold(first, |state, word| fold(state ^ word, SECRET[2]));
+    let shuffled = number ^ (fold(number >> LINE, SECRET[0]) % (1 << LINE));
+    (fold(start, SECRET[3]) as u32).wrapping_add(shuffled as u32 % (1 << NEIGHBORS))
+}
+
 /// The hash of a text in a table key. Different texts can have the same hash, so the row has to contain the text.
 pub fn text_hash(text: &str) -> u64 {
     hash_bytes(SECRET[2], text.as_bytes())
@@ -65,6 +84,41 @@ mod tests {
     }
 
     const HASHES: [u64; 3] = [0xea73b043009d0597, 0x3cc1777a7f6b1fc2, 0x122e9bf6c9928a17];
+
+    /// The hashes of keys that ascend in steps, of the kinds that the large tables have.
+    fn index_hashes(count: i64, step: i64) -> [Vec<u32>; 3] {
+        let numbers = || (0..count).map(|at| (2 << 51) + 1_000_003 + at * step);
+        let name = text_hash_wide("order");
+        [
+            numbers().map(|number| index_hash(&KeyBytes::of(&number))).collect(),
+            numbers().map(|number| index_hash(&KeyBytes::of(&(number, name)))).collect(),
+            numbers().map(|number| index_hash(&KeyBytes::of(&(name, number)))).collect(),
+        ]
+    }
+
+    #[test]
+    fn keys_at_any_distance_spread_over_an_index_of_any_size() {
+        for step in (1..=130).chain([255, 256, 512, 1_023, 1_024, 1_025, 1 << 20, 1 << 40]) {
+            for count in [16, 64, 512, 16_384] {
+                for hashes in index_hashes(count, step) {
+                    let mut lengths = vec![0; count as usize];
+                    hashes.iter().for_each(|hash| lengths[(i64::from(*hash) % count) as usize] += 1);
+                    // How long the chain of a key is, on average. It is 2 with random hashes.
+                    let length = lengths.iter().map(|length| length * length).sum::<i64>() / count;
+                    assert!(length <= 4, "{count} keys, {step} apart: chains of {length}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn new_keys_share_lines_of_the_cache() {
+        let [numbers, variables, _] = index_hashes(1_000, 4);
+        for hashes in [numbers, variables] {
+            let lines: HashSet<u32> = hashes.iter().map(|hash| hash / 16).collect();
+            assert!(lines.len() < 270, "{} lines", lines.len());
+        }
+    }
 
     #[test]
     fn similar_inputs_have_different_hashes() {

@@ -6,7 +6,7 @@ mod spilling;
 use super::any_table::VISITED_IN_SLICE_MAX;
 use super::checkpoint::TableSums;
 use super::cold::ColdUse;
-use super::hash::hash_bytes;
+use super::hash::{hash_bytes, index_hash};
 use super::index::{Index, Linked, NONE};
 use super::key::{Key, KeyBytes, sort_keys};
 use super::key_range::{ColdRanges, KeyRange, RangeLookup, RangeSet};
@@ -215,8 +215,7 @@ impl<K: Key> Table<K> {
     /// Inserts or replaces an encoded row.
     pub fn put_bytes(&mut self, undo: &mut Undo, key: K, row: &[u8]) {
         let key_bytes = KeyBytes::of(&key);
-        let key_hash = hash_bytes(KEY_SEED, key_bytes.as_slice());
-        let slot = self.find_hashed(&key, key_hash);
+        let slot = self.find_hot(&key);
         let old = slot.map(|slot| self.row_of(slot));
         if old == Some(row) {
             return;
@@ -226,7 +225,7 @@ impl<K: Key> Table<K> {
         }
         undo.log(self.id, &key_bytes, old);
         self.note_change(undo, &key_bytes);
-        self.set(undo, key, key_hash, slot, row);
+        self.set(undo, key, hash_bytes(KEY_SEED, key_bytes.as_slice()), slot, row);
     }
 
     /// Replaces a row with the result of `change`. Returns false if there is no row. To change a decoded row instead,
@@ -242,14 +241,13 @@ impl<K: Key> Table<K> {
     /// Removes a row. Returns false if there is none.
     pub fn remove(&mut self, undo: &mut Undo, key: &K) -> bool {
         let key_bytes = KeyBytes::of(key);
-        let key_hash = hash_bytes(KEY_SEED, key_bytes.as_slice());
-        let Some(slot) = self.find_hashed(key, key_hash) else {
+        let Some(slot) = self.find_hot(key) else {
             self.cold.check_absent(key_bytes.as_slice());
             return false;
         };
         undo.log(self.id, &key_bytes, Some(self.row_of(slot)));
         self.note_change(undo, &key_bytes);
-        self.unset(undo, key_hash, slot);
+        self.unset(undo, hash_bytes(KEY_SEED, key_bytes.as_slice()), slot);
         true
     }
 
@@ -261,20 +259,19 @@ impl<K: Key> Table<K> {
     /// The slot of a row. If the row may be on the disk, whoever asks ends here.
     #[inline]
     fn find(&self, key: &K) -> Option<u32> {
-        let key_bytes = KeyBytes::of(key);
-        let slot = self.find_hashed(key, hash_bytes(KEY_SEED, key_bytes.as_slice()));
+        let slot = self.find_hot(key);
         if slot.is_none() {
-            self.cold.check_absent(key_bytes.as_slice());
+            self.cold.check_absent_key(key);
         }
         slot
     }
 
+    #[inline]
     fn find_hot(&self, key: &K) -> Option<u32> {
-        self.find_hashed(key, hash_bytes(KEY_SEED, KeyBytes::of(key).as_slice()))
-    }
-
-    fn find_hashed(&self, key: &K, key_hash: u64) -> Option<u32> {
-        self.index.find(&self.slots, key_hash as u32, self.newest.may_have(key), |slot| slot.key == *key)
+        if self.index.len() == 0 || !self.newest.may_have(key) {
+            return None;
+        }
+        self.index.find(&self.slots, index_hash(&KeyBytes::of(key)), |slot| slot.key == *key)
     }
 
     #[inline]
@@ -311,7 +308,7 @@ impl<K: Key> Table<K> {
         self.digest.add(Digest::bucket(key_hash), row_hash);
         self.content_bytes += K::BYTES + row.len();
         let Some(number) = slot else {
-            let slot = self.store(key, key_hash, row_hash, row);
+            let slot = self.store(key, row_hash, row);
             return self.link(key, slot);
         };
         self.save_for_snapshot(undo, number);
@@ -324,9 +321,9 @@ impl<K: Key> Table<K> {
     }
 
     /// Stores a row in a new slot that is not in the index yet.
-    fn store(&mut self, key: K, key_hash: u64, row_hash: u64, row: &[u8]) -> u32 {
+    fn store(&mut self, key: K, row_hash: u64, row: &[u8]) -> u32 {
         let location = self.slab.insert(row);
-        let (hash, snapshot) = (key_hash as u32, self.snapshot);
+        let (hash, snapshot) = (index_hash(&KeyBytes::of(&key)), self.snapshot);
         let slot =
             self.slots.insert(Slot { key, hash, next: NONE, location: Some(location), row_hash, snapshot });
         self.uncopied.insert(slot);
@@ -372,7 +369,7 @@ impl<K: Key> AnyTable for Table<K> {
     fn restore(&mut self, undo: &mut Undo, key: &[u8], row: Option<&[u8]>) {
         let key_hash = hash_bytes(KEY_SEED, key);
         let key = K::read(key);
-        let slot = self.find_hashed(&key, key_hash);
+        let slot = self.find_hot(&key);
         match row {
             Some(row) => self.set(undo, key, key_hash, slot, row),
             None => self.unset(undo, key_hash, slot.expect("the key was inserted")),
@@ -453,7 +450,7 @@ impl<K: Key> AnyTable for Table<K> {
         let row_hash = Digest::row_hash(self.id, key_hash, row);
         self.digest.add(Digest::bucket(key_hash), row_hash);
         self.content_bytes += key.len() + row.len();
-        self.store(K::read(key), key_hash, row_hash, row);
+        self.store(K::read(key), row_hash, row);
         true
     }
 

@@ -48,17 +48,14 @@ impl Index {
         (self.length * size_of::<u32>(), chunks)
     }
 
-    /// The slot with this hash for which `matches` is true, unless the caller knows that there is none.
+    /// The slot with this hash for which `matches` is true, in an index that is not empty.
+    #[inline]
     pub(super) fn find<S: Linked>(
         &self,
         slots: &Pool<S>,
         hash: u32,
-        may_be_there: bool,
         matches: impl Fn(&S) -> bool,
     ) -> Option<u32> {
-        if (self.length == 0) | !may_be_there {
-            return None;
-        }
         let mut number = *self.head(self.bucket(hash));
         while number != NONE {
             let slot = slots.get(number);

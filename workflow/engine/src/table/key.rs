@@ -63,6 +63,12 @@ impl KeyBytes {
     pub(super) fn first_word(&self) -> u64 {
         u64::from_be_bytes(*self.bytes.first_chunk().expect("the longest key has more"))
     }
+
+    /// Its other bytes as such numbers.
+    #[inline]
+    pub(super) fn later_words(&self) -> impl Iterator<Item = u64> {
+        self.bytes.as_chunks().0[1..self.length.div_ceil(8)].iter().map(|word| u64::from_be_bytes(*word))
+    }
 }
 
 macro_rules! integer_keys {

@@ -26,7 +26,7 @@ impl NewestKeys {
     }
 
     /// The table gets a row with this key.
-    #[inline(never)]
+    #[inline]
     pub(super) fn note<K: Key>(&mut self, key: &K) {
         let number = KeyBytes::of(key).first_word();
         let largest = &mut self.0[self.place(number)];
@@ -34,7 +34,7 @@ impl NewestKeys {
     }
 
     /// False only if the table has never had a row with this key.
-    #[inline(never)]
+    #[inline]
     pub(super) fn may_have<K: Key>(&self, key: &K) -> bool {
         let number = KeyBytes::of(key).first_word();
         number <= self.0[self.place(number)]

@@ -73,11 +73,11 @@ impl<K: Key> SpillingTable for Table<K> {
 
     fn take_back(&mut self, key: &[u8], row: &[u8]) -> bool {
         let (typed, key_hash) = (K::read(key), hash_bytes(KEY_SEED, key));
-        if self.find_hashed(&typed, key_hash).is_some() {
+        if self.find_hot(&typed).is_some() {
             return false;
         }
         self.cold.remove(key.len() + row.len());
-        let slot = self.store(typed, key_hash, Digest::row_hash(self.id, key_hash, row), row);
+        let slot = self.store(typed, Digest::row_hash(self.id, key_hash, row), row);
         self.link(typed, slot);
         true
     }
