@@ -72,9 +72,26 @@ pub(super) struct Segment {
     /// Whether it is in the list of free segments of its class.
     is_listed: bool,
     is_being_written: bool,
-    /// Whether the last checkpoint needs it, and whether the next one does.
-    pub(super) is_kept: bool,
-    pub(super) is_in_next: bool,
+    /// The numbers of checkpoints that list parts of it. Those count that are kept or under way.
+    listed_by: [Option<u64>; 2],
+}
+
+/// Checkpoints are numbered, so that the end of one changes what all segments are needed for without a visit to each.
+#[derive(Clone, Copy, Default, Debug)]
+struct CheckpointNumbers {
+    kept: u64,
+    /// Of the last one that was kept or given up.
+    ended: u64,
+}
+
+impl CheckpointNumbers {
+    fn next(self) -> u64 {
+        self.ended + 1
+    }
+
+    fn need(self, segment: &Segment) -> bool {
+        [self.kept, self.next()].iter().any(|number| segment.listed_by.contains(&Some(*number)))
+    }
 }
 
 /// What reads the segments at the moment.
@@ -94,6 +111,9 @@ pub struct ColdSegments {
     free: [VecDeque<u32>; CLASS_COUNT],
     /// While the file is read by a checkpoint's places: how many of the free segments were free before.
     free_before: Option<[usize; CLASS_COUNT]>,
+    /// Segments that only a checkpoint needs.
+    emptied: Vec<SegmentId>,
+    checkpoints: CheckpointNumbers,
     file_bytes: u64,
     cold_bytes: u64,
     /// The bytes of parts that are cold or copied.
@@ -154,7 +174,7 @@ impl ColdSegments {
         let number = self.take_free(class).unwrap_or_else(|| self.add_segment(class as u8));
         let segment = &mut self.segments[number as usize];
         assert!(segment.live_count == 0 && !segment.is_listed, "a segment is written when it is free");
-        assert!(!segment.is_kept && !segment.is_in_next, "no checkpoint needs it");
+        assert!(!self.checkpoints.need(segment), "no checkpoint needs it");
         segment.length = length as u32;
         segment.is_being_written = true;
         self.range(SegmentId(number))
@@ -174,8 +194,7 @@ impl ColdSegments {
             class,
             is_listed: false,
             is_being_written: false,
-            is_kept: false,
-            is_in_next: false,
+            listed_by: [None; 2],
         });
         u32::try_from(self.segments.len() - 1).expect("a disk has fewer segments")
     }
@@ -226,8 +245,13 @@ impl ColdSegments {
     /// A segment that nothing needs can be written.
     fn list_if_free(&mut self, SegmentId(number): SegmentId) {
         let segment = &mut self.segments[number as usize];
-        let is_needed = segment.live_count > 0 || segment.is_kept || segment.is_in_next;
-        if !is_needed && !segment.is_being_written && !segment.is_listed {
+        if segment.live_count > 0 {
+            return;
+        }
+        assert!(!segment.is_being_written && !segment.is_listed, "a segment becomes empty once");
+        if self.checkpoints.need(segment) {
+            self.emptied.push(SegmentId(number));
+        } else {
             segment.is_listed = true;
             self.free[usize::from(segment.class)].push_back(number);
         }
@@ -449,7 +473,8 @@ impl ColdSegments {
             let Some(number) = open.awaited.next() else { return true };
             let segment = &mut self.segments[number as usize];
             put_segment(segment, out);
-            segment.is_in_next = segment.live_count > 0;
+            let kept = Some(self.checkpoints.kept).filter(|kept| segment.listed_by.contains(&Some(*kept)));
+            segment.listed_by = [kept, (segment.live_count > 0).then(|| self.checkpoints.next())];
             self.forget_outdated(SegmentId(number));
             if out.len() >= bytes {
                 return false;
@@ -461,12 +486,10 @@ impl ColdSegments {
     /// The checkpoint that has listed all segments takes the place of the one before, or is given up.
     pub(super) fn end_checkpoint(&mut self, is_kept: bool) {
         assert!(!self.is_for_checkpoint(), "its list is complete, or it was dropped");
-        for number in 0..self.segments.len() {
-            let segment = &mut self.segments[number];
-            let is_in_next = std::mem::take(&mut segment.is_in_next);
-            segment.is_kept = if is_kept { is_in_next } else { segment.is_kept };
-            self.list_if_free(SegmentId(number as u32));
-        }
+        let ended = self.checkpoints.next();
+        self.checkpoints =
+            CheckpointNumbers { kept: if is_kept { ended } else { self.checkpoints.kept }, ended };
+        std::mem::take(&mut self.emptied).into_iter().for_each(|id| self.list_if_free(id));
     }
 
     /// The segments that the last checkpoint needs stay as they are, whatever later ones need. Or that has ended.
@@ -481,7 +504,8 @@ impl ColdSegments {
         let id = SegmentId(self.add_segment(class));
         let segment = &mut self.segments[id.0 as usize];
         assert_eq!(segment.start, start, "segments are listed in their order");
-        (segment.length, segment.is_kept) = (length, !parts.is_empty());
+        (segment.length, segment.listed_by[0]) =
+            (length, (!parts.is_empty()).then_some(self.checkpoints.kept));
         self.fill(id, parts);
         self.list_if_free(id);
     }
@@ -517,11 +541,34 @@ mod tests {
         id.0
     }
 
-    fn checkpoint(segments: &mut ColdSegments) {
+    fn list(segments: &mut ColdSegments) {
         segments.begin_snapshot(true);
         assert!(segments.list_slice(usize::MAX, &mut Vec::new()));
         segments.end_snapshot();
+    }
+
+    fn checkpoint(segments: &mut ColdSegments) {
+        list(segments);
         segments.end_checkpoint(true);
+    }
+
+    #[test]
+    fn a_checkpoint_that_is_given_up_frees_its_own_segments_and_not_those_of_the_kept_one() {
+        let mut segments = ColdSegments::default();
+        assert_eq!(write(&mut segments, 1), 0);
+        checkpoint(&mut segments);
+        assert_eq!(write(&mut segments, 2), 1);
+        for _ in 0..2 {
+            list(&mut segments);
+            segments.end_checkpoint(false);
+        }
+        list(&mut segments);
+        [1, 2].into_iter().for_each(|number| segments.outdate(KeyRange::of(number << 10)));
+        assert_eq!(write(&mut segments, 3), 2, "both are needed");
+        segments.end_checkpoint(false);
+        assert_eq!([4, 5].map(|number| write(&mut segments, number)), [1, 3]);
+        checkpoint(&mut segments);
+        assert_eq!(write(&mut segments, 6), 0);
     }
 
     #[test]
