@@ -101,13 +101,19 @@ impl BlockHeader {
 
     /// Appends the whole block to `out`, padded; gives its checksum.
     pub fn put(&self, body: &[u8], out: &mut Vec<u8>) -> u64 {
-        assert!(
-            body.len() == self.length && self.length <= BLOCK_BODY_BYTES_MAX,
-            "a body of {} bytes",
-            body.len()
-        );
         let start = out.len();
         assert!(start.is_multiple_of(BLOCK_BYTES), "blocks follow each other padded");
+        assert_eq!(body.len(), self.length, "the header is of this body");
+        out.resize(start + BLOCK_HEADER_BYTES, 0);
+        out.extend_from_slice(body);
+        out.resize(start + self.padded_bytes(), 0);
+        self.put_around(&mut out[start..])
+    }
+
+    /// Writes header and padding around a body that is at its place in `block`; gives the checksum.
+    pub fn put_around(&self, block: &mut [u8]) -> u64 {
+        assert!(self.length <= BLOCK_BODY_BYTES_MAX, "a body of {} bytes", self.length);
+        assert_eq!(block.len(), self.padded_bytes(), "it is one block");
         let mut header = [0u8; BLOCK_HEADER_BYTES];
         header[..4].copy_from_slice(&MAGIC.to_le_bytes());
         header[4..8].copy_from_slice(&FORMAT_VERSION.to_le_bytes());
@@ -118,11 +124,10 @@ impl BlockHeader {
         header[40..48].copy_from_slice(&self.number.to_le_bytes());
         header[48..52].copy_from_slice(&(self.length as u32).to_le_bytes());
         header[56..64].copy_from_slice(&self.before.to_le_bytes());
-        out.extend_from_slice(&header);
-        out.extend_from_slice(body);
-        let sum = checksum(&out[start + 16..]);
-        out[start + 8..start + 16].copy_from_slice(&sum.to_le_bytes());
-        out.resize(start + self.padded_bytes(), 0);
+        block[..BLOCK_HEADER_BYTES].copy_from_slice(&header);
+        block[BLOCK_HEADER_BYTES + self.length..].fill(0);
+        let sum = computed_checksum(block, self.length);
+        block[8..16].copy_from_slice(&sum.to_le_bytes());
         sum
     }
 }

@@ -153,12 +153,17 @@ impl<S: Registry> SnapshotCheck<S> {
     /// # Errors
     /// [`LoadError`] if the slice is malformed or does not match the tables of this version.
     pub fn take(&mut self, slice: &[u8]) -> Result<(), LoadError> {
+        // Neighbors are mostly of one table.
+        let mut place = 0;
         for row in SnapshotRows::new(slice) {
             let row = row?;
             let table = row.table.0;
             let store = self.empty.store(row.table).ok_or(LoadError::UnknownTable { table })?;
             let row_hash = store.hash_row(row.key, row.row).ok_or(LoadError::Key { table })?;
-            let sum = self.sums.iter_mut().find(|sum| sum.table == table).expect("every table has a sum");
+            if self.sums[place].table != table {
+                place = self.sums.iter().position(|sum| sum.table == table).expect("every table has a sum");
+            }
+            let sum = &mut self.sums[place];
             sum.row_count += 1;
             sum.total = sum.total.wrapping_add(row_hash);
         }
