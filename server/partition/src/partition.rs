@@ -326,6 +326,11 @@ impl Partition {
         self.spill.set_disk_full(full);
     }
 
+    /// Tells how many of the free bytes of that disk are for this partition.
+    pub fn set_disk_room(&mut self, bytes: u64) {
+        self.snapshots.snapshots.set_disk_room(bytes);
+    }
+
     /// Says who should vote from now on, as the catalog has decided and this broker's disk knows.
     pub fn set_target(&mut self, members: &[NodeId]) {
         self.membership.set_target(members);

@@ -135,8 +135,13 @@ pub struct Swarm {
 }
 
 /// Checkpoints of states of any size.
-const SMALL_CHECKPOINTS: CheckpointSettings =
-    CheckpointSettings { log_bytes: 8 << 10, log_factor: 0, copied_above: 0, percent_in_file: 0 };
+const SMALL_CHECKPOINTS: CheckpointSettings = CheckpointSettings {
+    log_bytes: 8 << 10,
+    log_factor: 0,
+    copied_above: 0,
+    percent_in_file: 0,
+    roomy_log_factor: 4,
+};
 
 /// Default duration of the faults, seconds.
 pub const FAULTS_SECONDS: u64 = 60;
@@ -157,7 +162,8 @@ impl Swarm {
 
     /// Takes several checkpoints between two snapshots, even in a short run.
     pub fn with_checkpoints(&mut self) {
-        self.checkpoints = CheckpointSettings { log_bytes: 2 << 10, ..SMALL_CHECKPOINTS };
+        self.checkpoints =
+            CheckpointSettings { log_bytes: 2 << 10, roomy_log_factor: 2, ..SMALL_CHECKPOINTS };
         self.snapshot_log_bytes = 16 << 10;
     }
 

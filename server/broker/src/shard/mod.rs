@@ -392,9 +392,8 @@ impl ShardApp for BrokerShard {
     }
 
     fn on_turn(&mut self, context: &mut Context<'_>) -> Result<Next, Fatal> {
-        if let Some(full) = self.disk_space.look(context.now.monotonic_ns) {
-            self.partitions.iter_mut().for_each(|partition| partition.set_disk_full(full));
-            self.publish_disk(full);
+        if context.now.monotonic_ns >= self.disk_space.next_look_ns() {
+            self.look_at_disk(context.now.monotonic_ns);
         }
         let now = context.now;
         if let Some(memory) = &mut self.memory {

@@ -11,6 +11,11 @@ use super::checkpoint::{Checkpoint, CheckpointSettings, LogBehind};
 use super::taking::{CheckpointParts, Ended, Taking};
 use super::{RETRY_NS, SnapshotPoint, Snapshots};
 
+/// Where there are checkpoints, the log between two snapshots is at least so many times as long as they are.
+const LOG_FACTOR: u64 = 2;
+/// It is longer only while the disk has room for so many snapshots: the next one and the log meanwhile take up to four.
+const ROOM_FACTOR: u64 = 6;
+
 /// The checkpoints of one partition.
 #[derive(Default)]
 pub(super) struct Checkpoints {
@@ -84,6 +89,14 @@ impl Snapshots {
     /// Whether the next start needs no new snapshot, because checkpoints are taken.
     pub(super) fn has_checkpoints(&self, engine: &Engine) -> bool {
         self.checkpoints.kept.is_some() && self.is_small(engine)
+    }
+
+    /// The bytes of log between two snapshots where there are checkpoints. A snapshot writes all rows again and reads them twice,
+    /// on the disk that answers wait for. So a disk that has room gets fewer of them.
+    pub(super) fn log_bytes_between(&self) -> u64 {
+        let bytes = self.status.newest_bytes;
+        let is_roomy = self.room_bytes >= bytes.saturating_mul(ROOM_FACTOR);
+        bytes.saturating_mul(if is_roomy { self.settings.checkpoints.roomy_log_factor } else { LOG_FACTOR })
     }
 
     /// At the start so much log lies behind the checkpoint that was loaded, if there is one. Returns how much lies behind the

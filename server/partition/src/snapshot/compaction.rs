@@ -6,7 +6,7 @@
 use tidemill_core::ids::Index;
 use tidemill_journal::Journal;
 
-use super::{LOG_FACTOR, Snapshots};
+use super::Snapshots;
 
 /// When the journal has needed no segment for so long, all superfluous ones go, ns.
 const IDLE_NS: u64 = 600_000_000_000;
@@ -45,11 +45,10 @@ impl Snapshots {
         }
         let Some(covered) = self.superfluous() else { return false };
         let (index, keep_bytes) = (Index::new(covered.index), self.settings.retention_bytes);
-        let until_next_bytes = self.status.newest_bytes.saturating_mul(LOG_FACTOR);
         let gone = match (self.disk_full, self.compaction.is_idle) {
             (true, _) => journal.compact(index),
             (false, true) => journal.compact_keeping(index, keep_bytes),
-            (false, false) => journal.compact_gradually(index, keep_bytes, until_next_bytes),
+            (false, false) => journal.compact_gradually(index, keep_bytes, self.log_bytes_between()),
         };
         self.status.compacted_segment_count += gone as u64;
         gone > 0

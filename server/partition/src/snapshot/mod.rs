@@ -73,8 +73,6 @@ use taking::{CheckpointParts, Ended, TAKING, Taking};
 
 /// After a snapshot that failed the next one waits so long, nanoseconds.
 const RETRY_NS: u64 = 10_000_000_000;
-/// Where there are checkpoints, the log between two snapshots is so many times as long as they are.
-const LOG_FACTOR: u64 = 2;
 const REMOVING: u64 = 2;
 
 /// How a partition takes snapshots.
@@ -176,6 +174,8 @@ pub struct Snapshots {
     pace: Pace,
     not_before_ns: u64,
     disk_full: bool,
+    /// The partition's share of what is free on the disk.
+    room_bytes: u64,
     compaction: Compaction,
     status: SnapshotStatus,
 }
@@ -210,6 +210,7 @@ impl Snapshots {
             pace: Pace::default(),
             not_before_ns: 0,
             disk_full: false,
+            room_bytes: 0,
             compaction: Compaction::default(),
             status,
         }
@@ -294,13 +295,19 @@ impl Snapshots {
         self.compaction.repeat();
     }
 
+    /// Tells how much of the free disk is for this partition.
+    pub fn set_disk_room(&mut self, bytes: u64) {
+        self.room_bytes = bytes;
+    }
+
     /// So many bytes of log lie behind what the start has loaded.
     pub fn note_log_bytes(&mut self, bytes: u64, journal: &Journal) {
         let bytes = self.note_start(bytes);
         self.log_bytes_mark = -i128::from(bytes);
         // Each start begins a segment: many of them make a long log of little content.
         let between = self.settings.log_bytes.max(self.status.newest_bytes);
-        let count = if self.status.has_loaded_checkpoint { 6 } else { 4 };
+        let factor = self.settings.checkpoints.roomy_log_factor;
+        let count = if self.status.has_loaded_checkpoint { 3 * factor } else { 4 };
         let usual = self.settings.retention_bytes.saturating_add(between.saturating_mul(count));
         if journal.handle().segment_bytes() > usual {
             self.request_from(self.status.newest_index + 1);
@@ -371,7 +378,7 @@ impl Snapshots {
         let log_bytes = i128::from(journal.status().content_bytes) - self.log_bytes_mark;
         let (usual_bytes, newest_bytes) = (self.settings.log_bytes, self.status.newest_bytes);
         let is_due = match self.has_checkpoints(engine) {
-            true => log_bytes >= i128::from(newest_bytes.saturating_mul(LOG_FACTOR).max(usual_bytes)),
+            true => log_bytes >= i128::from(self.log_bytes_between().max(usual_bytes)),
             false => self.pace.is_due(log_bytes, usual_bytes, newest_bytes, now_ns),
         };
         let newest = self.store.newest().map_or(0, |meta| meta.index);

@@ -17,6 +17,7 @@ const QUICK: Course = Course {
         log_factor: 1,
         copied_above: 0,
         percent_in_file: 50,
+        roomy_log_factor: 4,
     },
     ..QUIET
 };
@@ -106,6 +107,23 @@ fn until_assembled(world: &mut World, count: u64) {
         add_instances(world, 5);
     }
     panic!("no snapshot is made of a checkpoint: {:?}", partition(world, 0).snapshot_status());
+}
+
+#[test]
+fn a_disk_with_room_gets_fewer_snapshots() {
+    let factor_with = |room_in_snapshots: u64| {
+        let mut world = filled(94, 1);
+        until_assembled(&mut world, 1);
+        let known = |world: &World| {
+            let partition = partition(world, 0);
+            (partition.snapshot_status().newest_bytes, partition.journal().status().content_bytes)
+        };
+        let (bytes, log_before) = known(&world);
+        world.replicas[0].partition.as_mut().expect("it runs").set_disk_room(room_in_snapshots * bytes);
+        until_assembled(&mut world, 1);
+        ((known(&world).1 - log_before) as f64 / bytes as f64).round()
+    };
+    assert_eq!([5, 6].map(factor_with), [2.0, 4.0]);
 }
 
 #[test]
