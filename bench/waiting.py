@@ -6,6 +6,9 @@
 Each instance waits at a task and has 580 bytes of variables. At each size both brokers complete other instances in turn.
 Then the full one is killed under that load and started again, several times. A size like 10500000:2G is reached and measured
 after a start with --memory 2G. Ten million take 60 GB of disk in --folder.
+
+A log that still grows is written twice, because its new files are filled with zeros first: see "written KB each". With --settle
+each broker completes so many instances before the rounds. Twice as many as wait, and half a million at least, end that growth.
 """
 from __future__ import annotations
 
@@ -16,6 +19,7 @@ import os
 import pathlib
 import random
 import shlex
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -31,6 +35,7 @@ VARIABLE_BYTES = 580
 # The load tool keeps a key of each instance, so a large number is made in several runs.
 FILL_SECONDS_MAX = 60
 START_SECONDS_MAX = 600
+SETTLE_SECONDS = 10
 PROCESS = """<?xml version="1.0" encoding="UTF-8"?>
 <definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" xmlns:zeebe="http://camunda.org/schema/zeebe/1.0"
     targetNamespace="bench">
@@ -64,6 +69,7 @@ class Waiting(LoadedBroker):
         settings = ["--partitions", str(arguments.partitions), *shlex.split(arguments.settings)]
         super().__init__(name, arguments.tidemill, folder, settings)
         self.tool, self.count, self.first_command = arguments.tidemill, 0, self.command
+        self.completed_count = 0
         process, variables = folder / "waiting.bpmn", folder / "variables.json"
         process.write_text(PROCESS, encoding="utf-8")
         # The load tool adds a variable of its own.
@@ -85,7 +91,7 @@ class Waiting(LoadedBroker):
             made = self.begin_instances(*self.fill_flags, "--duration", round(seconds, 2))
             if not made:
                 raise Failed(f"{self.name} takes no more than {self.count:,} instances")
-            self.count, rate = self.count + made, made / seconds
+            self.count, self.completed_count, rate = self.count + made, 0, made / seconds
             print(f"{self.name}: {self.count:,} wait, {self.memory_mb():,.0f} MB", file=sys.stderr)
 
     def start_after_kill(self, after_seconds: float) -> tuple[float, float]:
@@ -114,12 +120,38 @@ class Waiting(LoadedBroker):
         partitions = json.loads(status.stdout)["partitions"] if status.returncode == 0 else []
         return bool(partitions) and all(partition["health"] == "HEALTHY" for partition in partitions)
 
+    def restart(self) -> None:
+        self.end()
+        in_turn.until(self.serves_all, self.name, self.launch(), START_SECONDS_MAX)
+
     def limit_memory(self, memory: str) -> None:
         """Starts it again with this budget."""
-        self.end()
         self.command = [*self.first_command, "--memory", memory]
-        process = self.launch()
-        in_turn.until(self.serves_all, self.name, process, START_SECONDS_MAX)
+        self.restart()
+
+    def write_like(self, other: Waiting) -> None:
+        """Each broker chooses by measuring how it makes writes durable, and two may choose differently."""
+        shutil.copy(other.data_dir / "io-method.toml", self.data_dir)
+        self.restart()
+
+    def written_bytes(self) -> int:
+        """Since its start."""
+        fields = dict(line.split(": ") for line in in_turn.read(self.servers[0].pid, "io").splitlines())
+        return int(fields["write_bytes"])
+
+    def round(self, seconds: float) -> Result:
+        before = self.written_bytes()
+        result = self.under_load(self.tool, "--duration", seconds)
+        self.completed_count += result["started"]
+        return {**result, "written_kb": (self.written_bytes() - before) / 1e3 / max(result["started"], 1), "disk_gb": self.disk_gb()}
+
+    def settle(self, count: int) -> None:
+        """Until so many other instances have completed since it was filled."""
+        self.go_on()
+        while self.completed_count < count:
+            if not self.round(SETTLE_SECONDS)["started"]:
+                raise Failed(f"{self.name} takes no instances")
+        self.pause()
 
     def disk_gb(self) -> float:
         sizes = subprocess.run(["du", "-sb", self.data_dir], capture_output=True, text=True).stdout
@@ -129,14 +161,19 @@ class Waiting(LoadedBroker):
 def measure(many: Waiting, few: Waiting, arguments: argparse.Namespace) -> str:
     results: list[Result] = []
     point = f"{many.count:,} waiting"
+    for broker in (many, few):
+        broker.settle(arguments.settle)
     for number, _, broker in in_turn.rounds([many, few], [point], arguments.rounds):
         assert isinstance(broker, Waiting)
-        result = broker.under_load(arguments.tidemill, "--duration", arguments.duration)
-        results.append({**result, "point": point, "system": broker.name, "round": number})
+        results.append({**broker.round(arguments.duration), "point": point, "system": broker.name, "round": number})
     many.go_on()
-    disk_gb, chance = many.disk_gb(), random.Random()
+    chance = random.Random()
     starts = [many.start_after_kill(chance.uniform(0.3, 2) * arguments.duration) for _ in range(arguments.kills)]
-    lines = [in_turn.table(results, [point], [many.name, few.name], in_turn.figures("instances")), f"disk: {disk_gb:.1f} GB"]
+    figures = [*in_turn.figures("instances"), in_turn.Figure("written KB each", lambda result: result["written_kb"]),
+               in_turn.Figure("disk GB", lambda result: result["disk_gb"])]
+    # Snapshots take some rounds and not others, and a median could leave them out.
+    ours, theirs = (sum(result["completed_per_s"] for result in results if result["system"] == it.name) for it in (many, few))
+    lines = [in_turn.table(results, [point], [many.name, few.name], figures), f"instances of all rounds, ratio: {ours / theirs:.3f}"]
     if starts:
         first, whole = (in_turn.spread(column) for column in zip(*starts))
         lines.append(f"after kill -9, s: first answer {first}, all partitions {whole}")
@@ -154,6 +191,7 @@ def main() -> None:
     parser.add_argument("--instances", default="1000000", type=sizes, help="how many wait: growing sizes with commas")
     parser.add_argument("--settings", default="", help="more flags for both brokers")
     parser.add_argument("--partitions", type=int, default=2)
+    parser.add_argument("--settle", type=int, default=0, help="other instances that each broker completes before the rounds")
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--duration", type=float, default=10, help="seconds of each round")
     parser.add_argument("--kills", type=int, default=5)
@@ -166,6 +204,7 @@ def main() -> None:
         try:
             brokers.extend(Waiting(kind, pathlib.Path(name), arguments) for kind in ("many", "few"))
             many, few = brokers
+            few.write_like(many)
             few.fill(FEW)
             for count, memory in arguments.instances:
                 if memory:

@@ -5,6 +5,7 @@
 mod slices;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::PathBuf;
 
 use serde_json::{Value as Json, json};
@@ -20,6 +21,8 @@ pub use slices::Pauses;
 
 /// The job type of instances that are completed; the others wait for a worker that never comes.
 const WORKED: &str = "worked";
+/// Two engines take turns after so many instances, because a machine changes its speed within seconds.
+const TURN_COUNT: u64 = 1_000;
 
 /// What the instances wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,10 +77,10 @@ pub struct Measured {
     pub bytes_each: f64,
     /// Memory of the process for each waiting instance, bytes.
     pub resident_each: f64,
-    /// Processor time to begin and complete another instance with one task, microseconds.
-    pub instance_us: f64,
-    /// The times of its commands.
-    pub commands: HistogramSnapshot,
+    /// Of other instances.
+    pub speed: Speed,
+    /// Of the same instances in an engine where none waits, meanwhile.
+    pub speed_alone: Speed,
     /// Bytes of a snapshot.
     pub snapshot_bytes: u64,
     /// The longest slices of snapshots and checkpoints.
@@ -88,7 +91,16 @@ pub struct Measured {
     pub tables: Vec<TableUse>,
 }
 
-impl Measured {
+/// How fast instances with one task are begun and completed.
+#[derive(Clone, Debug)]
+pub struct Speed {
+    /// Processor time for each, microseconds.
+    pub instance_us: f64,
+    /// The times of their commands.
+    pub commands: HistogramSnapshot,
+}
+
+impl Speed {
     /// The 99th percentile of a command, microseconds.
     fn command_p99_us(&self) -> f64 {
         self.commands.percentile_ns(0.99) as f64 / 1e3
@@ -118,12 +130,26 @@ fn variables(number: u64, bytes: usize, noise: &[u8]) -> Vec<u8> {
     document
 }
 
-/// Begins and completes instances beside the waiting ones. Returns the time of each and the commands' times.
-fn work(alone: &mut LoneEngine, count: u64, noise: &[u8]) -> (f64, Histogram) {
-    let commands = Histogram::new();
+/// Begins and completes so many instances in each engine.
+fn work_in_turn(engines: [&mut LoneEngine; 2], count: u64, noise: &[u8]) -> [Speed; 2] {
+    assert!(count > 0, "there is something to measure");
+    let mut engines = engines.map(|engine| (engine, Histogram::new(), 0));
+    for first in (0..count).step_by(TURN_COUNT as usize) {
+        for (engine, commands, time_ns) in &mut engines {
+            *time_ns += work(engine, first..count.min(first + TURN_COUNT), noise, commands);
+        }
+    }
+    engines.map(|(_, commands, time_ns)| Speed {
+        instance_us: time_ns as f64 / 1e3 / count as f64,
+        commands: commands.snapshot(),
+    })
+}
+
+/// Begins and completes instances, and notes the times of their commands. Returns the time of all, ns.
+fn work(alone: &mut LoneEngine, numbers: Range<u64>, noise: &[u8], commands: &Histogram) -> u64 {
     let completion = completion(b"\x81\xa1b\x02");
     let begin = process_cpu_ns();
-    for number in 0..count {
+    for number in numbers {
         let creation = creation(WORKED, &variables(number, 100, noise));
         let started = process_cpu_ns();
         alone.add_credit();
@@ -133,7 +159,7 @@ fn work(alone: &mut LoneEngine, count: u64, noise: &[u8]) -> (f64, Histogram) {
         commands.record(created - started);
         commands.record(process_cpu_ns() - created);
     }
-    ((process_cpu_ns() - begin) as f64 / 1e3 / count as f64, commands)
+    process_cpu_ns() - begin
 }
 
 /// The memory that this process occupies, bytes.
@@ -161,7 +187,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Measured>, String> {
     assert!(settings.counts.is_sorted(), "an engine is only filled");
     let noise = crate::journal::text_noise(1 << 20);
     let processes = [("waiting", settings.waits_for.elements()), (WORKED, task(WORKED))];
-    let mut alone = LoneEngine::new(&processes, WORKED);
+    let [mut alone, mut other] = [(); 2].map(|()| LoneEngine::new(&processes, WORKED));
     let cold = settings.cold.as_ref().map(|(directory, bytes)| ColdFile::create(directory, *bytes));
     alone.cold_file = cold.transpose()?;
     let (empty, resident_empty) = (alone.engine.memory_bytes(), resident_bytes());
@@ -179,13 +205,14 @@ pub fn run(settings: &Settings) -> Result<Vec<Measured>, String> {
         let elements =
             tables.iter().find(|table| table.name == "elements").map_or(0, |table| table.row_count);
         assert!(elements as u64 >= *count, "every instance waits");
-        let (instance_us, commands) = work(&mut alone, settings.worked_count, &noise);
+        let [speed, speed_alone] = work_in_turn([&mut alone, &mut other], settings.worked_count, &noise);
         let digest = alone.engine.digest();
         let (slices, pauses) = slices::measure(&mut alone);
         let snapshot_bytes = slices.iter().map(|slice| slice.len() as u64).sum();
         let begin = process_cpu_ns();
         let mut loading = StateLoader::default();
-        slices.iter().for_each(|slice| loading.take(slice).expect("its own slices"));
+        // Each slice makes room for the next rows.
+        slices.into_iter().for_each(|slice| loading.take(&slice).expect("its own slices"));
         let state = loading.finish().expect("its own slices");
         let load_s = (process_cpu_ns() - begin) as f64 / 1e9;
         assert_eq!(state.digest(), digest, "the state is the same again");
@@ -193,8 +220,8 @@ pub fn run(settings: &Settings) -> Result<Vec<Measured>, String> {
             waiting_count: *count,
             bytes_each,
             resident_each,
-            instance_us,
-            commands: commands.snapshot(),
+            speed,
+            speed_alone,
             snapshot_bytes,
             pauses,
             load_s,
@@ -225,8 +252,8 @@ pub fn to_text(measured: &[Measured]) -> String {
             row.waiting_count,
             row.bytes_each,
             row.resident_each,
-            row.instance_us,
-            row.command_p99_us(),
+            row.speed.instance_us,
+            row.speed.command_p99_us(),
             row.snapshot_bytes as f64 / 1e6,
             row.pauses.snapshot_us,
             row.pauses.snapshot_own_us,
@@ -255,7 +282,8 @@ pub fn to_json(measured: &[Measured]) -> Json {
         .map(|row| {
             json!({
                 "waiting": row.waiting_count, "bytes_each": row.bytes_each, "resident_each": row.resident_each,
-                "instance_us": row.instance_us, "command_p99_us": row.command_p99_us(),
+                "instance_us": row.speed.instance_us, "command_p99_us": row.speed.command_p99_us(),
+                "instance_alone_us": row.speed_alone.instance_us,
                 "snapshot_bytes": row.snapshot_bytes, "slice_max_us": row.pauses.snapshot_us, "load_s": row.load_s,
                 "slice_own_max_us": row.pauses.snapshot_own_us, "checkpoint_slice_own_max_us": row.pauses.checkpoint_own_us,
                 "table_bytes": row.tables.iter().map(|table| (table.name, table.bytes)).collect::<BTreeMap<_, _>>(),

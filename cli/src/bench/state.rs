@@ -5,13 +5,10 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 use serde_json::Map;
 use tidemill_bench::report::{Figure, Group, Latency, Report, Row};
-use tidemill_bench::state::{self, Measured, Settings, WaitsFor};
+use tidemill_bench::state::{self, Measured, Settings, Speed, WaitsFor};
 
 use super::form::Form;
 use crate::CliError;
-
-/// With one waiting instance an engine is as fast as it can be.
-const ALONE: u64 = 1;
 
 /// What waiting instances wait for.
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -52,21 +49,23 @@ pub struct Arguments {
     form: Form,
 }
 
-fn row(name: &str, measured: &Measured) -> Row {
+fn row(name: &str, speed: &Speed) -> Row {
     Row {
-        latency: Latency::of(&measured.commands),
-        cpu_us: Some(measured.instance_us),
-        ..Row::new(name, 1e6 / measured.instance_us)
+        latency: Latency::of(&speed.commands),
+        cpu_us: Some(speed.instance_us),
+        ..Row::new(name, 1e6 / speed.instance_us)
     }
 }
 
 /// The speed beside waiting instances as rows, all else as notes and fields.
-fn report(measured: &[Measured]) -> Report {
-    let (alone, waiting) = measured.split_first().expect("the engine was measured alone first");
+fn report(waiting: &[Measured]) -> Report {
     let group = |measured: &Measured| {
         let rows = vec![
-            Row { bytes: Some(measured.bytes_each), ..row("create and complete another one", measured) },
-            Row { is_limit: true, ..row("raw: with nothing else in the engine", alone) },
+            Row {
+                bytes: Some(measured.bytes_each),
+                ..row("create and complete another one", &measured.speed)
+            },
+            Row { is_limit: true, ..row("raw: with nothing else in the engine", &measured.speed_alone) },
         ];
         Group::new(format!("{} waiting", measured.waiting_count), None, Figure::Rate, rows)
     };
@@ -86,7 +85,6 @@ fn report(measured: &[Measured]) -> Report {
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     arguments.form.check()?;
     let mut counts = arguments.instances.clone();
-    counts.push(ALONE);
     counts.sort_unstable();
     counts.dedup();
     let waits_for = match arguments.wait {
