@@ -1,8 +1,9 @@
 //! The hash functions of tables, for the keys of indexes, the rows of digests and the texts in keys.
 //!
-//! They are implemented here because replicas of different versions and machines compare digests. No library or processor
-//! may change them. The algorithm multiplies 64x64 to 128 bits over 16-byte blocks, as in the wyhash family. It does not
-//! resist deliberate collisions. Rows with a text hash in the key therefore contain the text to compare it.
+//! That of digests and texts is implemented here because replicas of different versions and machines compare digests.
+//! No library or processor may change it. The algorithm multiplies 64x64 to 128 bits over 16-byte blocks, as in the
+//! wyhash family. It does not resist deliberate collisions. Rows with a text hash in the key therefore contain the text
+//! to compare it.
 
 use super::key::KeyBytes;
 
