@@ -58,6 +58,9 @@ pub trait Files: Send + Sync {
     /// Reserves space and sets the length (fallocate).
     fn allocate(&self, file: &File, length: u64) -> Result<(), IoError>;
 
+    /// Frees what a file has behind its first `length` bytes (ftruncate). It must have as many.
+    fn truncate(&self, file: &File, length: u64) -> Result<(), IoError>;
+
     /// Renames a file, replacing the target.
     fn rename(&self, from: &Path, to: &Path) -> Result<(), IoError>;
 

@@ -46,6 +46,13 @@ impl RealFiles {
     }
 }
 
+fn set_length(file: &File, length: u64) -> Result<(), IoError> {
+    // SAFETY: no memory is passed.
+    let result =
+        retry_interrupted(|| unsafe { libc::ftruncate(file.descriptor(), offset_of(length)) as isize });
+    result.map(drop).map_err(|errno| IoError::new("set length", file.path(), errno))
+}
+
 impl Files for RealFiles {
     fn create_directories(&self, path: &Path) -> Result<(), IoError> {
         if path.is_dir() {
@@ -159,14 +166,13 @@ impl Files for RealFiles {
         let result = retry_interrupted(|| unsafe { libc::fallocate(file.descriptor(), 0, 0, size) as isize });
         match result {
             Ok(_) => Ok(()),
-            Err(libc::EOPNOTSUPP) => {
-                // SAFETY: no memory is passed.
-                let result =
-                    retry_interrupted(|| unsafe { libc::ftruncate(file.descriptor(), size) as isize });
-                result.map(drop).map_err(|errno| IoError::new("set length", file.path(), errno))
-            }
+            Err(libc::EOPNOTSUPP) => set_length(file, length),
             Err(errno) => Err(IoError::new("fallocate", file.path(), errno)),
         }
+    }
+
+    fn truncate(&self, file: &File, length: u64) -> Result<(), IoError> {
+        set_length(file, length)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> Result<(), IoError> {

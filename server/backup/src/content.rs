@@ -13,7 +13,7 @@ use tidemill_engine::StateCheck;
 use tidemill_journal::{
     ENTRY_HEADER_BYTES, EntryHeader, FORMAT_VERSION as LOG_FORMAT, Identity, LogPosition, chain_start,
 };
-use tidemill_partition::snapshot::{FORMAT_VERSION as SNAPSHOT_FORMAT, SnapshotMeta};
+use tidemill_partition::snapshot::{ROWS_VERSION as SNAPSHOT_FORMAT, SnapshotMeta};
 use tidemill_record::RecordView;
 
 use crate::chunk::Progress;

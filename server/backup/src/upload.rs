@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use tidemill_core::io::Files;
 use tidemill_engine::table::SnapshotRows;
 use tidemill_journal::{FORMAT_VERSION as LOG_FORMAT, Identity, JournalHandle, LogHold, checksum};
-use tidemill_partition::snapshot::{FORMAT_VERSION as SNAPSHOT_FORMAT, OpenSnapshot, open_up_to};
+use tidemill_partition::snapshot::{OpenSnapshot, ROWS_VERSION as SNAPSHOT_FORMAT, open_up_to};
 
 pub use crate::chunk::Progress;
 use crate::chunk::{Cutter, Sender, send_all};

@@ -59,6 +59,8 @@ counts! {
     checkpoints,
     /// Snapshots that were made of a checkpoint.
     assembled_snapshots,
+    /// Those among them that were appended to the file of an earlier one.
+    appended_snapshots,
     /// Starts of replicas from a checkpoint.
     checkpoint_starts,
     /// Variables that came back into memory.

@@ -115,7 +115,7 @@ pub fn run(name: &'static str, plan: &Plan, trace: Trace) -> Outcome {
                 swarm.with_checkpoints();
                 (swarm.hot_bytes_max, swarm.partition_count) = (0, 1);
             };
-            let proof: Proof = |counts| counts.checkpoint_starts.min(counts.assembled_snapshots);
+            let proof: Proof = |counts| counts.checkpoint_starts.min(counts.appended_snapshots);
             return crash_everywhere(plan, trace, with_cold_rows).with(name, proof);
         }
         other => panic!("no scenario is called {other}"),

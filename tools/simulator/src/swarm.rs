@@ -140,7 +140,7 @@ const SMALL_CHECKPOINTS: CheckpointSettings = CheckpointSettings {
     log_factor: 0,
     copied_above: 0,
     percent_in_file: 0,
-    roomy_log_factor: 4,
+    ..CheckpointSettings::USUAL
 };
 
 /// Default duration of the faults, seconds.
@@ -155,7 +155,8 @@ impl Swarm {
         let mut alone = Self::of_one(seed, seconds);
         alone.hot_bytes_max = Rng::new(seed, 9).pick(&[usize::MAX, usize::MAX, usize::MAX, 0, 8 << 10]);
         if Rng::new(seed, 10).permille(500) {
-            alone.checkpoints = SMALL_CHECKPOINTS;
+            let layers_max = Rng::new(seed, 11).pick(&[0, 3, 128, 128]);
+            alone.checkpoints = CheckpointSettings { layers_max, ..SMALL_CHECKPOINTS };
         }
         if broker_count == 1 { alone } else { alone.of_several(broker_count, &mut of_cluster) }
     }

@@ -143,6 +143,21 @@ impl Files for SimDisk {
         Ok(())
     }
 
+    fn truncate(&self, file: &File, length: u64) -> Result<(), IoError> {
+        let mut state = self.lock();
+        plain_step(&mut state, "set length", file.path())?;
+        let (inode, length) = (state.writable(file, "set length")?, length as usize);
+        let inode = state.inodes.get_mut(&inode).expect("just seen");
+        assert!(length <= inode.current.len(), "a file does not grow by this");
+        Arc::make_mut(&mut inode.current).truncate(length);
+        inode.durable.truncate(length);
+        inode.unsynced.retain_mut(|(offset, bytes)| {
+            bytes.truncate(length.saturating_sub(*offset));
+            !bytes.is_empty()
+        });
+        Ok(())
+    }
+
     fn rename(&self, from: &Path, to: &Path) -> Result<(), IoError> {
         let mut state = self.lock();
         plain_step(&mut state, "rename", from)?;

@@ -168,16 +168,6 @@ impl BrokerShard {
         self.broadcast_topics(now_ns);
     }
 
-    /// Tells the partitions how much room the disk has.
-    pub(super) fn look_at_disk(&mut self, now_ns: u64) {
-        if let Some(full) = self.disk_space.look(now_ns) {
-            self.partitions.iter_mut().for_each(|partition| partition.set_disk_full(full));
-            self.publish_disk(full);
-        }
-        let room_bytes = self.disk_space.room_for_each(self.view.map().held_count());
-        self.partitions.iter_mut().for_each(|partition| partition.set_disk_room(room_bytes));
-    }
-
     /// Notes whether the disk is nearly full, for the others.
     pub(super) fn publish_disk(&mut self, full: bool) {
         if let Some(part) = &mut self.cluster {

@@ -141,6 +141,16 @@ impl BrokerShard {
         self
     }
 
+    /// Tells the partitions how much room the disk has.
+    fn look_at_disk(&mut self, now_ns: u64) {
+        if let Some(full) = self.disk_space.look(now_ns) {
+            self.partitions.iter_mut().for_each(|partition| partition.set_disk_full(full));
+            self.publish_disk(full);
+        }
+        let room_bytes = self.disk_space.room_for_each(self.view.map().held_count());
+        self.partitions.iter_mut().for_each(|partition| partition.set_disk_room(room_bytes));
+    }
+
     /// The partitions that live here; none before the start.
     pub fn partitions(&self) -> &[Partition] {
         &self.partitions
@@ -392,10 +402,10 @@ impl ShardApp for BrokerShard {
     }
 
     fn on_turn(&mut self, context: &mut Context<'_>) -> Result<Next, Fatal> {
-        if context.now.monotonic_ns >= self.disk_space.next_look_ns() {
-            self.look_at_disk(context.now.monotonic_ns);
-        }
         let now = context.now;
+        if now.monotonic_ns >= self.disk_space.next_look_ns() {
+            self.look_at_disk(now.monotonic_ns);
+        }
         if let Some(memory) = &mut self.memory {
             memory.look(&mut self.partitions, self.view.map().held_count(), now.monotonic_ns);
         }

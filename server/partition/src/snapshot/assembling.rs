@@ -4,12 +4,14 @@
 //! to replay.
 
 use tidemill_core::io::Io;
+use tidemill_core::level::Level;
+use tidemill_engine::Engine;
 
-use super::SnapshotSettings;
-use super::assembly::{Assembly, Stepped};
+use super::assembly::{Assembly, Order, Stepped};
 use super::checkpoint::Checkpoint;
 use super::helper::{Helper, Task};
 use super::taking::{Ended, pause_ns};
+use super::{SnapshotSettings, Snapshots};
 
 /// The shortest pause between two steps, nanoseconds.
 const PAUSE_NS_MIN: u64 = 200_000;
@@ -18,6 +20,8 @@ const PAUSE_NS_MIN: u64 = 200_000;
 pub(super) struct Assembling {
     /// What it is made of.
     pub(super) source: Checkpoint,
+    /// The entry of the snapshot that it may be appended to.
+    pub(super) base: Option<u64>,
     /// Between two steps.
     resting: Option<Box<Assembly>>,
     task: Option<Task<Stepped>>,
@@ -28,9 +32,10 @@ pub(super) struct Assembling {
 }
 
 impl Assembling {
-    pub(super) fn begin(io: &dyn Io, source: Checkpoint, settings: &SnapshotSettings, attempt: u64) -> Self {
-        let resting = Some(Assembly::new(io.files(), source.clone(), settings, attempt));
-        Self { source, resting, task: None, step_ns: 0, has_opened: false, is_cancelled: false }
+    pub(super) fn begin(io: &dyn Io, order: Order, settings: &SnapshotSettings, attempt: u64) -> Self {
+        let (source, base) = (order.source.clone(), order.base.as_ref().map(|base| base.meta.index));
+        let resting = Some(Assembly::new(io.files(), order, settings, attempt));
+        Self { source, base, resting, task: None, step_ns: 0, has_opened: false, is_cancelled: false }
     }
 
     /// Whether it has opened the checkpoint, whose name may be removed from then on.
@@ -70,6 +75,39 @@ impl Assembling {
                 self.step_ns = now_ns + pause_ns(now_ns.saturating_sub(self.step_ns)).max(PAUSE_NS_MIN);
                 None
             }
+        }
+    }
+}
+
+impl Snapshots {
+    /// Begins a snapshot of the checkpoint `source`.
+    pub(super) fn assemble(&mut self, io: &dyn Io, engine: &mut Engine, source: Checkpoint) {
+        assert!(self.taking.is_none() && self.assembling.is_none(), "one snapshot at a time");
+        engine.hold_checkpoint(true);
+        (self.attempt_count, self.is_requested) = (self.attempt_count + 1, false);
+        // Release 0.1 cannot read layers, neither here nor on a broker that the file is sent to.
+        let may_have_layers = engine.agreed_level() >= Level::RELEASE_0_2;
+        let layers_max = if may_have_layers { self.settings.checkpoints.layers_max } else { 0 };
+        let base = self
+            .store
+            .older()
+            .filter(|older| older.meta.layer_count > 0 && older.meta.has_comparable_digests());
+        let order = Order { source, base: base.cloned(), layers_max };
+        self.assembling = Some(Assembling::begin(io, order, &self.settings, self.attempt_count));
+    }
+
+    pub(super) fn on_assembled(&mut self, engine: &mut Engine, ended: Ended, now_ns: u64) {
+        let Assembling { source, base, .. } = self.assembling.take().expect("it has just ended");
+        engine.hold_checkpoint(false);
+        let is_appended = matches!(&ended, Ended::Proven(meta, _) if meta.layer_count > 1);
+        if is_appended {
+            // Its file has the new name.
+            self.store.kept.retain(|kept| Some(kept.meta.index) != base);
+        }
+        if self.on_ended(source.index, ended, now_ns) {
+            self.status.assembled_count += 1;
+            self.status.appended_count += u64::from(is_appended);
+            self.log_bytes_mark = source.log_mark;
         }
     }
 }

@@ -15,8 +15,10 @@
 use tidemill_core::io::BLOCK_BYTES;
 use tidemill_journal::{Identity, checksum};
 
-/// Version of the format. A change is a new number, and old files stay readable.
-pub const FORMAT_VERSION: u32 = 1;
+/// The newest format of files: the one with layers. A change is a new number, and old files stay readable.
+pub const FORMAT_VERSION: u32 = 2;
+/// The format of head and rows, which are the same in all files and in backups.
+pub const ROWS_VERSION: u32 = 1;
 /// Bytes before a block's body.
 pub const BLOCK_HEADER_BYTES: usize = 64;
 /// Rows of a usual block: with its header it fills one write.
@@ -39,6 +41,15 @@ pub enum Kind {
     Sums = 4,
     /// Of a checkpoint: places of rows.
     Parts = 5,
+    /// The beginning of a layer (`layers/`).
+    Layer = 6,
+}
+
+impl Kind {
+    /// The version that such a block names.
+    fn version(self) -> u32 {
+        if self == Self::Layer { FORMAT_VERSION } else { ROWS_VERSION }
+    }
 }
 
 /// Where a block stands.
@@ -75,8 +86,7 @@ impl BlockHeader {
     /// Reads a header; `None` when these bytes are none of this version. The checksum is told apart by
     /// [`stored_checksum`] and [`computed_checksum`].
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        if bytes.len() < BLOCK_HEADER_BYTES || u32_at(bytes, 0) != MAGIC || u32_at(bytes, 4) != FORMAT_VERSION
-        {
+        if bytes.len() < BLOCK_HEADER_BYTES || u32_at(bytes, 0) != MAGIC {
             return None;
         }
         let kind = match u32_at(bytes, 28) {
@@ -85,6 +95,7 @@ impl BlockHeader {
             3 => Kind::Trailer,
             4 => Kind::Sums,
             5 => Kind::Parts,
+            6 => Kind::Layer,
             _ => return None,
         };
         let length = u32_at(bytes, 48) as usize;
@@ -96,7 +107,7 @@ impl BlockHeader {
             length,
             before: u64_at(bytes, 56),
         };
-        (length <= BLOCK_BODY_BYTES_MAX).then_some(header)
+        (u32_at(bytes, 4) == kind.version() && length <= BLOCK_BODY_BYTES_MAX).then_some(header)
     }
 
     /// Appends the whole block to `out`, padded; gives its checksum.
@@ -116,7 +127,7 @@ impl BlockHeader {
         assert_eq!(block.len(), self.padded_bytes(), "it is one block");
         let mut header = [0u8; BLOCK_HEADER_BYTES];
         header[..4].copy_from_slice(&MAGIC.to_le_bytes());
-        header[4..8].copy_from_slice(&FORMAT_VERSION.to_le_bytes());
+        header[4..8].copy_from_slice(&self.kind.version().to_le_bytes());
         header[16..24].copy_from_slice(&self.identity.cluster.to_le_bytes());
         header[24..28].copy_from_slice(&self.identity.partition.to_le_bytes());
         header[28..32].copy_from_slice(&(self.kind as u32).to_le_bytes());

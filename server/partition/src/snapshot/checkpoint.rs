@@ -42,18 +42,21 @@ pub struct CheckpointSettings {
     pub copied_above: usize,
     /// A checkpoint has to leave out so many percent of a snapshot.
     pub percent_in_file: u64,
-    /// On a disk with much room, a snapshot follows after so many times the bytes of the last one in log.
+    /// On a disk with much room, a snapshot follows after so many times the changed bytes of the last one in log.
     pub roomy_log_factor: u64,
+    /// A file of snapshots gets so many layers at most. With 0, each snapshot writes all rows.
+    pub layers_max: u64,
 }
 
 impl CheckpointSettings {
     /// For brokers.
     pub const USUAL: Self = Self {
         log_bytes: 48 << 20,
-        log_factor: 12,
+        log_factor: 20,
         copied_above: 64 << 20,
         percent_in_file: 50,
         roomy_log_factor: 4,
+        layers_max: 128,
     };
     /// Without checkpoints.
     pub const NONE: Self = Self { log_bytes: u64::MAX, copied_above: usize::MAX, ..Self::USUAL };

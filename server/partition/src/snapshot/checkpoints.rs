@@ -11,8 +11,10 @@ use super::checkpoint::{Checkpoint, CheckpointSettings, LogBehind};
 use super::taking::{CheckpointParts, Ended, Taking};
 use super::{RETRY_NS, SnapshotPoint, Snapshots};
 
-/// Where there are checkpoints, the log between two snapshots is at least so many times as long as they are.
+/// Where there are checkpoints, the log between two snapshots is at least so many times as long as what has changed in them.
 const LOG_FACTOR: u64 = 2;
+/// One in so many bytes of the state count as changed in any case: each snapshot reads all indexes and lists.
+const CHANGED_PART_MIN: u64 = 2;
 /// It is longer only while the disk has room for so many snapshots: the next one and the log meanwhile take up to four.
 const ROOM_FACTOR: u64 = 6;
 
@@ -82,7 +84,7 @@ impl Snapshots {
     /// Whether a checkpoint would leave out a good part of the state.
     fn is_small(&self, engine: &Engine) -> bool {
         let in_file = engine.bytes_in_file();
-        let least = self.status.newest_bytes / 100 * self.settings.checkpoints.percent_in_file;
+        let least = self.store.state_bytes() / 100 * self.settings.checkpoints.percent_in_file;
         in_file > 0 && in_file >= least
     }
 
@@ -91,11 +93,12 @@ impl Snapshots {
         self.checkpoints.kept.is_some() && self.is_small(engine)
     }
 
-    /// The bytes of log between two snapshots where there are checkpoints. A snapshot writes all rows again and reads them twice,
-    /// on the disk that answers wait for. So a disk that has room gets fewer of them.
+    /// The bytes of log between two snapshots where there are checkpoints. A snapshot writes the rows that have changed and reads
+    /// them twice, on the disk that answers wait for. So a disk that has room gets fewer of them.
     pub(super) fn log_bytes_between(&self) -> u64 {
-        let bytes = self.status.newest_bytes;
-        let is_roomy = self.room_bytes >= bytes.saturating_mul(ROOM_FACTOR);
+        let Some(newest) = self.store.newest() else { return 0 };
+        let is_roomy = self.room_bytes >= newest.state_bytes.saturating_mul(ROOM_FACTOR);
+        let bytes = newest.changed_bytes.max(newest.state_bytes / CHANGED_PART_MIN);
         bytes.saturating_mul(if is_roomy { self.settings.checkpoints.roomy_log_factor } else { LOG_FACTOR })
     }
 

@@ -13,7 +13,7 @@ use tidemill_journal::LogPosition;
 use super::block::{BLOCK_BODY_BYTES_MAX, u64_at};
 
 const FIXED_BYTES: usize = 48;
-const TABLE_BYTES: usize = 24;
+pub(super) const TABLE_BYTES: usize = 24;
 const TRAILER_BYTES: usize = 24;
 /// The most that a configuration of the cluster may take, bytes.
 pub const CONFIGURATION_BYTES_MAX: usize = 1 << 20;
@@ -40,8 +40,14 @@ pub struct SnapshotMeta {
     pub tables: Vec<TableDigest>,
     /// The cluster's configuration as of the entry, in consensus' own encoding.
     pub configuration: Vec<u8>,
-    /// Length of the file; 0 while it is not known.
+    /// Length of the file, up to the end of its layer if it has some; 0 while it is not known.
     pub bytes: u64,
+    /// What its rows take, about. In a file without layers that is all of it.
+    pub state_bytes: u64,
+    /// How much of that was new or superfluous, beside the layer before. Without one that is all of it.
+    pub changed_bytes: u64,
+    /// Layers of the file, up to its own.
+    pub layer_count: u64,
     /// Blocks of the file; 0 while they are not known.
     pub block_count: u64,
 }
@@ -85,11 +91,7 @@ impl SnapshotMeta {
         out.extend_from_slice(&(self.tables.len() as u32).to_le_bytes());
         out.extend_from_slice(&(self.configuration.len() as u32).to_le_bytes());
         out.extend_from_slice(&[0; 4]);
-        for sum in &self.tables {
-            out.extend_from_slice(&u64::from(sum.table).to_le_bytes());
-            out.extend_from_slice(&sum.row_count.to_le_bytes());
-            out.extend_from_slice(&sum.total.to_le_bytes());
-        }
+        put_tables(&self.tables, out);
         out.extend_from_slice(&self.configuration);
     }
 
@@ -102,10 +104,6 @@ impl SnapshotMeta {
             return None;
         }
         let (tables, configuration) = body[FIXED_BYTES..].split_at_checked(table_count * TABLE_BYTES)?;
-        let table = |bytes: &[u8]| {
-            let table = u16::try_from(u64_at(bytes, 0)).ok()?;
-            Some(TableDigest { table, row_count: u64_at(bytes, 8), total: u64_at(bytes, 16) })
-        };
         let meta = Self {
             index,
             term: u64_at(fixed, 0),
@@ -113,13 +111,32 @@ impl SnapshotMeta {
             next_position: u64_at(fixed, 16) as i64,
             time_ms: u64_at(fixed, 24) as i64,
             digest_version: word(32),
-            tables: tables.chunks_exact(TABLE_BYTES).map(table).collect::<Option<_>>()?,
+            tables: take_tables(tables)?,
             configuration: configuration.to_vec(),
             bytes: 0,
+            state_bytes: 0,
+            changed_bytes: 0,
+            layer_count: 0,
             block_count: 0,
         };
         (configuration.len() == configuration_bytes && meta.next_position >= 1).then_some(meta)
     }
+}
+
+pub(super) fn put_tables(tables: &[TableDigest], out: &mut Vec<u8>) {
+    for sum in tables {
+        out.extend_from_slice(&u64::from(sum.table).to_le_bytes());
+        out.extend_from_slice(&sum.row_count.to_le_bytes());
+        out.extend_from_slice(&sum.total.to_le_bytes());
+    }
+}
+
+pub(super) fn take_tables(bytes: &[u8]) -> Option<Vec<TableDigest>> {
+    let table = |bytes: &[u8]| {
+        let table = u16::try_from(u64_at(bytes, 0)).ok()?;
+        Some(TableDigest { table, row_count: u64_at(bytes, 8), total: u64_at(bytes, 16) })
+    };
+    bytes.chunks_exact(TABLE_BYTES).map(table).collect()
 }
 
 /// The first table whose rows differ between two states; tables without rows need not be named.

@@ -6,9 +6,9 @@
 //!
 //! Fault model: a crash at any operation, any bits changed at rest, a full disk. What must hold:
 //! - A snapshot counts once its entry is committed and durable in the log here, its file is durable under its final
-//!   name, and all of it was read back and adds up to the digests that the tables had.
-//! - At most two are kept. The log behind the *older* of two stays; with one alone the whole log stays. So a start
-//!   can do without the newest, and with one alone without any.
+//!   name, and all that was written of it was read back and adds up to the digests that the tables had.
+//! - At most two are kept, and they share no byte. The log behind the *older* of two stays; with one alone the whole log
+//!   stays. So a start can do without the newest, and with one alone without any.
 //! - Whatever fails here fails the snapshot, never the partition.
 
 mod ahead;
@@ -20,8 +20,11 @@ mod checkpoint;
 mod checkpoints;
 mod compaction;
 mod content;
+mod copying;
 mod driver;
 mod helper;
+mod layers;
+mod listing;
 mod meta;
 mod pace;
 mod part_reader;
@@ -46,7 +49,7 @@ use tidemill_journal::{Identity, Journal, LogPosition, Options};
 
 pub use ahead::LoadAhead;
 pub use backup::{OpenSnapshot, SnapshotWriter, open_up_to};
-pub use block::{FORMAT_VERSION, ROW_BYTES_USUAL};
+pub use block::{FORMAT_VERSION, ROW_BYTES_USUAL, ROWS_VERSION};
 pub use checkpoint::CheckpointSettings;
 pub(crate) use driver::SnapshotDriver;
 pub use helper::{Helper, Task};
@@ -134,6 +137,8 @@ pub struct SnapshotStatus {
     pub taken_count: u64,
     /// Those among them that were made of a checkpoint.
     pub assembled_count: u64,
+    /// Those among them that were appended to the file of an earlier one.
+    pub appended_count: u64,
     /// Snapshots that failed.
     pub failed_count: u64,
     /// Those among them whose rows were not what the tables had.
@@ -305,7 +310,7 @@ impl Snapshots {
         let bytes = self.note_start(bytes);
         self.log_bytes_mark = -i128::from(bytes);
         // Each start begins a segment: many of them make a long log of little content.
-        let between = self.settings.log_bytes.max(self.status.newest_bytes);
+        let between = self.settings.log_bytes.max(self.store.state_bytes());
         let factor = self.settings.checkpoints.roomy_log_factor;
         let count = if self.status.has_loaded_checkpoint { 3 * factor } else { 4 };
         let usual = self.settings.retention_bytes.saturating_add(between.saturating_mul(count));
@@ -376,10 +381,10 @@ impl Snapshots {
 
     fn is_due(&self, engine: &Engine, journal: &Journal, index: u64, now_ns: u64) -> bool {
         let log_bytes = i128::from(journal.status().content_bytes) - self.log_bytes_mark;
-        let (usual_bytes, newest_bytes) = (self.settings.log_bytes, self.status.newest_bytes);
+        let (usual_bytes, state_bytes) = (self.settings.log_bytes, self.store.state_bytes());
         let is_due = match self.has_checkpoints(engine) {
             true => log_bytes >= i128::from(self.log_bytes_between().max(usual_bytes)),
-            false => self.pace.is_due(log_bytes, usual_bytes, newest_bytes, now_ns),
+            false => self.pace.is_due(log_bytes, usual_bytes, state_bytes, now_ns),
         };
         let newest = self.store.newest().map_or(0, |meta| meta.index);
         let is_wanted = is_due || self.is_urgent();
@@ -395,13 +400,6 @@ impl Snapshots {
     /// Whether a file may be begun. One of the same name may be in removal.
     fn is_clear(&self) -> bool {
         self.removals.is_empty() && !self.is_removing && self.receiving.is_none()
-    }
-
-    fn assemble(&mut self, io: &dyn Io, engine: &mut Engine, source: Checkpoint) {
-        assert!(self.taking.is_none() && self.assembling.is_none(), "one snapshot at a time");
-        engine.hold_checkpoint(true);
-        (self.attempt_count, self.is_requested) = (self.attempt_count + 1, false);
-        self.assembling = Some(Assembling::begin(io, source, &self.settings, self.attempt_count));
     }
 
     fn begin(
@@ -426,6 +424,9 @@ impl Snapshots {
             tables: engine.table_digests(),
             configuration,
             bytes: 0,
+            state_bytes: 0,
+            changed_bytes: 0,
+            layer_count: 0,
             block_count: 0,
         };
         self.attempt_count += 1;
@@ -444,15 +445,6 @@ impl Snapshots {
             self.on_checkpoint_ended(engine, taking, ended, now_ns);
         } else if self.on_ended(taking.index(), ended, now_ns) {
             self.outdate_checkpoint(engine);
-        }
-    }
-
-    fn on_assembled(&mut self, engine: &mut Engine, ended: Ended, now_ns: u64) {
-        let Assembling { source, .. } = self.assembling.take().expect("it has just ended");
-        engine.hold_checkpoint(false);
-        if self.on_ended(source.index, ended, now_ns) {
-            self.status.assembled_count += 1;
-            self.log_bytes_mark = source.log_mark;
         }
     }
 

@@ -15,6 +15,7 @@ use crate::spill::{BlockingSpill, ColdFileSettings};
 use super::ahead::LoadAhead;
 use super::block::{BlockHeader, Kind, computed_checksum, stored_checksum};
 use super::checkpoint::Checkpoint;
+use super::layers::{self, Layer};
 use super::meta::{SnapshotMeta, Trailer};
 use super::part_reader::{PartReader, reading_ahead};
 
@@ -102,12 +103,15 @@ impl Sink for StateCheck {
     }
 }
 
-/// A snapshot file being read front to back.
+/// A snapshot file being read front to back, or the checkpoint in one of its layers.
 pub(super) struct Blocks {
-    file: File,
+    pub(super) file: File,
     path: PathBuf,
     identity: Identity,
     index: u64,
+    /// The layer that has the blocks, if the file has layers.
+    pub(super) layer: Option<Layer>,
+    /// Where the last block ends.
     length: u64,
     offset: u64,
     number: u64,
@@ -133,7 +137,7 @@ impl Blocks {
         Self::of_file(files, file, path, identity, index)
     }
 
-    fn of_file(
+    pub(super) fn of_file(
         files: &dyn Files,
         file: File,
         path: &Path,
@@ -142,23 +146,52 @@ impl Blocks {
     ) -> Result<Self, SnapshotError> {
         let length = files.length(&file)?;
         let buffer = AlignedBuffer::new(SNAPSHOT_SLICE_BYTES);
-        Ok(Self {
+        let (path, layer, ahead) = (path.to_owned(), None, None);
+        let mut blocks = Self {
             file,
-            path: path.to_owned(),
+            path,
             identity,
             index,
+            layer,
             length,
             offset: 0,
             number: 0,
             before: 0,
             buffer,
-            ahead: None,
-        })
+            ahead,
+        };
+        if let Some(start) = layers::find(files, &blocks.file, length, index)? {
+            blocks.enter_layer(files, start)?;
+        }
+        Ok(blocks)
     }
 
-    /// Runs `read` while another thread reads the file ahead.
+    /// Goes to the checkpoint of the layer at `start`.
+    fn enter_layer(&mut self, files: &dyn Files, start: u64) -> Result<(), SnapshotError> {
+        // The layer behind it may be half written.
+        (self.offset, self.length) = (start, self.length - self.length % BLOCK_BYTES as u64);
+        let length = self.length;
+        let layer = match self.next(files)? {
+            Some((Kind::Layer, body)) => Layer::take(body).filter(|layer| layer.checkpoint.end <= length),
+            _ => None,
+        };
+        let layer = layer.ok_or_else(|| self.damaged("its layer is not complete"))?;
+        (self.offset, self.length) = (layer.checkpoint.start, layer.checkpoint.end);
+        (self.number, self.before, self.layer) = (0, 0, Some(layer));
+        Ok(())
+    }
+
+    /// Where the first block starts.
+    fn start(&self) -> u64 {
+        self.layer.as_ref().map_or(0, |layer| layer.checkpoint.start)
+    }
+
+    /// Runs `read` while another thread reads the file ahead, unless that has layers, which are not read in their order.
     pub(super) fn with_reader<T>(mut self, files: &dyn Files, read: impl FnOnce(Self) -> T) -> T {
-        assert!(self.offset == 0, "it reads from the start");
+        assert!(self.offset == self.start(), "it reads from the start");
+        if self.layer.is_some() {
+            return read(self);
+        }
         reading_ahead(files, &self.path.clone(), self.length, |reader| {
             self.ahead = reader;
             read(self)
@@ -237,7 +270,11 @@ impl Blocks {
             _ => None,
         };
         let mut meta = found.ok_or_else(|| self.damaged("the head is missing"))?;
-        meta.bytes = self.length;
+        (meta.bytes, meta.state_bytes, meta.changed_bytes) = (self.length, self.length, self.length);
+        if let Some(layer) = &self.layer {
+            (meta.state_bytes, meta.changed_bytes) = (layer.state_bytes, layer.changed_bytes);
+            meta.layer_count = layer.count;
+        }
         Ok(meta)
     }
 }
@@ -274,6 +311,9 @@ pub(super) fn read_all(
     blocks: Blocks,
     sink: &mut dyn Sink,
 ) -> Result<SnapshotMeta, SnapshotError> {
+    if blocks.layer.is_some() {
+        return layers::read_all(files, blocks, sink);
+    }
     sink.begin(blocks.length);
     let mut reading = Reading::begin(files, blocks)?;
     while reading.step(files, sink)? {}
@@ -307,15 +347,15 @@ impl Reading {
             Some((Kind::Parts, body)) => sink.parts(body),
             Some((Kind::Trailer, body)) => {
                 let trailer = Trailer::take(body);
-                let found =
-                    Trailer { block_count: blocks.number, bytes: blocks.offset, row_bytes: *row_bytes };
+                let bytes = blocks.offset - blocks.start();
+                let found = Trailer { block_count: blocks.number, bytes, row_bytes: *row_bytes };
                 if trailer != Some(found) || blocks.offset != blocks.length {
                     return Err(blocks.damaged("the totals do not match"));
                 }
                 meta.block_count = found.block_count;
                 return Ok(false);
             }
-            Some((Kind::Head, _)) => return Err(blocks.damaged("a second head")),
+            Some((Kind::Head | Kind::Layer, _)) => return Err(blocks.damaged("a second head")),
             None => return Err(blocks.damaged("the trailer is missing")),
         };
         taken.map(|()| true).map_err(|error| SnapshotError::Load { path: blocks.path.clone(), error })

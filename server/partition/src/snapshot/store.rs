@@ -8,7 +8,8 @@
 //!
 //! Beside them is a checkpoint with its file of rows (`checkpoint.rs`).
 //!
-//! At most two stay: the newest, and the one before it. A file gets its final name when all of it is durable.
+//! At most two stay: the newest, and the one before it. A file gets its final name when all of it is durable, and
+//! another one with each layer that is appended to it (`layers/`).
 
 use std::path::{Path, PathBuf};
 
@@ -139,10 +140,20 @@ impl SnapshotStore {
     /// What the log is not needed for any more: the older of two proven snapshots. With one alone the whole log
     /// stays, so that a start can do without it.
     pub fn covered(&self) -> Option<&SnapshotMeta> {
+        self.older().map(|older| &older.meta)
+    }
+
+    /// The older of two.
+    pub(super) fn older(&self) -> Option<&Kept> {
         match self.kept.as_slice() {
-            [older, _] => Some(&older.meta),
+            [older, _] => Some(older),
             _ => None,
         }
+    }
+
+    /// What the rows of the newest one take; 0 without one.
+    pub(super) fn state_bytes(&self) -> u64 {
+        self.newest().map_or(0, |meta| meta.state_bytes)
     }
 }
 

@@ -10,19 +10,19 @@ use super::members::{decide, until_arrived};
 use super::world::{Course, QUIET, World};
 
 /// A snapshot after as much log as 40 instances write, and a checkpoint after a fifth of that.
-const QUICK: Course = Course {
+pub const QUICK: Course = Course {
     log_bytes: 64 << 10,
     checkpoints: CheckpointSettings {
         log_bytes: 12 << 10,
         log_factor: 1,
         copied_above: 0,
         percent_in_file: 50,
-        roomy_log_factor: 4,
+        ..CheckpointSettings::USUAL
     },
     ..QUIET
 };
 
-fn add_instances(world: &mut World, count: u8) {
+pub fn add_instances(world: &mut World, count: u8) {
     for number in 0..count {
         create(world, b'a' + number % 20);
         world.heal();
@@ -35,7 +35,7 @@ fn filled(seed: u64, count: usize) -> World {
     fill(World::with(seed, count, QUICK))
 }
 
-fn fill(mut world: World) -> World {
+pub fn fill(mut world: World) -> World {
     (0..60).for_each(|_| world.calm_round());
     deploy(&mut world);
     add_instances(&mut world, 100);
@@ -45,16 +45,16 @@ fn fill(mut world: World) -> World {
     world
 }
 
-fn paths(world: &World, suffix: &str) -> Vec<PathBuf> {
+pub fn paths(world: &World, suffix: &str) -> Vec<PathBuf> {
     let paths = world.replicas[0].disk.paths();
     paths.into_iter().filter(|path| path.to_string_lossy().ends_with(suffix)).collect()
 }
 
-fn has_loaded_checkpoint(world: &World, node: usize) -> bool {
+pub fn has_loaded_checkpoint(world: &World, node: usize) -> bool {
     partition(world, node).snapshot_status().has_loaded_checkpoint
 }
 
-fn restart(world: &mut World, count: usize) {
+pub fn restart(world: &mut World, count: usize) {
     (0..count).for_each(|node| world.crash(node));
     world.heal();
     (0..60).for_each(|_| world.calm_round());
@@ -97,7 +97,7 @@ fn starts_go_on_from_checkpoints() {
 }
 
 /// Adds instances until so many more snapshots were made of checkpoints.
-fn until_assembled(world: &mut World, count: u64) {
+pub fn until_assembled(world: &mut World, count: u64) {
     let assembled = |world: &World| partition(world, 0).snapshot_status().assembled_count;
     let wanted = assembled(world) + count;
     for _ in 0..200 {
@@ -112,7 +112,8 @@ fn until_assembled(world: &mut World, count: u64) {
 #[test]
 fn a_disk_with_room_gets_fewer_snapshots() {
     let factor_with = |room_in_snapshots: u64| {
-        let mut world = filled(94, 1);
+        let checkpoints = CheckpointSettings { layers_max: 0, ..QUICK.checkpoints };
+        let mut world = fill(World::with(94, 1, Course { checkpoints, ..QUICK }));
         until_assembled(&mut world, 1);
         let known = |world: &World| {
             let partition = partition(world, 0);
@@ -196,7 +197,7 @@ fn a_group_of_one_grows_after_a_start_from_a_checkpoint() {
     assert_eq!(partition(&world, 1).snapshot_status().installed_count, 1);
 }
 
-fn corrupt(world: &World, suffix: &str) {
+pub fn corrupt(world: &World, suffix: &str) {
     let disk = &world.replicas[0].disk;
     for path in paths(world, suffix) {
         let length = disk.content(&path).expect("it is there").len();

@@ -13,6 +13,7 @@ mod forced;
 mod hand_over;
 mod jobs;
 mod lagging;
+mod layers;
 mod loops;
 mod members;
 mod questions;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::io::sim::{SimDisk, SimIo, SimRandom};
 use tidemill_core::io::{Io, Token};
+use tidemill_core::level::{AgreedLevel, Level};
 use tidemill_core::metrics::Registry;
 use tidemill_core::stages::StageHistograms;
 use tidemill_core::time::{Now, Timestamp};
@@ -87,6 +88,7 @@ pub const QUIET: Course = Course {
     piece_bytes: 1 << 18,
     hot_bytes_max: usize::MAX,
     checkpoints: CheckpointSettings::NONE,
+    level: Level::LATEST,
 };
 
 /// How its replicas are set up.
@@ -99,6 +101,7 @@ pub struct Course {
     /// Variables beyond so many bytes leave memory.
     pub hot_bytes_max: usize,
     pub checkpoints: CheckpointSettings,
+    pub level: Level,
 }
 
 /// A query that no engine here can answer.
@@ -128,7 +131,11 @@ fn settings(node: usize, founder_count: usize, seed: u64, course: Course) -> Par
             checkpoints: course.checkpoints,
         },
         helper: Helper::inline(),
-        engine: EngineConfig { failing_on: Some(BROKEN.as_bytes()), ..EngineConfig::new(1, 1) },
+        engine: EngineConfig {
+            failing_on: Some(BROKEN.as_bytes()),
+            level: AgreedLevel::new(course.level),
+            ..EngineConfig::new(1, 1)
+        },
         directory: PathBuf::from("partition-1"),
         journal,
         consensus,

@@ -1,5 +1,7 @@
 //! Lost and damaged disks in clusters. A quorum always keeps everything.
 
+use tidemill_core::io::sim::SECTOR_BYTES;
+
 use crate::host::{Host, directory_of};
 use crate::injected_damage::{damaged_block, has_witness, log_blocks, snapshots};
 use crate::sinks::SinkFolder;
@@ -152,8 +154,11 @@ impl World {
             }
             let content = disk.durable_content(path).unwrap_or_default();
             let at = self.rng.below(content.len());
-            let byte = content[at] ^ 1 << self.rng.below(8);
-            self.injected_damage.inject(&disk, (host, partition), entries, (path, at, vec![byte]));
+            // By its sector, the damage is known in a file of another name.
+            let start = at - at % SECTOR_BYTES;
+            let mut sector = content[start..content.len().min(start + SECTOR_BYTES)].to_vec();
+            sector[at - start] ^= 1 << self.rng.below(8);
+            self.injected_damage.inject(&disk, (host, partition), entries, (path, start, sector));
             self.counts.damaged_snapshots += 1;
             let numbers = [host as i64, i64::from(partition), at as i64];
             self.trace.event(self.now_ns, "damaged snapshot", &numbers, || path.display().to_string());

@@ -1,5 +1,7 @@
 //! Snapshots: the state after an entry is written in slices while later entries change it, and can be loaded again.
 
+use tidemill_core::level::Level;
+
 use super::Engine;
 use crate::awaiting_clients::AwaitingClients;
 use crate::state::{Counter, State};
@@ -64,6 +66,11 @@ impl Engine {
     /// The engine time of the last entry, epoch ms.
     pub fn time_ms(&self) -> i64 {
         self.state.counter(Counter::Timestamp)
+    }
+
+    /// The formats that all brokers of the cluster can read.
+    pub fn agreed_level(&self) -> Level {
+        self.config.level.get()
     }
 
     /// Drops the open snapshot, if there is one.

@@ -7,7 +7,9 @@
 //! ```
 //!
 //! Little-endian, no padding. The sums are of the tables whose rows may be in the file. A checkpoint belongs to one file,
-//! and to the process that goes on with it. Another version of this format is not read: a snapshot has everything.
+//! and to the process that goes on with it. Another version of this format is not loaded: a snapshot has everything.
+//!
+//! Snapshots in layers contain checkpoints. So later releases have to read these rows and segments, with the same hash of parts.
 
 use super::cold::ColdUse;
 use super::key_range::{KeyRange, RangeSet};

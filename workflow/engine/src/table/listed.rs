@@ -29,7 +29,7 @@ pub(super) fn put_segment(segment: &Segment, out: &mut Vec<u8>) {
 }
 
 /// A segment and its parts, as a checkpoint lists them.
-#[derive(Debug)]
+#[derive(Default, Debug)]
 pub struct ListedSegment {
     pub(super) start: u64,
     pub(super) class: u8,
@@ -38,9 +38,39 @@ pub struct ListedSegment {
 }
 
 impl ListedSegment {
-    /// Where it is in the file. `None` if the checkpoint needs nothing of it.
-    pub fn place(&self) -> Option<Range<u64>> {
-        (!self.parts.is_empty()).then(|| self.start..self.start + u64::from(self.length))
+    /// Where it starts in the file of rows.
+    pub fn start(&self) -> u64 {
+        self.start
+    }
+
+    /// Whether the checkpoint needs nothing of it.
+    pub fn is_empty(&self) -> bool {
+        self.parts.is_empty()
+    }
+
+    /// Its bytes from the first part to the last one.
+    pub fn span(&self) -> Range<usize> {
+        let start = self.parts.iter().map(|part| part.offset).min();
+        let end = self.parts.iter().map(|part| part.offset + part.length).max();
+        start.unwrap_or(0) as usize..end.unwrap_or(0) as usize
+    }
+
+    /// The size of its parts, bytes.
+    pub fn row_bytes(&self) -> u64 {
+        self.parts.iter().map(|part| u64::from(part.length)).sum()
+    }
+
+    /// Takes the parts of `later` away, if it has all of them: the same rows at the same places. Returns whether it has.
+    pub fn take_away(&mut self, later: &Self) -> bool {
+        let facts = |part: &Part| (part.range, part.hash, part.offset, part.length);
+        let mut wanted = later.parts.iter().map(facts).peekable();
+        let rest =
+            self.parts.iter().filter(|part| wanted.next_if_eq(&facts(part)).is_none()).copied().collect();
+        let has_all = wanted.peek().is_none();
+        if has_all {
+            self.parts = rest;
+        }
+        has_all
     }
 
     /// The rows of each part, out of the bytes of the segment.
@@ -84,4 +114,36 @@ fn take_part(bytes: &mut &[u8], segment_bytes: u32) -> Option<Part> {
     };
     let end = part.offset.checked_add(part.length)?;
     (part.length > 0 && end <= segment_bytes).then_some(part)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Parts of 100 bytes, each given by its number in the segment and its hash.
+    fn segment(parts: &[(u32, u64)]) -> ListedSegment {
+        let part = |(number, hash): &(u32, u64)| Part {
+            range: KeyRange::of(i64::from(*number) << 10),
+            hash: *hash,
+            offset: number * 100,
+            length: 100,
+            tables: 1,
+            cold_since: 0,
+            state: PartState::Cold,
+        };
+        ListedSegment { parts: parts.iter().map(part).collect(), ..ListedSegment::default() }
+    }
+
+    #[test]
+    fn parts_are_taken_away_only_if_all_of_them_are_the_same() {
+        let left_by = |later: &[(u32, u64)]| {
+            let mut earlier = segment(&[(0, 7), (1, 8), (2, 9), (3, 7)]);
+            (earlier.take_away(&segment(later)), earlier.span(), earlier.row_bytes())
+        };
+        assert_eq!(left_by(&[(0, 7), (1, 8), (2, 9), (3, 7)]), (true, 0..0, 0));
+        assert_eq!(left_by(&[(0, 7), (2, 9)]), (true, 100..400, 200));
+        assert_eq!(left_by(&[]), (true, 0..400, 400));
+        assert_eq!(left_by(&[(0, 7), (2, 1)]), (false, 0..400, 400), "other rows at the same place");
+        assert_eq!(left_by(&[(3, 7), (4, 7)]), (false, 0..400, 400), "one more part");
+    }
 }
