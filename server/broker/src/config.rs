@@ -265,7 +265,7 @@ pub struct Settings {
     #[arg(long, env = "TIDEMILL_SNAPSHOT_LOG_BYTES", value_name = "BYTES")]
     pub snapshot_log_bytes: Option<u64>,
     /// Where many instances wait, take a checkpoint after so many times its size of log, 1 to 100. Less makes a start after
-    /// a crash quicker, and takes more of the processor and the disk until then [default: 12]
+    /// a crash quicker, and takes more of the processor and the disk until then [default: 20]
     #[arg(long, env = "TIDEMILL_CHECKPOINT_LOG_FACTOR", value_name = "FACTOR")]
     pub checkpoint_log_factor: Option<u64>,
     /// Keep at least so many bytes of each partition's log for readers of records (`tidemill records`), although

@@ -9,7 +9,7 @@ use crate::world::World;
 use crate::{Counts, Outcome, Plan, run_world};
 
 /// Names and descriptions of the scenarios.
-pub const LOSS_SCENARIOS: [(&str, &str); 12] = [
+pub const LOSS_SCENARIOS: [(&str, &str); 13] = [
     (
         "snapshots",
         "a broker is partitioned until the log that it needs is compacted: it gets snapshots in small pieces",
@@ -18,6 +18,10 @@ pub const LOSS_SCENARIOS: [(&str, &str); 12] = [
     (
         "snapshot-damage",
         "snapshots are damaged: older ones replace them, or the broker rejoins as with an empty disk",
+    ),
+    (
+        "layers",
+        "snapshots are appended to earlier ones, damaged and sent, between kills, power losses and wiped disks",
     ),
     (
         "log-damage",
@@ -61,6 +65,16 @@ pub fn run(name: &str, plan: &Plan, swarm: Swarm, trace: Trace) -> Option<Outcom
             swarm.snapshot_log_bytes = 8 << 10;
             swarm.faults = FaultTimes { snapshot_damage: SECOND_NS / 2, kill: 4 * SECOND_NS, ..none };
             proof = |counts| counts.damaged_snapshots;
+        }
+        "layers" => {
+            swarm.with_checkpoints();
+            let times = FaultTimes { kill: 8 * SECOND_NS, power_loss: 8 * SECOND_NS, ..none };
+            swarm.faults = FaultTimes { snapshot_damage: 4 * SECOND_NS, wipe: 12 * SECOND_NS, ..times };
+            // Most instances wait, and the log grows by more than their rows.
+            (swarm.mix.create, swarm.mix.work, swarm.mix.stream, swarm.mix.publish) = (20, 3, 0, 60);
+            (swarm.partition_count, swarm.think_ns) = (1, 30 * MS_NS);
+            swarm.faults_ns = swarm.faults_ns.max(12 * SECOND_NS);
+            proof = |counts| counts.appended_snapshots;
         }
         "log-damage" => {
             swarm.faults = FaultTimes { log_damage: SECOND_NS / 2, kill: 3 * SECOND_NS, ..none };

@@ -16,6 +16,8 @@
 
 mod append;
 mod comparison;
+#[cfg(test)]
+mod faults;
 mod plan;
 mod proof;
 
