@@ -33,5 +33,5 @@ pub(crate) fn collect(lock: &StoreLock) -> Result<u64, BackupError> {
     }
     lock.check()?;
     store.remove_all(unused)?;
-    Ok(freed)
+    Ok(freed + store.remove_half_written("chunks")?)
 }

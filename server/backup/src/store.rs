@@ -1,5 +1,6 @@
 //! A store: named objects in a folder or a bucket.
 
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -44,6 +45,8 @@ pub(crate) struct Listed {
 pub struct Store {
     objects: Arc<dyn ObjectStore>,
     prefix: ObjectPath,
+    /// Where the objects are, unless that is a bucket.
+    folder: Option<PathBuf>,
     runtime: Runtime,
     key: Option<Key>,
     name: String,
@@ -101,7 +104,8 @@ impl Store {
             .enable_time()
             .build()
             .map_err(|error| failed(error.to_string()))?;
-        let store = Self { objects, prefix, runtime, key: key.cloned(), name };
+        let folder = if let Location::Folder(folder) = location { Some(folder.clone()) } else { None };
+        let store = Self { objects, prefix, folder, runtime, key: key.cloned(), name };
         if let Some(marker) = store.marker()? {
             store.check(&marker)?;
         }
@@ -253,6 +257,39 @@ impl Store {
             }
             Ok(())
         })
+    }
+}
+
+impl Store {
+    /// Removes what killed writers have left below `name`, which no list shows. Nobody may be writing there. Returns its bytes.
+    pub(crate) fn remove_half_written(&self, name: &str) -> Result<u64, BackupError> {
+        let Some(folder) = &self.folder else { return Ok(0) };
+        remove_half_written(&folder.join(name))
+            .map_err(|error| BackupError::Store { store: self.name.clone(), message: error.to_string() })
+    }
+}
+
+/// In a folder, an object is called `NAME#1` until it is whole. Links are not followed.
+fn remove_half_written(folder: &Path) -> std::io::Result<u64> {
+    let mut bytes = 0;
+    for entry in unless_gone(std::fs::read_dir(folder))?.into_iter().flatten() {
+        let entry = entry?;
+        let name = entry.file_name();
+        let number = name.to_str().and_then(|name| name.rsplit_once('#')?.1.parse::<u32>().ok());
+        if entry.file_type()?.is_dir() {
+            bytes += remove_half_written(&entry.path())?;
+        } else if number.is_some() {
+            bytes += unless_gone(entry.metadata())?.map_or(0, |metadata| metadata.len());
+            unless_gone(std::fs::remove_file(entry.path()))?;
+        }
+    }
+    Ok(bytes)
+}
+
+fn unless_gone<T>(result: std::io::Result<T>) -> std::io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
     }
 }
 

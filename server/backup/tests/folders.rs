@@ -86,3 +86,25 @@ fn what_is_unfinished_damaged_or_left_over_is_found() {
     assert!(delete(&store, id(2), "somebody").unwrap() && !delete(&store, id(2), "somebody").unwrap());
     assert!(chunks().is_empty() && states(&store).is_empty(), "nothing is left over");
 }
+
+#[test]
+fn files_that_a_killed_broker_was_writing_go_with_the_next_deletion() {
+    let folder = Folder::new("half-written");
+    let path = folder.0.join("store");
+    let store = Arc::new(Store::open(&Location::Folder(path.clone()), None).unwrap());
+    let (mut io, mut journal) = open(&folder.0.join("old"), CLUSTER);
+    let cut = append(&mut *io, &mut journal, 10);
+    for id in [1, 2] {
+        back_up(&store, id, &*io, &journal, (cut, 1)).unwrap();
+    }
+    let left = ["chunks/9c/9c54#1", "backups/2/restored-1-1-0#1", "chunks/9c/notes#mine"]
+        .map(|name| path.join(name));
+    for file in &left {
+        std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+        std::fs::write(file, "half").unwrap();
+    }
+    let [first, second] = [1, 2].map(|id| BackupId::new(id).unwrap());
+    delete(&store, first, "a person").unwrap();
+    assert_eq!(left.map(|file| file.exists()), [false, true, true], "a restore writes without the lock");
+    assert_eq!(verify(&store, second, &Progress::default()).unwrap().partition_count, 1);
+}
