@@ -7,8 +7,8 @@ Each instance waits at a task and has 580 bytes of variables. At each size both 
 Then the full one is killed under that load and started again, several times. A size like 10500000:2G is reached and measured
 after a start with --memory 2G. Ten million take 60 GB of disk in --folder.
 
-A log that still grows is written twice, because its new files are filled with zeros first: see "written KB each". With --settle
-each broker completes so many instances before the rounds. Twice as many as wait, and half a million at least, end that growth.
+After the filling, both snapshots still have to get the new rows, and the log grows, which is written twice: see "written KB each".
+With --settle each broker completes so many instances before the rounds. At these sizes 4.5 million are enough for that to end.
 """
 from __future__ import annotations
 
