@@ -13,10 +13,10 @@ use super::{RETRY_NS, SnapshotPoint, Snapshots};
 
 /// Where there are checkpoints, the log between two snapshots is at least so many times as long as what has changed in them.
 const LOG_FACTOR: u64 = 2;
-/// One in so many bytes of the state count as changed in any case: each snapshot reads all indexes and lists.
-const CHANGED_PART_MIN: u64 = 2;
 /// It is longer only while the disk has room for so many snapshots: the next one and the log meanwhile take up to four.
 const ROOM_FACTOR: u64 = 6;
+/// One in so many bytes of the state count as changed in any case: each snapshot reads all indexes and lists.
+const CHANGED_PART_MIN: u64 = 2;
 
 /// The checkpoints of one partition.
 #[derive(Default)]

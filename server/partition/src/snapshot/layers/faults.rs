@@ -1,4 +1,4 @@
-//! A fault at each operation of a layer: the file stays the snapshot that it was, or becomes the new one.
+//! A fault at each operation of an assembly: the older snapshot stays whole until the new one is.
 
 use std::path::{Path, PathBuf};
 
@@ -61,7 +61,7 @@ fn prepared() -> (SimDisk, Kept, Checkpoint) {
     (disk, Kept { meta, origin: older.origin, path: older.path }, source)
 }
 
-fn assemble(disk: &SimDisk, base: &Kept, source: &Checkpoint) -> Ended {
+fn assemble(disk: &SimDisk, base: &Kept, source: &Checkpoint, layers_max: u64) -> Ended {
     let settings = SnapshotSettings {
         directory: PathBuf::from(DIRECTORY),
         identity: IDENTITY,
@@ -74,7 +74,7 @@ fn assemble(disk: &SimDisk, base: &Kept, source: &Checkpoint) -> Ended {
         hot_bytes_max: 0,
         checkpoints: CheckpointSettings::USUAL,
     };
-    let order = Order { source: source.clone(), base: Some(base.clone()), layers_max: 128 };
+    let order = Order { source: source.clone(), base: Some(base.clone()), layers_max };
     let mut assembly = Assembly::new(disk.files(), order, &settings, 1);
     loop {
         match assembly.step() {
@@ -91,12 +91,20 @@ fn newest_whole(disk: &SimDisk) -> u64 {
     found.first().expect("one is left").index
 }
 
-/// Calls `attempt` with the number of each operation of a layer and each of `cases`, always on the disk of before the layer.
-fn at_each_operation<T: Copy>(cases: &[T], mut attempt: impl FnMut(&SimDisk, &Kept, &Checkpoint, u64, T)) {
+/// With these limits a layer is appended, a new file with layers begins, and one without.
+const LAYER_LIMITS: [u64; 3] = [128, 1, 0];
+
+/// Calls `attempt` with the number of each operation of an assembly and each of `cases`, always on the disk of before it.
+fn at_each_operation<T: Copy>(
+    layers_max: u64,
+    cases: &[T],
+    mut attempt: impl FnMut(&SimDisk, &Kept, &Checkpoint, u64, T),
+) {
     let (disk, base, source) = prepared();
     let (content, first) = (disk.content(&base.path).unwrap(), disk.index());
-    let ended = assemble(&disk, &base, &source);
-    assert!(matches!(ended, Ended::Proven(meta, _) if meta.layer_count == base.meta.layer_count + 1));
+    let ended = assemble(&disk, &base, &source, layers_max);
+    let layer_count = layers_max.min(base.meta.layer_count + 1);
+    assert!(matches!(ended, Ended::Proven(meta, _) if meta.layer_count == layer_count));
     for (at, case) in (0..=disk.index() - first).flat_map(|at| cases.iter().map(move |case| (at, *case))) {
         disk.restart(0);
         let written = disk.paths().into_iter().filter(|path| ![&source.path, &source.rows].contains(&path));
@@ -109,13 +117,20 @@ fn at_each_operation<T: Copy>(cases: &[T], mut attempt: impl FnMut(&SimDisk, &Ke
 
 #[test]
 fn the_power_fails_at_each_operation() {
-    at_each_operation(&[1, 2, 3], |disk, base, source, at, seed| {
+    LAYER_LIMITS.into_iter().for_each(with_power_losses);
+}
+
+fn with_power_losses(layers_max: u64) {
+    at_each_operation(layers_max, &[1, 2, 3], |disk, base, source, at, seed| {
         disk.crash_at(disk.index() + at);
-        let is_proven = matches!(assemble(disk, base, source), Ended::Proven(..));
+        let is_proven = matches!(assemble(disk, base, source, layers_max), Ended::Proven(..));
         disk.restart(at * 10 + seed);
         if newest_whole(disk) != source.index {
             assert!(!is_proven, "operation {at}: a proven snapshot is lost");
-            assert!(matches!(assemble(disk, base, source), Ended::Proven(meta, _) if meta.layer_count > 1));
+            let layer_count = layers_max.min(base.meta.layer_count + 1);
+            assert!(
+                matches!(assemble(disk, base, source, layers_max), Ended::Proven(meta, _) if meta.layer_count == layer_count)
+            );
             assert_eq!(newest_whole(disk), source.index, "operation {at}");
         }
     });
@@ -123,11 +138,15 @@ fn the_power_fails_at_each_operation() {
 
 #[test]
 fn each_operation_fails() {
+    LAYER_LIMITS.into_iter().for_each(with_failing_operations);
+}
+
+fn with_failing_operations(layers_max: u64) {
     let faults = [Fault::Error(EIO), Fault::Error(ENOSPC), Fault::ShortWrite, Fault::Lost, Fault::BitRot];
     let mut failed_count = 0;
-    at_each_operation(&faults, |disk, base, source, at, fault| {
+    at_each_operation(layers_max, &faults, |disk, base, source, at, fault| {
         disk.inject(disk.index() + at, fault);
-        let ended = assemble(disk, base, source);
+        let ended = assemble(disk, base, source, layers_max);
         assert!(!matches!(ended, Ended::Wrong(_)), "{fault:?} at {at} is blamed on the tables");
         if disk.inspect(|| newest_whole(disk)) != source.index {
             assert!(!matches!(ended, Ended::Proven(..)), "{fault:?} at {at}");
