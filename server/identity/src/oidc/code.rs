@@ -1,46 +1,27 @@
-//! Logins of people with a browser: authorization code with PKCE (RFC 6749 and 7636, OpenID Connect Core).
+//! Console logins: the authorization code flow with PKCE (RFC 6749 and 7636, OpenID Connect Core).
 //!
-//! ```text
-//!   CodeLogins::address ─▶ browser ─▶ provider ─▶ browser, with a code ─▶ redeem ─▶ tokens ─▶ renew, before they end
-//! ```
-//!
-//! Whatever the provider is told at first and has to show again follows from one secret, [`CodeSecret`], which the caller
-//! leaves with the browser. So nothing is kept here of logins that nobody ends.
+//! The state, the nonce and the PKCE verifier are derived from one [`CodeSecret`], which the caller stores in the
+//! browser. The broker therefore stores nothing for abandoned logins.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use form_urlencoded::Serializer;
-use ring::digest::{SHA256, digest};
+use oauth2::url::Url;
+use oauth2::{CsrfToken, PkceCodeChallenge, PkceCodeVerifier};
 use ring::hmac;
-use serde::Deserialize;
-use serde_json::Value;
-use thiserror::Error;
 use tokio::sync::Semaphore;
 
-use super::Seconds;
-use super::provider::{LOGIN_WAIT_MAX, Provider, Rejected, body, read_text};
+use super::client::{OAuthClient, OAuthError, Tokens};
+use super::provider::{LOGIN_WAIT_MAX, Provider, Rejected, read_text};
 use crate::Refusal;
 use crate::limits::PROVIDER_CALL_COUNT_MAX;
 
-/// Lifetime of tokens whose provider does not tell it.
-const LIFETIME_DEFAULT: Duration = Duration::from_secs(60);
-/// What of a provider's error is told in the log.
-const ERROR_CHARACTERS_MAX: usize = 200;
+/// Maximum length of an error in the log.
+const ERROR_CHARACTERS_MAX: usize = 300;
 
-/// Where browsers and the broker go for a login, as the provider's document names it.
-#[derive(Clone, Debug, Deserialize)]
-pub(super) struct Endpoints {
-    authorization_endpoint: String,
-    token_endpoint: String,
-    end_session_endpoint: Option<String>,
-    revocation_endpoint: Option<String>,
-}
-
-/// What belongs to one login that a browser has begun.
+/// The secret of one login attempt.
 pub struct CodeSecret(hmac::Key);
 
 impl From<&[u8; 32]> for CodeSecret {
@@ -50,247 +31,148 @@ impl From<&[u8; 32]> for CodeSecret {
 }
 
 impl CodeSecret {
-    fn text(&self, name: &str) -> String {
+    /// Returns 43 characters, the minimum length of a PKCE verifier.
+    fn derive(&self, name: &str) -> String {
         URL_SAFE_NO_PAD.encode(hmac::sign(&self.0, name.as_bytes()))
     }
 
-    /// Comes back with the browser: nobody else can end this login.
+    /// The `state` parameter, which binds the callback to the browser that started the login.
     pub fn state(&self) -> String {
-        self.text("state")
+        self.derive("state")
     }
 
-    /// Stands in the token of this login and of no other.
-    fn nonce(&self) -> String {
-        self.text("nonce")
-    }
-
-    /// Who has the code alone gets no token for it.
-    fn verifier(&self) -> String {
-        self.text("verifier")
+    fn verifier(&self) -> PkceCodeVerifier {
+        PkceCodeVerifier::new(self.derive("verifier"))
     }
 }
 
-/// What a provider gives for a login.
-pub struct Tokens {
-    /// For requests.
-    pub access: String,
-    /// For the next tokens, where there will be any.
-    pub refresh: Option<String>,
-    /// How long the first one counts.
-    pub lifetime: Duration,
-}
-
-#[derive(Deserialize)]
-struct TokenAnswer {
-    access_token: String,
-    id_token: Option<String>,
-    refresh_token: Option<String>,
-    expires_in: Option<Seconds>,
-}
-
-impl From<TokenAnswer> for Tokens {
-    fn from(answer: TokenAnswer) -> Self {
-        let lifetime = answer.expires_in.map_or(LIFETIME_DEFAULT, |seconds| seconds.0);
-        Self { access: answer.access_token, refresh: answer.refresh_token, lifetime }
-    }
-}
-
-#[derive(Deserialize)]
-struct ErrorAnswer {
-    error: String,
-    #[serde(default)]
-    error_description: String,
-}
-
-/// Why a login does not count, for the log. Neither codes nor tokens stand in it.
-#[derive(Debug, Error)]
-enum Fault {
-    #[error("the provider does not answer: {0}")]
-    Away(String),
-    #[error("the provider refuses: {0}")]
-    Refused(String),
-    #[error("its ID token does not count: {0}")]
-    Id(&'static str),
-    #[error("its access token does not count: {0}; see --oidc-audience and --oidc-user-claim")]
-    Access(&'static str),
-}
-
-/// Counts requests to providers.
+/// Limits concurrent requests to the provider, and counts failures.
 pub(super) struct Calls {
-    open: Arc<Semaphore>,
-    fault_count: AtomicU64,
+    permits: Arc<Semaphore>,
+    failure_count: AtomicU64,
 }
 
 impl Default for Calls {
     fn default() -> Self {
-        Self { open: Arc::new(Semaphore::new(PROVIDER_CALL_COUNT_MAX)), fault_count: AtomicU64::new(0) }
+        Self { permits: Arc::new(Semaphore::new(PROVIDER_CALL_COUNT_MAX)), failure_count: AtomicU64::new(0) }
     }
 }
 
-/// The provider, for people with a browser.
+/// Logs console users in at the provider. Methods return [`Refusal::Busy`] while the provider is unavailable.
 pub struct CodeLogins(pub(crate) Arc<Provider>);
 
 impl CodeLogins {
-    /// Where a browser logs in that shall come back to `redirect`.
-    ///
-    /// # Errors
-    /// The provider was not there yet.
+    /// The URL at which a browser logs in before it returns to `redirect`.
     pub fn address(&self, secret: &CodeSecret, redirect: &str) -> Result<String, Refusal> {
-        let endpoints = self.0.endpoints().ok_or(Refusal::Busy)?;
-        let client = &self.0.settings.console;
-        let challenge = URL_SAFE_NO_PAD.encode(digest(&SHA256, secret.verifier().as_bytes()));
-        let mut query = Serializer::new(String::new());
-        query.append_pair("response_type", "code").append_pair("client_id", &client.id);
-        query.append_pair("redirect_uri", redirect).append_pair("scope", &client.scope);
-        query.append_pair("state", &secret.state()).append_pair("nonce", &secret.nonce());
-        query.append_pair("code_challenge", &challenge).append_pair("code_challenge_method", "S256");
-        // Some providers ask for whom the token is; the others do not mind.
-        if let Some(audience) = self.0.settings.audience.first() {
-            query.append_pair("audience", audience);
-        }
-        Ok(with_query(&endpoints.authorization_endpoint, &query.finish()))
+        let (settings, nonce) = (&self.0.settings, secret.derive("nonce"));
+        let challenge = PkceCodeChallenge::from_code_verifier_sha256(&secret.verifier());
+        // Some providers require an audience, and the others ignore it.
+        let audience = settings.audience.first().map(String::as_str);
+        let parameters = [("redirect_uri", Some(redirect)), ("nonce", Some(&nonce)), ("audience", audience)];
+        let client = self.0.client(None).map_err(|_| Refusal::Busy)?;
+        let state = CsrfToken::new(secret.state());
+        client.authorization_url(state, challenge, &settings.console.scope, &parameters).ok_or(Refusal::Busy)
     }
 
-    /// The tokens of a login whose browser has come back.
-    ///
-    /// # Errors
-    /// The provider does not answer, or it or what it says is refused.
+    /// Exchanges the code of a callback for tokens, and verifies them.
     pub async fn redeem(&self, secret: &CodeSecret, code: &str, redirect: &str) -> Result<Tokens, Refusal> {
         let attempt = self.0.attempt();
-        let form = vec![
-            ("grant_type", "authorization_code".to_owned()),
-            ("code", code.to_owned()),
-            ("redirect_uri", redirect.to_owned()),
-            ("code_verifier", secret.verifier()),
-        ];
-        let answer = self.tokens(form).await.map_err(|fault| self.refusal(&fault))?;
-        let nonce = secret.nonce();
-        let mut checked = self.check(&answer, &nonce);
-        if matches!(checked, Err((_, Rejected::UnknownKey))) && self.0.renewed(attempt).await {
-            checked = self.check(&answer, &nonce);
+        let (code, verifier, redirect) = (code.to_owned(), secret.verifier(), redirect.to_owned());
+        let response = self.request(move |client| client.exchange_code(code, verifier, &redirect)).await;
+        let (tokens, id_token) = response.map_err(|error| self.report(&error))?;
+        let verify = || {
+            self.verify_id_token(id_token.as_deref(), secret).map_err(|reason| ("ID token", reason))?;
+            let name = "access token (see --oidc-audience and --oidc-user-claim)";
+            self.0.subject(&tokens.access).map(drop).map_err(|reason| (name, reason))
+        };
+        let mut result = verify();
+        if matches!(result, Err((_, Rejected::UnknownKey))) && self.0.renewed(attempt).await {
+            result = verify();
         }
-        let told = |rejected| match rejected {
+        let Err((name, reason)) = result else { return Ok(tokens) };
+        let reason = match reason {
             Rejected::UnknownKey => "its key is unknown",
-            Rejected::Expired => "its time is over",
+            Rejected::Expired => "it has expired",
             Rejected::Invalid(reason) => reason,
         };
-        match checked {
-            Ok(()) => Ok(answer.into()),
-            Err((is_id, rejected)) => {
-                let fault = if is_id { Fault::Id } else { Fault::Access };
-                Err(self.refusal(&fault(told(rejected))))
-            }
-        }
+        Err(self.report(&OAuthError::Rejected(format!("invalid {name}: {reason}"))))
     }
 
-    /// Whether both tokens are good; says of a bad one whether it is the ID token.
-    fn check(&self, answer: &TokenAnswer, nonce: &str) -> Result<(), (bool, Rejected)> {
-        let id = answer.id_token.as_deref().ok_or((true, Rejected::Invalid("there is none")))?;
+    fn verify_id_token(&self, token: Option<&str>, secret: &CodeSecret) -> Result<(), Rejected> {
+        let token = token.ok_or(Rejected::Invalid("it is missing"))?;
         let client = &self.0.settings.console.id;
-        let (_, claims) = self.0.keys().check(id, std::slice::from_ref(client)).map_err(|it| (true, it))?;
-        if claims.get("nonce").and_then(Value::as_str) != Some(nonce) {
-            return Err((true, Rejected::Invalid("it belongs to another login")));
+        let (_, claims) = self.0.keys().check(token, std::slice::from_ref(client))?;
+        if claims["nonce"] != secret.derive("nonce") {
+            return Err(Rejected::Invalid("it belongs to another login"));
         }
-        if claims.get("azp").is_some_and(|party| party.as_str() != Some(client)) {
-            return Err((true, Rejected::Invalid("it was given to another application")));
+        if claims.get("azp").is_some_and(|party| party != client) {
+            return Err(Rejected::Invalid("it was issued to another client"));
         }
-        self.0.subject(&answer.access_token).map(drop).map_err(|it| (false, it))
+        Ok(())
     }
 
-    /// The next tokens of a login.
-    ///
-    /// # Errors
-    /// The provider does not answer, or the login is over.
+    /// Exchanges a refresh token. Returns [`Refusal::ExpiredToken`] if the provider rejects it.
     pub async fn renew(&self, refresh: &str) -> Result<Tokens, Refusal> {
-        let form = vec![("grant_type", "refresh_token".to_owned()), ("refresh_token", refresh.to_owned())];
-        match self.tokens(form).await {
-            Ok(answer) => Ok(answer.into()),
-            Err(Fault::Refused(reason)) => {
-                tracing::debug!(reason, "a login at the provider is over");
-                Err(Refusal::ExpiredToken)
+        let token = refresh.to_owned();
+        self.request(|client| client.refresh(token)).await.map_err(|error| match error {
+            OAuthError::Unavailable(_) => self.report(&error),
+            OAuthError::Rejected(_) => {
+                tracing::debug!(reason = loggable(&error), "a console login has expired");
+                Refusal::ExpiredToken
             }
-            Err(fault) => Err(self.refusal(&fault)),
-        }
+        })
     }
 
-    /// Gives the login back, so that nobody can renew its tokens any more. Where that fails, they end by themselves.
+    /// Revokes a refresh token. A failure is only logged, because the token also expires.
     pub async fn end(&self, refresh: &str) {
-        let address = self.0.endpoints().and_then(|endpoints| endpoints.revocation_endpoint.clone());
-        let Some(address) = address else { return };
-        let form = vec![("token", refresh.to_owned()), ("token_type_hint", "refresh_token".to_owned())];
-        if let Err(fault) = self.post(address, form).await {
-            self.refusal(&fault);
+        let token = refresh.to_owned();
+        if let Err(error) = self.request(move |client| client.revoke(&token)).await {
+            self.report(&error);
         }
     }
 
-    /// Where a browser ends what it has at the provider itself, and comes back to `page`. No token goes with it: the
-    /// provider asks instead whether that is meant.
+    /// The URL at which a browser logs out before it returns to `page`. It has no ID token hint, so the provider asks
+    /// the user to confirm.
     pub fn logout_address(&self, page: &str) -> Option<String> {
-        let endpoints = self.0.endpoints()?;
-        let mut query = Serializer::new(String::new());
-        query.append_pair("client_id", &self.0.settings.console.id);
-        query.append_pair("post_logout_redirect_uri", page);
-        Some(with_query(endpoints.end_session_endpoint.as_ref()?, &query.finish()))
+        let query = [("client_id", &*self.0.settings.console.id), ("post_logout_redirect_uri", page)];
+        Url::parse_with_params(&self.0.endpoints()?.end_session_endpoint?, query).ok().map(String::from)
     }
 
-    async fn tokens(&self, form: Vec<(&'static str, String)>) -> Result<TokenAnswer, Fault> {
-        let endpoints =
-            self.0.endpoints().ok_or_else(|| Fault::Away("its document was not read yet".into()))?;
-        let answer = self.post(endpoints.token_endpoint.clone(), form).await?;
-        // What it says instead may hold a token.
-        serde_json::from_slice(&answer).map_err(|_| Fault::Refused("its answer has no token".into()))
-    }
-
-    /// Sends a form on a thread that may block.
-    async fn post(&self, address: String, form: Vec<(&'static str, String)>) -> Result<Vec<u8>, Fault> {
-        let permit = tokio::time::timeout(LOGIN_WAIT_MAX, self.0.calls.open.clone().acquire_owned()).await;
-        let Ok(Ok(permit)) = permit else {
-            return Err(Fault::Away("too many logins at the same time".into()));
-        };
+    /// Runs a request on a blocking thread. The client secret is read each time, so that it can be rotated.
+    async fn request<T: Send + 'static>(
+        &self,
+        send: impl FnOnce(OAuthClient) -> Result<T, OAuthError> + Send + 'static,
+    ) -> Result<T, OAuthError> {
+        let permit = tokio::time::timeout(LOGIN_WAIT_MAX, self.0.calls.permits.clone().acquire_owned()).await;
+        let permit = permit.map_err(|_| OAuthError::Unavailable("too many concurrent logins".into()))?;
         let provider = self.0.clone();
-        let sent = tokio::task::spawn_blocking(move || {
+        let task = tokio::task::spawn_blocking(move || {
             let _permit = permit;
-            provider.post(&address, form)
+            let secret = provider.settings.console.secret.as_deref().map(read_text).transpose();
+            send(provider.client(secret.map_err(|error| OAuthError::Rejected(error.to_string()))?)?)
         });
-        sent.await.unwrap_or_else(|error| Err(Fault::Away(error.to_string())))
+        task.await.map_err(|error| OAuthError::Unavailable(error.to_string()))?
     }
 
-    /// What the caller hears. The log tells the first fault, the second, the fourth, ...: anybody can cause one.
-    fn refusal(&self, fault: &Fault) -> Refusal {
-        let count = self.0.calls.fault_count.fetch_add(1, Ordering::Relaxed) + 1;
+    /// Converts an error for the caller. Any client can cause one, so only the 1st, 2nd, 4th, ... is logged.
+    fn report(&self, error: &OAuthError) -> Refusal {
+        let count = self.0.calls.failure_count.fetch_add(1, Ordering::Relaxed) + 1;
         if count.is_power_of_two() {
-            tracing::warn!(count, "a login at the provider has failed: {fault}");
+            tracing::warn!(count, "console login failed: {}", loggable(error));
         }
-        if matches!(fault, Fault::Away(_)) { Refusal::Busy } else { Refusal::InvalidToken }
+        if matches!(error, OAuthError::Unavailable(_)) { Refusal::Busy } else { Refusal::InvalidToken }
     }
 }
 
 impl Provider {
-    fn post(&self, address: &str, mut form: Vec<(&'static str, String)>) -> Result<Vec<u8>, Fault> {
-        let client = &self.settings.console;
-        form.push(("client_id", client.id.clone()));
-        if let Some(path) = &client.secret {
-            form.push(("client_secret", read_text(path).map_err(|error| Fault::Refused(error.to_string()))?));
-        }
-        let away = |error: String| Fault::Away(format!("{address}: {error}"));
-        let answer = self.forms.post(address).send_form(form.iter().map(|(name, value)| (*name, &**value)));
-        let answer = answer.map_err(|error| away(error.to_string()))?;
-        let status = answer.status();
-        let body = body(answer).map_err(away)?;
-        if status.is_success() {
-            return Ok(body);
-        }
-        match serde_json::from_slice(&body) {
-            Ok(ErrorAnswer { error, error_description }) if status.is_client_error() => {
-                let text: String =
-                    format!("{error} {error_description}").chars().take(ERROR_CHARACTERS_MAX).collect();
-                Err(Fault::Refused(text.escape_debug().to_string()))
-            }
-            _ => Err(away(format!("it answers {status}"))),
-        }
+    fn client(&self, secret: Option<String>) -> Result<OAuthClient, OAuthError> {
+        let endpoints =
+            self.endpoints().ok_or(OAuthError::Unavailable("no token endpoint is known".into()))?;
+        Ok(OAuthClient::new(self.http.clone(), endpoints, &self.settings.console.id, secret))
     }
 }
 
-fn with_query(address: &str, query: &str) -> String {
-    format!("{address}{}{query}", if address.contains('?') { '&' } else { '?' })
+/// Truncates and escapes an error, which may contain text from the provider.
+fn loggable(error: &OAuthError) -> String {
+    error.to_string().chars().take(ERROR_CHARACTERS_MAX).flat_map(char::escape_debug).collect()
 }

@@ -1,8 +1,9 @@
-//! Tokens of an OpenID Connect provider: signed claims about who calls.
+//! OpenID Connect: verification of tokens, console logins, and the OAuth client that the CLI shares.
 //!
-//! Keys are fetched by a thread of their own, kept, and fetched again now and then, or when a token names one that is
-//! not there. While the provider cannot be reached, the keys that were fetched last go on counting.
+//! A background thread fetches the provider's signing keys periodically, and when a token names an unknown key. While the
+//! provider is unreachable, the cached keys stay valid.
 
+mod client;
 mod code;
 mod keys;
 mod provider;
@@ -10,7 +11,8 @@ mod seconds;
 mod signature;
 mod token_kind;
 
-pub use code::{CodeLogins, CodeSecret, Tokens};
+pub use client::{Endpoints, HttpClient, OAuthClient, OAuthError, Tokens};
+pub use code::{CodeLogins, CodeSecret};
 pub use provider::{ConsoleClient, OidcError, OidcSettings};
 pub use seconds::Seconds;
 

@@ -13,12 +13,13 @@ use thiserror::Error;
 use tidemill_core::time::Clock;
 use tokio::sync::watch;
 
-use super::code::{Calls, Endpoints};
+use super::client::{Endpoints, HttpClient};
+use super::code::Calls;
 use super::keys::{Keys, TOLERANCE_S};
 use super::token_kind::TokenKind;
 use super::{claim, signature};
 use crate::CallerKind;
-use crate::limits::{PROVIDER_DOCUMENT_BYTES_MAX, TOKEN_GROUP_COUNT_MAX};
+use crate::limits::TOKEN_GROUP_COUNT_MAX;
 use crate::tls::{EndpointTlsError, certificates};
 
 /// Keys are fetched again so often, for those that the provider withdraws.
@@ -115,13 +116,12 @@ pub(crate) struct Subject {
 pub(crate) struct Provider {
     pub(super) settings: OidcSettings,
     keys: RwLock<Arc<Keys>>,
-    /// Known as soon as the provider was there; never where its own document is not to be asked.
-    endpoints: RwLock<Option<Arc<Endpoints>>>,
-    /// Sends forms. These hold secrets, so it follows nobody to another address.
-    pub(super) forms: ureq::Agent,
+    /// Set by discovery, which `jwks_url` disables.
+    endpoints: RwLock<Option<Endpoints>>,
+    pub(super) http: HttpClient,
     pub(super) calls: Calls,
-    /// Asks for new keys.
-    ask: SyncSender<()>,
+    /// Wakes the thread that fetches keys.
+    key_requests: SyncSender<()>,
     /// Counts finished attempts to fetch them.
     attempts: watch::Sender<u64>,
     refresh: Mutex<Refresh>,
@@ -137,14 +137,6 @@ struct Refresh {
     requested_ns: Option<u64>,
     /// The first attempt that starts after that request. An earlier one may have missed the new key.
     requested_attempt: u64,
-}
-
-#[derive(Deserialize)]
-struct Discovery {
-    issuer: String,
-    jwks_uri: String,
-    #[serde(flatten)]
-    endpoints: Value,
 }
 
 impl Provider {
@@ -164,25 +156,21 @@ impl Provider {
             read_text(path)?;
         }
         let tls = tls_config(&settings)?;
-        let config =
-            || ureq::Agent::config_builder().tls_config(tls.clone()).timeout_global(Some(FETCH_TIME_MAX));
-        let agent = tidemill_proxy::agent(|| config().max_redirects(3));
-        let forms = tidemill_proxy::agent(|| config().max_redirects(0).http_status_as_error(false));
-        let (ask, asked) = sync_channel(1);
+        let (key_requests, requests) = sync_channel(1);
         let provider = Arc::new(Self {
             settings,
             keys: RwLock::default(),
             endpoints: RwLock::default(),
-            forms,
+            http: HttpClient::new(&tls, FETCH_TIME_MAX, 0),
             calls: Calls::default(),
-            ask,
+            key_requests,
             attempts: watch::Sender::new(0),
             refresh: Mutex::default(),
             clock,
         });
         let weak = Arc::downgrade(&provider);
         let thread = std::thread::Builder::new().name("identity-keys".into());
-        thread.spawn(move || keep_keys(&weak, &agent, &asked))?;
+        thread.spawn(move || refresh_keys(&weak, &HttpClient::new(&tls, FETCH_TIME_MAX, 3), &requests))?;
         Ok(provider)
     }
 
@@ -190,7 +178,7 @@ impl Provider {
         self.keys.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    pub(super) fn endpoints(&self) -> Option<Arc<Endpoints>> {
+    pub(super) fn endpoints(&self) -> Option<Endpoints> {
         self.endpoints.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
@@ -224,7 +212,7 @@ impl Provider {
             refresh.requested_ns = Some(now_ns);
             refresh.requested_attempt = refresh.started + 1;
             // A full channel already holds a request.
-            let _ = self.ask.try_send(());
+            let _ = self.key_requests.try_send(());
         }
         refresh.requested_attempt
     }
@@ -268,26 +256,19 @@ impl Provider {
         Ok(Subject { name: name.to_owned(), kind, groups, until_s, claims })
     }
 
-    fn fetch(&self, agent: &ureq::Agent) -> Result<Keys, String> {
-        let settings = &self.settings;
-        let (issuer, address) = match &settings.jwks_url {
-            Some(address) => (settings.issuer.clone(), address.clone()),
-            None => {
-                let base = settings.issuer.trim_end_matches('/');
-                let address = format!("{base}/.well-known/openid-configuration");
-                let document = get(agent, &address)?;
-                let found: Discovery =
-                    serde_json::from_slice(&document).map_err(|error| format!("{address}: {error}"))?;
-                if found.issuer.trim_end_matches('/') != base {
-                    return Err(format!("{address} is of another issuer, {}", found.issuer));
-                }
-                // A provider for applications alone has none.
-                let endpoints = serde_json::from_value(found.endpoints).ok().map(Arc::new);
-                *self.endpoints.write().unwrap_or_else(PoisonError::into_inner) = endpoints;
-                (found.issuer, found.jwks_uri)
-            }
+    fn fetch(&self, http: &HttpClient) -> Result<Keys, String> {
+        let read = |issuer: &str, url: &str| {
+            Keys::read(issuer.to_owned(), &http.get(url)?).map_err(|error| format!("{url}: {error}"))
         };
-        Keys::read(issuer, &get(agent, &address)?).map_err(|error| format!("{address}: {error}"))
+        if let Some(url) = &self.settings.jwks_url {
+            return read(&self.settings.issuer, url);
+        }
+        let (issuer, document) = http.discover(&self.settings.issuer)?;
+        let url = document["jwks_uri"].as_str().ok_or("the discovery document has no jwks_uri")?;
+        // A provider that serves only applications may have no endpoints for logins.
+        *self.endpoints.write().unwrap_or_else(PoisonError::into_inner) =
+            Endpoints::deserialize(&document).ok();
+        read(&issuer, url)
     }
 }
 
@@ -313,22 +294,11 @@ pub(super) fn read_text(path: &Path) -> Result<String, OidcError> {
     if text.is_empty() { Err(failed("it is empty".to_owned())) } else { Ok(text.to_owned()) }
 }
 
-fn get(agent: &ureq::Agent, address: &str) -> Result<Vec<u8>, String> {
-    let answer = agent.get(address).call().map_err(|error| format!("{address}: {error}"))?;
-    body(answer).map_err(|error| format!("{address}: {error}"))
-}
-
-pub(super) fn body(answer: ureq::http::Response<ureq::Body>) -> Result<Vec<u8>, String> {
-    let body = answer.into_body().into_with_config().limit(PROVIDER_DOCUMENT_BYTES_MAX).read_to_vec();
-    body.map_err(|error| error.to_string())
-}
-
 /// Fetches keys until the provider is dropped.
-fn keep_keys(provider: &Weak<Provider>, agent: &ureq::Agent, asked: &Receiver<()>) {
+fn refresh_keys(provider: &Weak<Provider>, http: &HttpClient, requests: &Receiver<()>) {
     while let Some(current) = provider.upgrade() {
         current.refresh.lock().unwrap_or_else(PoisonError::into_inner).started += 1;
-        let fetched = current.fetch(agent);
-        match fetched {
+        match current.fetch(http) {
             Ok(keys) => *current.keys.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(keys),
             Err(error) => {
                 let has_old_ones = !current.has_no_keys();
@@ -338,7 +308,7 @@ fn keep_keys(provider: &Weak<Provider>, agent: &ureq::Agent, asked: &Receiver<()
         current.attempts.send_modify(|attempt| *attempt += 1);
         let pause = if current.has_no_keys() { RETRY } else { REFRESH };
         drop(current);
-        if asked.recv_timeout(pause) == Err(RecvTimeoutError::Disconnected) {
+        if requests.recv_timeout(pause) == Err(RecvTimeoutError::Disconnected) {
             return;
         }
     }

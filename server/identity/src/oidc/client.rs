@@ -1,0 +1,242 @@
+//! The OAuth 2.0 client of the broker and the CLI: the `oauth2` crate on `ureq`. All requests block.
+
+use std::time::Duration;
+
+use oauth2::basic::{BasicErrorResponse, BasicTokenIntrospectionResponse, BasicTokenType};
+use oauth2::{
+    AuthType, AuthUrl, AuthorizationCode, ClientId, ClientSecret, CsrfToken, EndpointNotSet, EndpointSet,
+    ErrorResponse, ExtraTokenFields, HttpRequest, HttpResponse, PkceCodeChallenge, PkceCodeVerifier,
+    RefreshToken, RequestTokenError, Scope, StandardRevocableToken, StandardTokenResponse, SyncHttpClient,
+    TokenResponse, TokenUrl,
+};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use thiserror::Error;
+
+use crate::limits::PROVIDER_DOCUMENT_BYTES_MAX;
+
+/// Lifetime of a token without `expires_in`.
+const LIFETIME_DEFAULT: Duration = Duration::from_secs(60);
+/// Durations are capped at a year, so that adding one to a timestamp cannot overflow.
+const SECONDS_MAX: f64 = 365.0 * 24.0 * 3600.0;
+
+type Response = StandardTokenResponse<IdToken, BasicTokenType>;
+type Client<HasTokenUrl = EndpointSet> = oauth2::Client<
+    BasicErrorResponse,
+    Response,
+    BasicTokenIntrospectionResponse,
+    StandardRevocableToken,
+    BasicErrorResponse,
+    EndpointNotSet,
+    EndpointNotSet,
+    EndpointNotSet,
+    EndpointNotSet,
+    HasTokenUrl,
+>;
+
+/// The endpoints in a discovery document. The CLI stores them in its login file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "OpenID Connect Discovery and RFC 8414 define the fields")]
+pub struct Endpoints {
+    pub issuer: String,
+    pub token_endpoint: TokenUrl,
+    pub authorization_endpoint: Option<String>,
+    pub device_authorization_endpoint: Option<String>,
+    pub revocation_endpoint: Option<String>,
+    #[serde(skip_serializing)]
+    pub end_session_endpoint: Option<String>,
+}
+
+/// The field that OpenID Connect adds to a token response.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct IdToken {
+    id_token: Option<String>,
+}
+
+impl ExtraTokenFields for IdToken {}
+
+/// The tokens of a login.
+pub struct Tokens {
+    /// The access token.
+    pub access: String,
+    /// The refresh token, if the provider issued one.
+    pub refresh: Option<String>,
+    /// Lifetime of the access token.
+    pub lifetime: Duration,
+}
+
+impl From<Response> for Tokens {
+    fn from(response: Response) -> Self {
+        Self {
+            access: response.access_token().secret().clone(),
+            refresh: response.refresh_token().map(|token| token.secret().clone()),
+            lifetime: response.expires_in().unwrap_or(LIFETIME_DEFAULT),
+        }
+    }
+}
+
+/// A failed OAuth request.
+#[derive(Debug, Error)]
+pub enum OAuthError {
+    /// A network error, or an error status that is not an OAuth error response. A retry may succeed.
+    #[error("{0}")]
+    Unavailable(String),
+    /// An OAuth error response, or an invalid response.
+    #[error("{0}")]
+    Rejected(String),
+}
+
+impl<E: ErrorResponse> From<RequestTokenError<Self, E>> for OAuthError {
+    fn from(error: RequestTokenError<Self, E>) -> Self {
+        Self::Rejected(match error {
+            RequestTokenError::Request(error) => return error,
+            RequestTokenError::ServerResponse(error) => format!("the provider rejected the request: {error}"),
+            // The parser's message may quote a token.
+            RequestTokenError::Parse(..) => "the provider sent an invalid response".to_owned(),
+            RequestTokenError::Other(message) => message,
+        })
+    }
+}
+
+/// An HTTP client that respects the proxy variables and limits the size of responses.
+#[derive(Clone)]
+pub struct HttpClient(ureq::Agent);
+
+impl HttpClient {
+    /// `redirects_max` must be 0 for OAuth requests, because a redirect would disclose their secrets.
+    pub fn new(tls: &ureq::tls::TlsConfig, timeout: Duration, redirects_max: u32) -> Self {
+        let config = || ureq::Agent::config_builder().tls_config(tls.clone()).timeout_global(Some(timeout));
+        Self(tidemill_proxy::agent(|| config().http_status_as_error(false).max_redirects(redirects_max)))
+    }
+
+    /// Fetches a discovery document. Returns it with the issuer's exact name, which may differ by a trailing slash.
+    pub fn discover(&self, issuer: &str) -> Result<(String, Value), String> {
+        let base = issuer.trim_end_matches('/');
+        let url = format!("{base}/.well-known/openid-configuration");
+        let body = self.get(&url).map_err(|error| format!("{error}; check the issuer"))?;
+        let document: Value = serde_json::from_slice(&body).map_err(|error| format!("{url}: {error}"))?;
+        match document["issuer"].as_str() {
+            Some(name) if name.trim_end_matches('/') == base => Ok((name.to_owned(), document)),
+            _ => Err(format!("{url} names another issuer: {}", document["issuer"])),
+        }
+    }
+
+    pub(super) fn get(&self, url: &str) -> Result<Vec<u8>, String> {
+        let (status, body) = read(url, self.0.get(url).call())?;
+        if status.is_success() { Ok(body) } else { Err(format!("{url} returned {status}")) }
+    }
+}
+
+fn read(
+    url: &str,
+    response: Result<http::Response<ureq::Body>, ureq::Error>,
+) -> Result<(http::StatusCode, Vec<u8>), String> {
+    let (header, body) = response.map_err(|error| format!("{url}: {error}"))?.into_parts();
+    let body = body.into_with_config().limit(PROVIDER_DOCUMENT_BYTES_MAX).read_to_vec();
+    Ok((header.status, body.map_err(|error| format!("{url}: {error}"))?))
+}
+
+/// `oauth2` accepts only responses that follow the RFCs exactly, and some providers do not. This adapter tolerates any
+/// 2xx status, content type and `scope`, a missing `token_type`, and durations as strings (Entra ID v1) or fractions.
+impl SyncHttpClient for HttpClient {
+    type Error = OAuthError;
+
+    fn call(&self, request: HttpRequest) -> Result<HttpResponse, OAuthError> {
+        let url = request.uri().to_string();
+        let (status, body) = read(&url, self.0.run(request)).map_err(OAuthError::Unavailable)?;
+        let mut fields: serde_json::Map<_, _> = serde_json::from_slice(&body).unwrap_or_default();
+        let mut response = HttpResponse::default();
+        if !status.is_success() {
+            let code = fields.get("error").and_then(Value::as_str);
+            if code.is_none() || !status.is_client_error() {
+                let code = code.map_or(String::new(), |code| format!(": {code}"));
+                return Err(OAuthError::Unavailable(format!("{url} returned {status}{code}")));
+            }
+            *response.status_mut() = status;
+        }
+        fields.remove("scope");
+        fields.insert("token_type".to_owned(), "bearer".into());
+        for (_, value) in
+            fields.iter_mut().filter(|(name, _)| ["expires_in", "interval"].contains(&name.as_str()))
+        {
+            let seconds = value.as_f64().or_else(|| value.as_str()?.trim().parse().ok());
+            if let Some(seconds) = seconds.filter(|seconds| *seconds >= 0.0) {
+                *value = (seconds.min(SECONDS_MAX) as u64).into();
+            }
+        }
+        *response.body_mut() = Value::Object(fields).to_string().into_bytes();
+        Ok(response)
+    }
+}
+
+/// A client of one provider. It sends its credentials in the request body (`client_secret_post`).
+pub struct OAuthClient {
+    /// Builds requests, also for the grants that have no method here.
+    pub oauth: Client,
+    /// Sends these requests.
+    pub http: HttpClient,
+    /// The provider's endpoints.
+    pub endpoints: Endpoints,
+    secret: Option<String>,
+}
+
+impl OAuthClient {
+    /// Creates a confidential client, or a public one if there is no secret.
+    pub fn new(http: HttpClient, endpoints: Endpoints, id: &str, secret: Option<String>) -> Self {
+        let oauth =
+            Client::<EndpointNotSet>::new(ClientId::new(id.to_owned())).set_auth_type(AuthType::RequestBody);
+        let oauth = secret.iter().cloned().map(ClientSecret::new).fold(oauth, Client::set_client_secret);
+        Self { oauth: oauth.set_token_uri(endpoints.token_endpoint.clone()), http, endpoints, secret }
+    }
+
+    /// The URL that starts the authorization code flow, or `None` if the provider has no valid endpoint for it.
+    pub fn authorization_url(
+        &self,
+        state: CsrfToken,
+        challenge: PkceCodeChallenge,
+        scope: &str,
+        parameters: &[(&str, Option<&str>)],
+    ) -> Option<String> {
+        let endpoint = AuthUrl::new(self.endpoints.authorization_endpoint.clone()?).ok()?;
+        let oauth = self.oauth.clone().set_auth_uri(endpoint);
+        let request =
+            oauth.authorize_url(|| state).set_pkce_challenge(challenge).add_scope(Scope::new(scope.into()));
+        let (mut url, _) = request.url();
+        url.query_pairs_mut()
+            .extend_pairs(parameters.iter().filter_map(|(name, value)| Some((name, (*value)?))));
+        Some(url.into())
+    }
+
+    /// Exchanges an authorization code. Returns the tokens and the ID token, none of them verified.
+    pub fn exchange_code(
+        &self,
+        code: String,
+        verifier: PkceCodeVerifier,
+        redirect: &str,
+    ) -> Result<(Tokens, Option<String>), OAuthError> {
+        let request = self.oauth.exchange_code(AuthorizationCode::new(code)).set_pkce_verifier(verifier);
+        let response = request.add_extra_param("redirect_uri", redirect).request(&self.http)?;
+        let id_token = response.extra_fields().id_token.clone();
+        Ok((response.into(), id_token))
+    }
+
+    /// Exchanges a refresh token.
+    pub fn refresh(&self, token: String) -> Result<Tokens, OAuthError> {
+        Ok(self.oauth.exchange_refresh_token(&RefreshToken::new(token)).request(&self.http)?.into())
+    }
+
+    /// Revokes a refresh token if the provider supports that. `oauth2` cannot, because it refuses `http://` endpoints.
+    pub fn revoke(&self, token: &str) -> Result<(), OAuthError> {
+        let Some(url) = &self.endpoints.revocation_endpoint else { return Ok(()) };
+        let form =
+            [("token", token), ("token_type_hint", "refresh_token"), ("client_id", self.oauth.client_id())];
+        let form = form.into_iter().chain(self.secret.as_deref().map(|secret| ("client_secret", secret)));
+        let (status, _) =
+            read(url, self.http.0.post(url).send_form(form)).map_err(OAuthError::Unavailable)?;
+        if status.is_success() {
+            Ok(())
+        } else {
+            Err(OAuthError::Unavailable(format!("{url} returned {status}")))
+        }
+    }
+}
