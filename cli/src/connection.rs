@@ -9,10 +9,10 @@ use tidemill_core::address::BrokerAddress;
 use tidemill_gateway::Client;
 use tidemill_gateway::call_options::{HINTS_METADATA, TOPIC_METADATA};
 use tidemill_gateway::proto::GatewayClient;
-use tidemill_tools::login::Login;
 use tonic::metadata::MetadataValue;
 
 use super::CliError;
+use crate::login::Login;
 
 /// Maximum number of entries in a list of a partition's state. A list of this length may be incomplete.
 pub const STATE_ENTRIES_MAX: usize = 1_000;

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use clap::{Arg, Command, CommandFactory};
 
 use super::Cli;
+use crate::profile::PROFILE;
 use tidemill_broker::config::nearest;
-use tidemill_tools::login::PROFILE;
 
 const PREFIX: &str = "TIDEMILL_";
 /// Maximum number of reported variables, because an environment can contain any number.

@@ -157,7 +157,7 @@ fn main() -> ExitCode {
         Verb::Cluster(arguments) => cluster::run(&arguments),
         Verb::Topic(arguments) => topic::run(&arguments),
         Verb::Login(arguments) => login::run(&arguments),
-        Verb::Logout(arguments) => login::forget(&arguments),
+        Verb::Logout(arguments) => login::logout(&arguments),
         Verb::User(arguments) => user::run(&arguments),
         Verb::Role(arguments) => role::run(&arguments),
         Verb::Deploy(arguments) => deploy::run(&arguments),

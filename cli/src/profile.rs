@@ -11,12 +11,16 @@
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
 
 use clap::{Arg, Command};
-use tidemill_tools::login::profile_path;
 
 use super::output::CliError;
 
+/// The environment variable that overrides the profile's path.
+pub const PROFILE: &str = "TIDEMILL_PROFILE";
+/// Default path, relative to the home directory.
+const DEFAULT_PATH: &str = ".config/tidemill/profile.toml";
 /// Allowed settings. They have the names of the command-line options.
 const KEYS: [&str; 14] = [
     "address",
@@ -36,6 +40,13 @@ const KEYS: [&str; 14] = [
 ];
 /// Those that only the user may read.
 const SECRETS: [&str; 3] = ["password", "token", "client-secret"];
+
+/// Path of the profile, and whether the file must exist because the environment names it.
+pub fn profile_path() -> Option<(PathBuf, bool)> {
+    let set = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
+    let named = set(PROFILE).map(|path| (path.into(), true));
+    named.or_else(|| Some((PathBuf::from(set("HOME")?).join(DEFAULT_PATH), false)))
+}
 
 /// Reads the profile, if there is one.
 pub fn read() -> Result<BTreeMap<String, String>, CliError> {

@@ -2,4 +2,3 @@
 
 pub mod linear;
 pub mod load;
-pub mod login;

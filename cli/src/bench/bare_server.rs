@@ -19,7 +19,6 @@ use tidemill_core::address::BrokerAddress;
 use tidemill_gateway::proto::health::health_check_response::ServingStatus;
 use tidemill_gateway::proto::health::{HealthCheckRequest, HealthCheckResponse};
 use tidemill_gateway::proto::{HealthClient, HealthServer, HealthService};
-use tidemill_tools::login::Login;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
 use tonic::codegen::{BoxStream, Service};
@@ -27,6 +26,7 @@ use tonic::{Request, Response, Status};
 
 use super::calls::{Driven, connect, drive, run_local};
 use super::child::Child;
+use crate::login::Login;
 use crate::{CliError, output};
 
 /// The service whose answer waits for the disk.

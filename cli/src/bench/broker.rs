@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use tidemill_core::address::BrokerAddress;
 use tidemill_core::exit::ExitCode;
-use tidemill_tools::login::Login;
 
 use super::child::Child;
 use crate::CliError;
 use crate::connection::Connection;
+use crate::login::Login;
 
 /// Maximum time until a broker serves.
 const START_MAX: Duration = Duration::from_secs(60);

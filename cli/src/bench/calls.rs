@@ -7,12 +7,12 @@ use tidemill_bench::report::{Latency, Load, Row};
 use tidemill_core::address::BrokerAddress;
 use tidemill_core::histogram::{Histogram, HistogramSnapshot};
 use tidemill_tools::load::pacer;
-use tidemill_tools::login::Login;
 use tokio::task::{JoinError, JoinSet, LocalSet};
 use tonic::Status;
 use tonic::transport::Channel;
 
 use crate::CliError;
+use crate::login::Login;
 
 /// HTTP/2 window of a connection. With the default, hundreds of answers at once would end it.
 const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;

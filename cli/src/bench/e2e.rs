@@ -30,7 +30,6 @@ fn options(broker: &Measured, load: Load, seconds: f64) -> LoadOptions {
     LoadOptions {
         address: vec![broker.connection.address.clone()],
         rest: None,
-        login: broker.connection.login.clone(),
         topic: None,
         bpmn: None,
         process_id: None,
@@ -58,7 +57,8 @@ fn options(broker: &Measured, load: Load, seconds: f64) -> LoadOptions {
 /// Runs instances with one task.
 fn run_instances(broker: &Measured, load: Load, seconds: f64) -> Result<(Row, Option<Stages>), CliError> {
     let before = broker.used()?;
-    let report = load::run(&options(broker, load, seconds), &mut |_| {}, std::future::pending());
+    let options = options(broker, load, seconds);
+    let report = load::run(&options, &broker.connection.login, &mut |_| {}, std::future::pending());
     let report = report.map_err(|error| CliError::Other(error.to_string()))?;
     if let Some(problem) = report.shortfall() {
         return Err(CliError::Other(format!("{load}: {problem}")));

@@ -1,11 +1,16 @@
-//! `tidemill login` and `tidemill logout`: the login of a person at an OpenID Connect provider.
+//! `tidemill login` and `tidemill logout`, and the credentials and TLS settings of all client subcommands.
 
+mod credentials;
 mod device;
 mod redirect;
+mod stored;
+mod tls;
+mod token;
+
+pub use credentials::Login;
 
 use clap::Args;
 use serde_json::Value;
-use tidemill_tools::login::Login;
 
 use super::connection::Connection;
 use super::{CliError, output};
@@ -28,18 +33,20 @@ pub struct LogoutArguments {
     login: Login,
 }
 
-/// Runs `tidemill login`. The token is kept beside the profile.
+/// Runs `tidemill login`. The token is stored next to the profile.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let Connection { address, http_address, login, .. } = &arguments.connection;
-    let provider = login.provider().map_err(CliError::Other)?;
-    let tokens = match &provider.endpoints.device_authorization_endpoint {
-        Some(endpoint) if !arguments.browser => device::log_in(login, &provider, endpoint),
-        _ => redirect::log_in(login, &provider),
+    let client = login.discover(None).map_err(CliError::Other)?;
+    let tokens = match &client.endpoints.device_authorization_endpoint {
+        Some(endpoint) if !arguments.browser => {
+            device::log_in(login, &client, endpoint).map_err(|error| error.to_string())
+        }
+        _ => redirect::log_in(login, &client),
     };
-    let tokens = tokens.map_err(CliError::Other)?;
-    let path = login.keep(&provider, tokens, &[address, http_address]).map_err(CliError::Other)?;
+    let tokens = tokens.map_err(|error| CliError::Other(output::escaped(&error).into_owned()))?;
+    let path = stored::save(client, tokens, &[address, http_address]).map_err(CliError::Other)?;
     if login.token.is_some() || login.user.is_some() || login.client_secret.is_some() {
-        output::note("another login is set in the environment or the profile, and comes first");
+        output::note("credentials in the environment or the profile take precedence over this login");
     }
     match arguments.connection.glance("/v2/authentication/me") {
         Some(me) if me["username"].is_string() => {
@@ -49,15 +56,15 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
             let text = format!("logged in as {}; roles: {roles}", output::cell(&me["username"]));
             output::line(&output::escaped(&text));
         }
-        _ => output::line(&format!("logged in; no broker at {http_address} says what you may do there")),
+        _ => output::line(&format!("logged in; could not fetch your roles from {http_address}")),
     }
-    output::note(&format!("the login is kept in {}", path.display()));
+    output::note(&format!("the login is stored in {}", path.display()));
     Ok(())
 }
 
 /// Runs `tidemill logout`.
-pub fn forget(arguments: &LogoutArguments) -> Result<(), CliError> {
-    match arguments.login.forget().map_err(CliError::Other)? {
+pub fn logout(arguments: &LogoutArguments) -> Result<(), CliError> {
+    match stored::remove(&arguments.login).map_err(CliError::Other)? {
         true => output::line("logged out"),
         false => output::line("there was no login"),
     }

@@ -1,110 +1,82 @@
-//! A login with a browser on this machine, which the provider sends back to a port of this program (authorization code
-//! with PKCE, RFC 7636 and 8252).
+//! The authorization code flow with PKCE and a loopback redirect (RFC 7636 and 8252), for a browser on this machine.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use form_urlencoded::Serializer;
-use ring::digest::{SHA256, digest};
-use ring::rand::{SecureRandom, SystemRandom};
-use tidemill_tools::login::{Login, Provider, Tokens};
+use oauth2::{CsrfToken, PkceCodeChallenge};
+use tidemill_identity::oidc::{OAuthClient, Tokens};
 
+use super::Login;
 use crate::output;
 
-/// Maximum time for a person to log in.
-const LOGIN_TIME_MAX: Duration = Duration::from_secs(600);
-/// Maximum time for a browser to send its request.
-const REQUEST_TIME_MAX: Duration = Duration::from_secs(5);
-/// Maximum length of a request's first line.
+/// Time that the user has to log in.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(600);
+/// Read timeout of a browser's connection.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum size of a request's headers.
 const REQUEST_BYTES_MAX: u64 = 16 * 1024;
-/// Time between two looks for a browser.
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
+const ACCEPT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// 256 random bits as text.
-fn random() -> Result<String, String> {
-    let mut bytes = [0; 32];
-    SystemRandom::new().fill(&mut bytes).map_err(|_| "the system gives no random numbers")?;
-    Ok(URL_SAFE_NO_PAD.encode(bytes))
-}
-
-/// Shows an address, and waits until the browser that opened it comes back with a code.
-pub fn log_in(login: &Login, provider: &Provider) -> Result<Tokens, String> {
-    let endpoint = &provider.endpoints.authorization_endpoint;
-    let endpoint = endpoint.as_ref().ok_or("the provider offers no login for people")?;
-    let failed = |error: std::io::Error| format!("no browser can come back to this machine: {error}");
+/// Prints the authorization URL, waits for the browser's callback, and exchanges its code.
+pub fn log_in(login: &Login, client: &OAuthClient) -> Result<Tokens, String> {
+    let failed = |error: std::io::Error| format!("cannot listen for the browser's callback: {error}");
     let listener = TcpListener::bind("127.0.0.1:0").map_err(failed)?;
     listener.set_nonblocking(true).map_err(failed)?;
-    let port = listener.local_addr().map_err(failed)?.port();
-    let redirect = format!("http://127.0.0.1:{port}/");
-    let (state, verifier) = (random()?, random()?);
-    let challenge = URL_SAFE_NO_PAD.encode(digest(&SHA256, verifier.as_bytes()));
-    let mut query = Serializer::new(String::new());
-    query.append_pair("response_type", "code").append_pair("client_id", login.client_id());
-    query
-        .append_pair("redirect_uri", &redirect)
-        .append_pair("scope", &login.scope_of_person())
-        .append_pair("state", &state);
-    query.append_pair("code_challenge", &challenge).append_pair("code_challenge_method", "S256");
-    if let Some(audience) = &login.audience {
-        query.append_pair("audience", audience);
-    }
-    let separator = if endpoint.contains('?') { '&' } else { '?' };
-    let text = format!("open {endpoint}{separator}{} in a browser on this machine", query.finish());
-    output::note(&output::escaped(&text));
+    let redirect = format!("http://{}/", listener.local_addr().map_err(failed)?);
+    let state = CsrfToken::new_random_len(32);
+    let (challenge, verifier) = PkceCodeChallenge::new_random_sha256();
+    let parameters = [("redirect_uri", Some(&*redirect)), ("audience", login.audience.as_deref())];
+    let url = client.authorization_url(state.clone(), challenge, &login.user_scope(), &parameters);
+    let url = url.ok_or("the provider has no valid authorization endpoint")?;
+    output::note(&format!("open {url} in a browser on this machine"));
 
-    let code = code(&listener, &state)?;
-    let form = [
-        ("grant_type", "authorization_code"),
-        ("client_id", login.client_id()),
-        ("code", &code),
-        ("redirect_uri", &redirect),
-        ("code_verifier", &verifier),
-    ];
-    provider.tokens(&form).map_err(|error| error.to_string())
+    let code = wait_for_code(&listener, state.secret())?;
+    client
+        .exchange_code(code, verifier, &redirect)
+        .map(|(tokens, _)| tokens)
+        .map_err(|error| error.to_string())
 }
 
-/// Waits for the browser. Others may connect to the port as well, and are ignored.
-fn code(listener: &TcpListener, state: &str) -> Result<String, String> {
-    let end = Instant::now() + LOGIN_TIME_MAX;
-    while Instant::now() < end {
+/// Waits for the callback. Other requests to the port get a 404 response.
+fn wait_for_code(listener: &TcpListener, state: &str) -> Result<String, String> {
+    let deadline = Instant::now() + LOGIN_TIMEOUT;
+    while Instant::now() < deadline {
         let Ok((mut stream, _)) = listener.accept() else {
-            std::thread::sleep(LOOK_AGAIN);
+            std::thread::sleep(ACCEPT_POLL_INTERVAL);
             continue;
         };
-        let answer = read(&stream).and_then(|line| answer_in(&line, state));
-        let text = match &answer {
-            None => "There is nothing here.",
+        let result = read(&stream).and_then(|line| parse_callback(&line, state));
+        let text = match &result {
+            None => "Not found.",
             Some(Ok(_)) => "You are logged in. You can close this page.",
-            Some(Err(_)) => "The login has failed; the terminal says why.",
+            Some(Err(_)) => "The login failed. See the terminal for details.",
         };
-        let status = if answer.is_some() { "200 OK" } else { "404 Not Found" };
+        let status = if result.is_some() { "200 OK" } else { "404 Not Found" };
         let length = text.len();
-        let head = format!("HTTP/1.1 {status}\r\ncontent-type: text/plain\r\ncontent-length: {length}\r\n");
+        let header = format!("HTTP/1.1 {status}\r\ncontent-type: text/plain\r\ncontent-length: {length}\r\n");
         // The login does not depend on the page.
-        let _ = stream.write_all(format!("{head}connection: close\r\n\r\n{text}").as_bytes());
-        if let Some(answer) = answer {
-            return answer;
+        let _ = stream.write_all(format!("{header}connection: close\r\n\r\n{text}").as_bytes());
+        if let Some(result) = result {
+            return result;
         }
     }
-    Err("nobody has logged in in time".to_owned())
+    Err("the login timed out".to_owned())
 }
 
 /// The first line of a request.
 fn read(stream: &TcpStream) -> Option<String> {
     stream.set_nonblocking(false).ok()?;
-    stream.set_read_timeout(Some(REQUEST_TIME_MAX)).ok()?;
+    stream.set_read_timeout(Some(READ_TIMEOUT)).ok()?;
     let mut lines = BufReader::new(stream.take(REQUEST_BYTES_MAX)).lines();
     let first = lines.next()?.ok()?;
-    // The rest is read, so that the browser does not lose the answer.
+    // Closing with unread headers would reset the connection, and the browser would lose the response.
     lines.map_while(Result::ok).find(String::is_empty)?;
     Some(first)
 }
 
-/// What the provider says through the browser: a code or an error. `None` for requests that do not know the state.
-fn answer_in(line: &str, state: &str) -> Option<Result<String, String>> {
+/// The code or the error in a callback. Returns `None` unless the request has the expected state.
+fn parse_callback(line: &str, state: &str) -> Option<Result<String, String>> {
     let path = line.strip_prefix("GET ")?.split(' ').next()?;
     let (_, query) = path.split_once('?')?;
     let value = |name: &str| {
@@ -116,9 +88,7 @@ fn answer_in(line: &str, state: &str) -> Option<Result<String, String>> {
     }
     if let Some(error) = value("error") {
         let description = value("error_description").map_or(String::new(), |text| format!(": {text}"));
-        return Some(Err(
-            output::escaped(&format!("the provider refuses: {error}{description}")).into_owned()
-        ));
+        return Some(Err(format!("the provider rejected the login: {error}{description}")));
     }
     value("code").map(Ok)
 }
@@ -128,15 +98,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_browser_that_was_sent_away_brings_a_code() {
-        let answer = |line: &str| answer_in(line, "s t");
-        assert_eq!(answer("GET /?state=s+t&code=a%2Fb HTTP/1.1"), Some(Ok("a/b".to_owned())));
+    fn callbacks_need_the_expected_state() {
+        let parse = |line: &str| parse_callback(line, "s t");
+        assert_eq!(parse("GET /?state=s+t&code=a%2Fb HTTP/1.1"), Some(Ok("a/b".to_owned())));
         for other in
             ["GET /favicon.ico HTTP/1.1", "GET /?state=x&code=a HTTP/1.1", "POST /?state=s+t&code=a", ""]
         {
-            assert_eq!(answer(other), None, "{other}");
+            assert_eq!(parse(other), None, "{other}");
         }
-        let refused = answer("GET /?error=access_denied&state=s%20t HTTP/1.1").unwrap();
-        assert_eq!(refused.unwrap_err(), "the provider refuses: access_denied");
+        let refused = parse("GET /?error=access_denied&state=s%20t HTTP/1.1").unwrap();
+        assert_eq!(refused.unwrap_err(), "the provider rejected the login: access_denied");
     }
 }

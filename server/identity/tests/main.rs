@@ -5,4 +5,5 @@ mod common;
 #[allow(dead_code, reason = "logins of browsers, in the gateway's tests, need more of it")]
 mod issuer;
 mod logins;
+mod oauth;
 mod tokens;

@@ -12,7 +12,7 @@ use tonic_prost::ProstCodec;
 
 use super::LoadError;
 use super::direct::{DirectClient, DirectMessages};
-use super::options::LoadOptions;
+use super::options::{Connector, LoadOptions};
 
 /// HTTP/2 window of a connection. The library allows half of it for small unread frames. With the default, a few
 /// hundred simultaneous answers would end the connection.
@@ -47,11 +47,15 @@ pub enum Messages<M> {
 ///
 /// # Errors
 /// The options do not fit together, or there is no token.
-pub fn library(options: &LoadOptions, number: usize) -> Result<Library, LoadError> {
+pub fn library(
+    options: &LoadOptions,
+    connector: &dyn Connector,
+    number: usize,
+) -> Result<Library, LoadError> {
     let address = &options.address[number % options.address.len()];
-    let endpoint = options.login.endpoint(address).map_err(LoadError::Option)?;
+    let endpoint = connector.endpoint(address).map_err(LoadError::Option)?;
     let endpoint = endpoint.initial_connection_window_size(CONNECTION_WINDOW_BYTES);
-    let topic = options.login.in_topic(options.topic.as_deref(), address).map_err(LoadError::Option)?;
+    let topic = connector.in_topic(options.topic.as_deref(), address).map_err(LoadError::Option)?;
     Ok(InterceptedService::new(endpoint.connect_lazy(), topic))
 }
 
@@ -60,16 +64,20 @@ impl Caller {
     ///
     /// # Errors
     /// The options do not fit together, or there is no token.
-    pub fn connect(options: &LoadOptions, number: usize) -> Result<Self, LoadError> {
+    pub fn connect(
+        options: &LoadOptions,
+        connector: &dyn Connector,
+        number: usize,
+    ) -> Result<Self, LoadError> {
         let address = &options.address[number % options.address.len()];
         let url = address.url();
         if let Some(place) = url.strip_prefix("http://")
-            && options.login.authorization(address).map_err(LoadError::Option)?.is_none()
+            && connector.authorization(address).map_err(LoadError::Option)?.is_none()
         {
             let topic = options.topic.iter().map(|topic| (TOPIC_METADATA, topic.clone())).collect();
             return Ok(Self::Direct(DirectClient::new(place.trim_end_matches('/').to_owned(), topic)));
         }
-        Ok(Self::Library(Box::new(Grpc::new(library(options, number)?))))
+        Ok(Self::Library(Box::new(Grpc::new(library(options, connector, number)?))))
     }
 
     /// Calls a method that answers with one message.

@@ -8,7 +8,7 @@ use tonic::{Code, Status};
 
 use super::LoadError;
 use super::calls::library;
-use super::options::{LoadOptions, WorkerMode};
+use super::options::{Connector, LoadOptions, WorkerMode};
 
 /// A process with one service task of type `bench`.
 const ONE_TASK: &str = include_str!("one_task.bpmn");
@@ -29,7 +29,7 @@ pub struct Process {
 ///
 /// # Errors
 /// The file cannot be read, the gateway is unreachable or refuses, or the file does not contain the process.
-pub async fn deploy(options: &LoadOptions) -> Result<Process, LoadError> {
+pub async fn deploy(options: &LoadOptions, connector: &dyn Connector) -> Result<Process, LoadError> {
     let content = match &options.bpmn {
         None => ONE_TASK.as_bytes().to_vec(),
         Some(path) => std::fs::read(path).map_err(|error| LoadError::file(path, &error))?,
@@ -44,7 +44,7 @@ pub async fn deploy(options: &LoadOptions) -> Result<Process, LoadError> {
         address: options.address[0].to_string(),
         message,
     };
-    let (mut client, begin) = (GatewayClient::new(library(options, 0)?), Instant::now());
+    let (mut client, begin) = (GatewayClient::new(library(options, connector, 0)?), Instant::now());
     let answer = loop {
         match client.deploy_resource(request.clone()).await {
             Ok(answer) => break answer.into_inner(),

@@ -29,7 +29,7 @@ mod variables;
 mod worker;
 
 pub use error::LoadError;
-pub use options::{LoadOptions, Mode, WorkerMode};
+pub use options::{Connector, LoadOptions, Mode, WorkerMode};
 pub use process_time::cpu_seconds;
 pub use report::Report;
 pub use run::run;

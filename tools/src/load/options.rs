@@ -4,8 +4,18 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use tidemill_core::address::BrokerAddress;
+use tidemill_gateway::InTopic;
+use tonic::transport::Endpoint;
 
-use crate::login::Login;
+/// Supplies TLS settings and credentials for the connections of a run. Errors are messages for the user.
+pub trait Connector {
+    /// The gRPC endpoint of a broker.
+    fn endpoint(&self, broker: &BrokerAddress) -> Result<Endpoint, String>;
+    /// The interceptor that adds the topic and the credentials to gRPC calls.
+    fn in_topic(&self, topic: Option<&str>, broker: &BrokerAddress) -> Result<InTopic, String>;
+    /// The `Authorization` header, or `None` without credentials.
+    fn authorization(&self, broker: &BrokerAddress) -> Result<Option<String>, String>;
+}
 
 /// How instances are started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -42,9 +52,6 @@ pub struct LoadOptions {
     /// REST API to load instead, like http://127.0.0.1:8080; jobs are polled there, too
     #[arg(long, value_name = "ADDRESS", value_parser = BrokerAddress::parse_http)]
     pub rest: Option<BrokerAddress>,
-    /// Credentials and trusted certificates.
-    #[command(flatten)]
-    pub login: Login,
     /// Topic to load [default: default]
     #[arg(long, env = "TIDEMILL_TOPIC", value_name = "NAME")]
     pub topic: Option<String>,

@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use tonic::Status;
 
 use super::LoadError;
-use super::options::LoadOptions;
+use super::options::{Connector, LoadOptions};
 
 type Connection = SendRequest<Full<Bytes>>;
 
@@ -48,14 +48,14 @@ impl RestClient {
     ///
     /// # Errors
     /// It cannot speak TLS, or the login is incomplete.
-    pub fn of(options: &LoadOptions) -> Result<Option<Self>, LoadError> {
+    pub fn of(options: &LoadOptions, connector: &dyn Connector) -> Result<Option<Self>, LoadError> {
         let Some(address) = options.rest.clone() else { return Ok(None) };
         if address.is_tls() {
             return Err(LoadError::Option(
                 "--rest takes an http:// address: this tool has no TLS there".into(),
             ));
         }
-        let authorization = options.login.authorization(&address).map_err(LoadError::Option)?;
+        let authorization = connector.authorization(&address).map_err(LoadError::Option)?;
         Ok(Some(Self { address, authorization, idle: Rc::default() }))
     }
 

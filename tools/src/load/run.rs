@@ -13,7 +13,7 @@ use super::deployment::deploy;
 use super::history::History;
 use super::latency::Latency;
 use super::ledger::Ledger;
-use super::options::{LoadOptions, Mode, WorkerMode};
+use super::options::{Connector, LoadOptions, Mode, WorkerMode};
 use super::process_time::cpu_seconds;
 use super::report::Report;
 use super::rest::RestClient;
@@ -136,17 +136,19 @@ fn check(options: &LoadOptions) -> Result<(), LoadError> {
 /// [`LoadError`] when nothing could be measured. Failed requests are part of the report.
 pub fn run(
     options: &LoadOptions,
+    connector: &dyn Connector,
     progress: &mut dyn FnMut(&str),
     interrupted: impl Future<Output = ()> + 'static,
 ) -> Result<Report, LoadError> {
     check(options)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| LoadError::Option(format!("cannot start a runtime: {error}")))?;
-    tokio::task::LocalSet::new().block_on(&runtime, run_here(options, progress, interrupted))
+    tokio::task::LocalSet::new().block_on(&runtime, run_here(options, connector, progress, interrupted))
 }
 
 async fn run_here(
     options: &LoadOptions,
+    connector: &dyn Connector,
     progress: &mut dyn FnMut(&str),
     interrupted: impl Future<Output = ()> + 'static,
 ) -> Result<Report, LoadError> {
@@ -155,13 +157,13 @@ async fn run_here(
         SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |time| time.as_micros() as u64);
     let variables = Variables::new(options.variables.as_deref(), run)?;
     let mut files = Files::create(options)?;
-    let process = deploy(options).await?;
+    let process = deploy(options, connector).await?;
     let shared = Rc::new(Shared {
         process_definition_key: process.definition_key,
         create_only: options.create_only,
         request_timeout: Duration::from_secs_f64(options.request_timeout),
         stop: Stop::default(),
-        rest: RestClient::of(options)?,
+        rest: RestClient::of(options, connector)?,
         variables,
         next_number: Cell::new(0),
         measuring: Cell::new(false),
@@ -176,7 +178,7 @@ async fn run_here(
         interrupted.await;
         stopping.stop.ask();
     });
-    let creating = begin(&shared, options)?;
+    let creating = begin(&shared, options, connector)?;
     let (seconds, cpu_seconds) = measure(&shared, options, progress).await;
     drain(&shared, || creating.is_finished()).await;
     drain(&shared, || shared.ledger.borrow().incomplete() == 0).await;
@@ -225,9 +227,14 @@ impl Files {
 }
 
 /// Starts workers and creators. Returns the task of the creators.
-fn begin(shared: &Rc<Shared>, options: &LoadOptions) -> Result<JoinHandle<()>, LoadError> {
-    let connect_all =
-        |count: usize| (0..count).map(|number| Caller::connect(options, number)).collect::<Result<_, _>>();
+fn begin(
+    shared: &Rc<Shared>,
+    options: &LoadOptions,
+    connector: &dyn Connector,
+) -> Result<JoinHandle<()>, LoadError> {
+    let connect_all = |count: usize| {
+        (0..count).map(|number| Caller::connect(options, connector, number)).collect::<Result<_, _>>()
+    };
     if options.worker_mode != WorkerMode::None {
         worker::start(shared, connect_all(options.workers)?, options);
     }

@@ -7,14 +7,12 @@ mod client;
 mod code;
 mod keys;
 mod provider;
-mod seconds;
 mod signature;
 mod token_kind;
 
 pub use client::{Endpoints, HttpClient, OAuthClient, OAuthError, Tokens};
 pub use code::{CodeLogins, CodeSecret};
 pub use provider::{ConsoleClient, OidcError, OidcSettings};
-pub use seconds::Seconds;
 
 pub(crate) use provider::{Provider, Rejected};
 
