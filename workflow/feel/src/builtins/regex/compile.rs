@@ -1,17 +1,14 @@
 //! Compiles the syntax tree of a pattern into a program for the matcher.
 
+use super::class;
 use crate::budget;
 use crate::limits::REGEX_SIZE_BYTES_MAX;
 use fancy_regex::{Assertion, Expr, LookAround};
-use regex_syntax::hir::{self, ClassUnicode, ClassUnicodeRange, HirKind};
+use regex_syntax::hir::{ClassUnicode, ClassUnicodeRange};
 use std::collections::HashMap;
 
-/// Costs in units of work: of compiling a node, of parsing a byte of a class, of loading a Unicode property, and of
-/// folding the case of a range that may cover all of Unicode.
+/// The cost of compiling a node, units of work.
 const NODE_COST: usize = 40;
-const CLASS_BYTE_COST: usize = 200;
-const PROPERTY_COST: usize = 40_000;
-const WIDE_FOLDING_COST: usize = 8_000_000;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Instruction {
@@ -187,8 +184,8 @@ impl Compiler {
             Expr::Literal { val, casei: false } => {
                 return val.chars().try_for_each(|c| self.push(Instruction::Char(c)).map(drop));
             }
-            Expr::Literal { val, casei: true } => self.class(node, || folded(val))?,
-            Expr::Delegate { inner, size: 1, casei } => self.class(node, || parse_class(inner, *casei))?,
+            Expr::Literal { val, casei: true } => self.class(node, || class::fold(class::single(val)?))?,
+            Expr::Delegate { inner, size: 1, casei } => self.class(node, || class::parse(inner, *casei))?,
             Expr::Any { newline } => Instruction::Any { newline: *newline },
             Expr::Assertion(assertion) => Instruction::Assert(*assertion),
             Expr::ContinueFromPreviousMatchEnd => Instruction::SearchStart,
@@ -329,40 +326,5 @@ fn length(node: &Expr) -> (usize, bool) {
         }
         Expr::Backref { .. } => (0, false),
         _ => (0, true),
-    }
-}
-
-/// The class of the only character in `text`.
-fn single(text: &str) -> Option<ClassUnicode> {
-    let c: char = text.parse().ok()?;
-    Some(ClassUnicode::new([ClassUnicodeRange::new(c, c)]))
-}
-
-fn folded(text: &str) -> Option<ClassUnicode> {
-    let mut class = single(text)?;
-    class.try_case_fold_simple().ok()?;
-    Some(class)
-}
-
-fn parse_class(text: &str, ignores_case: bool) -> Option<ClassUnicode> {
-    let properties = text.matches("\\p").count() + text.matches("\\P").count();
-    // Each item is merged into the sorted ranges before it.
-    budget::charge((text.len() + 10) * (CLASS_BYTE_COST + text.len() + 1_000 * properties.min(10)));
-    budget::charge(properties * PROPERTY_COST);
-    if ignores_case {
-        // Folding visits each character of a range, again in each enclosing bracket.
-        let wide_ranges =
-            text.split('-').skip(1).filter(|end| end.starts_with(|c: char| !c.is_ascii())).count();
-        let is_wide = properties + wide_ranges > 0 || text.rfind("[^").is_some_and(|at| at > 0);
-        let operations = ["[", "&&", "--", "~~"].iter().map(|mark| text.matches(mark).count()).sum::<usize>();
-        budget::charge((properties + operations) * if is_wide { WIDE_FOLDING_COST } else { 3_000 });
-    }
-    let parsed =
-        regex_syntax::ParserBuilder::new().case_insensitive(ignores_case).build().parse(text).ok()?;
-    match parsed.into_kind() {
-        HirKind::Class(hir::Class::Unicode(class)) => Some(class),
-        HirKind::Class(hir::Class::Bytes(class)) => class.to_unicode_class(),
-        HirKind::Literal(literal) => single(std::str::from_utf8(&literal.0).ok()?),
-        _ => None,
     }
 }

@@ -4,6 +4,7 @@
 //! because it has to charge the budget while it runs. The libraries cannot be interrupted, and one of their searches
 //! can take minutes.
 
+mod class;
 mod compile;
 mod dialect;
 mod matcher;
