@@ -9,6 +9,9 @@ WORDs select checks by title.
 import json
 import pathlib
 import sys
+import urllib.error
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 
 from calls import Client, is_refused, partition_of, protocol
 from checks import Refused, Suite, eventually, expect
@@ -75,6 +78,47 @@ def large_instance():
             client.cancel(key)
             eventually("the end of the instance", lambda: broker.get(f"/query/instance/{key}")[0] == 404)
         return f"{before}, then {expect_peak_within_budget(broker)}"
+
+
+@suite.check("ten paused and spilled instances are cancelled at once within the budget")
+def cancellations():
+    with Broker(partitions=1, flags=FLAGS) as broker, Client(broker.grpc) as client:
+        deploy(client, "task", TASK)
+        deploy(client, "fan", CALL_FOR_EACH)
+        keys = []
+
+        def create():
+            return client.create("fan", items=list(range(5000)), text="x" * 500_000)
+
+        for _ in range(10):
+            keys.append(eventually("an instance", lambda: succeeds(create)))
+            eventually("its incident", lambda: broker.get("/query/incidents")[1].count("--memory") == len(keys))
+        eventually("spilled rows", lambda: broker.metric("tidemill_cold_bytes") > BUDGET_MIB << 20)
+        before = expect_peak_within_budget(broker)
+        with ThreadPoolExecutor(len(keys)) as threads:
+            list(threads.map(client.cancel, keys))
+        eventually("their end", lambda: all(broker.get(f"/query/instance/{key}")[0] == 404 for key in keys))
+        return f"{before}, then {expect_peak_within_budget(broker)}"
+
+
+@suite.check("an expression that is refused for its memory takes about its limit, and the memory is freed")
+def refused_expression():
+    with Broker(partitions=1, flags=FLAGS) as broker, Client(broker.grpc) as client:
+        deploy(client, "task", TASK)
+        before, anonymous_before = broker.resident_bytes(), broker.resident_bytes("RssAnon")
+        body = json.dumps({"expression": "=count(for x in 1..1000000 return {a: x})"}).encode()
+        url = f"http://{broker.http}/v2/expression/evaluation"
+        try:
+            urllib.request.urlopen(urllib.request.Request(url, body, {"Content-Type": "application/json"}))
+            expect(False, "the expression was evaluated")
+        except urllib.error.HTTPError as error:
+            detail = error.read().decode()
+            expect("64 MiB of memory" in detail, detail)
+        growth = (broker.resident_bytes("VmHWM") - before) >> 20
+        expect(growth <= 1.25 * 64, f"the evaluation took {growth} MiB")
+        eventually("free memory", lambda: broker.resident_bytes("RssAnon") < anonymous_before + (20 << 20))
+        eventually("a new instance", lambda: succeeds(client.create, "task"))
+        return f"{growth} MiB"
 
 
 @suite.check("deployments are refused at the budget, and their deletion frees the memory")

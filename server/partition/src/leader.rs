@@ -3,7 +3,7 @@
 use tidemill_core::ids::{Index, Position};
 use tidemill_core::time::Now;
 use tidemill_engine::table::WantedRows;
-use tidemill_engine::{Command, Effects, Engine, Processed};
+use tidemill_engine::{Command, Effects, Engine, Pending, Processed};
 use tidemill_journal::LogPosition;
 use tidemill_raft::{Change, ConfigurationChange, EntryKind, EntryMeta, ProposeError, Transition};
 use tidemill_record::frame::encoded;
@@ -43,7 +43,7 @@ impl Partition {
         }
     }
 
-    /// Processes a command, or gives the rows that have to be in memory before.
+    /// Processes a command, or defers it if it is expensive. The error has the rows that have to be loaded first.
     pub(crate) fn process_now(
         &mut self,
         command: &Command<'_>,
@@ -51,6 +51,23 @@ impl Partition {
         sent_ns: i64,
         scratch: &mut [u8],
     ) -> Result<(), Vec<WantedRows>> {
+        self.process_within(self.steps_max_for(command), command, now, sent_ns, scratch)?;
+        if self.state.engine.take_preempted() {
+            self.defer(command, sent_ns, now.monotonic_ns);
+        }
+        Ok(())
+    }
+
+    /// Processes a command with a cost limit. The caller has to check whether it was preempted.
+    pub(crate) fn process_within(
+        &mut self,
+        steps_max: Option<u64>,
+        command: &Command<'_>,
+        now: Now,
+        sent_ns: i64,
+        scratch: &mut [u8],
+    ) -> Result<(), Vec<WantedRows>> {
+        self.state.engine.set_preemption(steps_max);
         let written = self.append(now, sent_ns, scratch, |engine, index, now_ms, out, effects| {
             engine.process(index, command, now_ms, out, effects)
         });
@@ -65,6 +82,7 @@ impl Partition {
         scratch: &mut [u8],
         process: impl FnOnce(&mut Engine, u64, i64, &mut SliceOut<'_>, &mut Effects) -> Processed,
     ) -> Option<u32> {
+        self.state.engine.set_preemption(self.fairness.steps_max());
         let written = self.append(now, -1, scratch, process);
         if written == 0 {
             let missing = self.state.engine.take_missing();
@@ -80,6 +98,7 @@ impl Partition {
     /// more at once.
     pub fn work(&mut self, now: Now, scratch: &mut [u8]) -> bool {
         let is_behind = self.catch_up() || self.consensus.waits_for_disk();
+        self.fairness.advance(now.monotonic_ns);
         if !self.can_append() {
             return is_behind;
         }
@@ -91,7 +110,11 @@ impl Partition {
         }
         self.run_waiting(now, scratch);
         self.yield_undelivered(now, scratch);
+        if !self.fairness.prefers_leftovers {
+            self.run_deferred(now, scratch);
+        }
         self.process_leftover(now, scratch);
+        self.run_deferred(now, scratch);
         self.sweep(now, scratch);
         if self.state.engine.has_jobs_to_push() && self.can_go_on() {
             self.append_own(now, scratch, |engine, index, now_ms, out, effects| {
@@ -106,7 +129,11 @@ impl Partition {
         let has_more = self.state.is_sweep_due(now)
             || !self.state.undelivered.is_empty()
             || self.state.engine.has_jobs_to_push();
-        is_behind || self.can_append() && (has_more || self.state.next_leftover(now.monotonic_ns).is_some())
+        is_behind || self.can_append() && (has_more || self.next_leftover(now).is_some())
+    }
+
+    fn next_leftover(&self, now: Now) -> Option<Pending> {
+        self.state.next_leftover(self.fairness.is_paused(), now.monotonic_ns)
     }
 
     /// Whether the partition may do its own work.
@@ -116,8 +143,7 @@ impl Partition {
 
     /// Processes a command that an earlier batch has left over.
     fn process_leftover(&mut self, now: Now, scratch: &mut [u8]) {
-        let leftover = self.state.next_leftover(now.monotonic_ns);
-        let Some(leftover) = leftover.filter(|_| self.can_go_on()) else { return };
+        let Some(leftover) = self.next_leftover(now).filter(|_| self.can_go_on()) else { return };
         let written = self.append_own(now, scratch, |engine, index, now_ms, out, effects| {
             engine.process_pending(index, leftover, now_ms, out, effects)
         });
@@ -164,7 +190,9 @@ impl Partition {
     ) -> u32 {
         let index = self.log.last_index() + 1;
         let mut out = SliceOut::new(scratch);
-        let Some(processed) = self.state.process(index, now.wall.ms(), &mut out, process) else { return 0 };
+        let processed = self.state.process(index, now.wall.ms(), &mut out, process);
+        self.fairness.charge(self.state.engine.entry_steps(), out.bytes().len(), now.monotonic_ns);
+        let Some(processed) = processed else { return 0 };
         let (term, record_count) = (self.consensus.term(), processed.record_count);
         let first = Position::new(processed.first_position).expect("positions count from 1");
         if let Some(records) = &mut self.records {

@@ -18,6 +18,7 @@
 //! | `state` | the engine, what is applied, and the effects that wait for their commit |
 //! | `snapshots` | snapshots taken, sent and received |
 //! | `spill` | rows that are not in memory, and the work that waits for some of them |
+//! | `fairness` | the pause after expensive entries, and the commands that wait for its end |
 //! | `consistency` | digests of the tables, compared between replicas |
 //!
 //! What one part causes in another is done in `partition.rs`, `pump.rs`, `leader.rs` and `cold_work.rs`. Everything
@@ -34,6 +35,7 @@
 mod cold_work;
 mod consensus;
 mod consistency_check;
+mod fairness;
 mod leader;
 mod log;
 mod membership;
@@ -51,6 +53,7 @@ mod stop;
 
 pub use consensus::{LagMetrics, LaggingReplica, NoPeers, Peers, ReplicaFrame};
 pub use consistency_check::ComparisonMetrics;
+pub use fairness::Pause;
 pub use membership::{BOOTSTRAP_GRACE_NS, ReplicaState};
 pub use partition::{Partition, PartitionMemory, RESOURCE_EXHAUSTED, Unavailable, UnavailableCause};
 pub use record_metrics::{JOB_TYPE_SERIES_MAX, JobTypes, OTHER, RecordMetrics};

@@ -23,6 +23,7 @@ use tidemill_record::frame::QueryFrame;
 use crate::consensus::Consensus;
 use crate::consensus::hard_state_file::{CommitHints, HardStateFile};
 use crate::consistency_check::ConsistencyCheck;
+use crate::fairness::Fairness;
 use crate::log::{ReplicaLog, fatal};
 use crate::membership::{Membership, ReplicaState};
 use crate::snapshot::{SnapshotDriver, SnapshotStatus, Snapshots};
@@ -111,6 +112,7 @@ pub struct Partition {
     pub(crate) consistency: ConsistencyCheck,
     /// Boxed, because a partition has to be small.
     pub(crate) spill: Box<Spill>,
+    pub(crate) fairness: Box<Fairness>,
     /// Counts what it writes; boxed, because a partition has to be small.
     pub(crate) records: Option<Box<RecordMetrics>>,
     pub(crate) disk_full: bool,
@@ -658,7 +660,8 @@ impl Partition {
         let flush = self.log.journal().next_flush_ns();
         let snapshots = self.snapshots.snapshots.next_deadline_ns();
         let deferred = self.consensus.next_deferred_ns(self.state.oldest_uncommitted_ns());
-        [due, throttled, flush, snapshots, spill, self.next_tick_ns(), deferred].into_iter().flatten().min()
+        let (tick, pause) = (self.next_tick_ns(), self.fairness.next_deadline_ns());
+        [due, throttled, flush, snapshots, spill, tick, deferred, pause].into_iter().flatten().min()
     }
 }
 

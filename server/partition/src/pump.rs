@@ -3,7 +3,8 @@
 
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::Index;
-use tidemill_engine::ApplyError;
+use tidemill_engine::limits::STEPS_IN_BATCH_SOFT;
+use tidemill_engine::{ApplyError, Reading};
 use tidemill_journal::ENTRY_HEADER_BYTES;
 use tidemill_raft::{Alarm, ConfigurationChange, EntryKind, LogOperation, Wanted};
 
@@ -153,12 +154,15 @@ impl Partition {
     /// Applies as many of them as one call may take; `false` when it was none.
     fn apply_some(&mut self) -> bool {
         let (mut bytes_left, before) = (APPLIED_BYTES_PER_CALL, self.state.applied());
+        let start = Reading::now();
         for _ in 0..APPLIED_ENTRIES_PER_CALL {
             let is_done = self.state.applied() >= self.log.committed() || self.spill.waiting.has_own();
             if is_done || bytes_left == 0 || self.consensus.has_failed() {
                 break;
             }
             match self.apply_next() {
+                // Applying an entry can compile a large model, which takes as long as many entries.
+                Ok(Some(_)) if start.steps_since() >= STEPS_IN_BATCH_SOFT => break,
                 Ok(Some(bytes)) => bytes_left = bytes_left.saturating_sub(bytes),
                 Ok(None) => break,
                 Err((code, reason)) => {

@@ -5,7 +5,8 @@
 //! from the table.
 //!
 //! The oldest command goes first, with two exceptions for long queues. A long queue takes turns with the others instead
-//! of making them wait, and its terminations overtake its other commands.
+//! of making them wait, and its terminations overtake its other commands. Throttled queues have an order of
+//! their own, so that any number of them can be skipped.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -13,6 +14,7 @@ use hashbrown::HashMap;
 use tidemill_record::value::{ProcessInstanceValue, Value};
 use tidemill_record::{ProcessInstanceBatchIntent, ProcessInstanceIntent, RecordView, ValueType};
 
+use crate::engine::Pending;
 use crate::limits::{CALL_DEPTH_MAX, LONG_QUEUE_COMMANDS};
 use crate::processor;
 use crate::state::State;
@@ -30,11 +32,12 @@ pub struct Leftover {
     root: i64,
     terminates: bool,
     terminates_root: bool,
+    is_throttled: bool,
 }
 
 impl Leftover {
     /// Classifies a command. It may read cold rows.
-    pub fn of(state: &State, record: &RecordView<'_>) -> Self {
+    pub fn of(state: &State, record: &RecordView<'_>, is_throttled: bool) -> Self {
         let header = &record.header;
         let (root, terminates) = match header.value_type {
             _ if header.source_position < 0 => (SWEEP, false),
@@ -57,6 +60,7 @@ impl Leftover {
             root,
             terminates,
             terminates_root: terminates && header.key == root,
+            is_throttled,
         }
     }
 }
@@ -82,14 +86,22 @@ pub enum Pause {
     Memory,
 }
 
+/// The place of a queue in the scheduling order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Turn {
+    is_throttled: bool,
+    position: i64,
+    root: i64,
+}
+
 /// The leftover commands of one root process instance.
 #[derive(Debug, Default)]
 struct Queue {
     /// Terminations that go before `commands`.
-    urgent: VecDeque<i64>,
-    commands: VecDeque<i64>,
+    urgent: VecDeque<Pending>,
+    commands: VecDeque<Pending>,
     /// Its key in [`Backlog::turns`]; `None` while it is paused.
-    turn: Option<i64>,
+    turn: Option<Turn>,
     /// The net growth of the tables by its commands since the queue was last empty, bytes.
     growth: isize,
 }
@@ -103,7 +115,7 @@ impl Queue {
         self.len() > LONG_QUEUE_COMMANDS
     }
 
-    fn head(&self) -> Option<i64> {
+    fn head(&self) -> Option<Pending> {
         self.urgent.front().or(self.commands.front()).copied()
     }
 }
@@ -112,8 +124,8 @@ impl Queue {
 #[derive(Debug, Default)]
 pub struct Backlog {
     queues: HashMap<i64, Queue>,
-    /// The queues that are not paused, in scheduling order, as (position, root).
-    turns: BTreeSet<(i64, i64)>,
+    /// The queues that are not paused, in scheduling order.
+    turns: BTreeSet<Turn>,
     /// The queues that wait for memory.
     waiting_for_memory: BTreeSet<i64>,
     /// Commands after this position are not in the index yet.
@@ -142,22 +154,54 @@ impl Backlog {
 
     /// Adds the first command that is not in the index yet.
     pub fn push(&mut self, leftover: Leftover) {
-        let Leftover { position, root, terminates, terminates_root } = leftover;
+        let Leftover { position, root, terminates, terminates_root, is_throttled } = leftover;
         assert!(position > self.last_position, "commands are indexed in the order of the log");
         self.last_position = position;
         let queue = self.queues.entry(root).or_default();
         let is_new = queue.len() == 0;
         let is_urgent = terminates_root || terminates && (queue.is_long() || queue.turn.is_none() && !is_new);
-        if is_urgent { &mut queue.urgent } else { &mut queue.commands }.push_back(position);
+        let part = if is_urgent { &mut queue.urgent } else { &mut queue.commands };
+        part.push_back(Pending { position, is_throttled });
         self.excess_count += usize::from(queue.is_long());
         if is_new || is_urgent {
+            // A termination that overtakes a throttled command does not wait for that command's turn.
+            if let Some(turn) = queue.turn.take_if(|turn| turn.is_throttled && !is_throttled) {
+                self.turns.remove(&turn);
+            }
             self.resume(root);
         }
     }
 
-    /// The first command of each queue that is not paused, with its root, in scheduling order.
-    pub fn heads(&self) -> impl Iterator<Item = (i64, i64)> {
-        self.turns.iter().map(|(_, root)| (self.queues[root].head().expect("no queue is empty"), *root))
+    /// The first turn of a queue that is not throttled, and the first of a throttled one.
+    fn first_turns(&self) -> impl Iterator<Item = Turn> {
+        let throttled = Turn { is_throttled: true, position: i64::MIN, root: i64::MIN };
+        self.turns.range(..throttled).next().into_iter().chain(self.turns.range(throttled..).next()).copied()
+    }
+
+    fn head(&self, turn: Turn) -> Pending {
+        let head = self.queues[&turn.root].head().expect("no queue is empty");
+        Pending { is_throttled: turn.is_throttled, ..head }
+    }
+
+    /// The next command in scheduling order.
+    pub fn next(&self, skips_throttled: bool) -> Option<Pending> {
+        let turns = self.first_turns().filter(|turn| !(skips_throttled && turn.is_throttled));
+        turns.min_by_key(|turn| (turn.position, turn.root)).map(|turn| self.head(turn))
+    }
+
+    /// The root of the command at this position, if [`Self::next`] can return that command.
+    pub fn root_with_turn(&self, position: i64) -> Option<i64> {
+        self.first_turns().find(|turn| self.head(*turn).position == position).map(|turn| turn.root)
+    }
+
+    /// Throttles the command at this position, because it was preempted when it had the turn.
+    pub fn throttle(&mut self, position: i64) {
+        let Some(root) = self.root_with_turn(position) else { return };
+        let queue = self.queues.get_mut(&root).expect("a turn has a queue");
+        let head = queue.urgent.front_mut().or(queue.commands.front_mut()).expect("no queue is empty");
+        head.is_throttled = true;
+        self.turns.remove(&queue.turn.take().expect("it has the turn"));
+        self.resume(root);
     }
 
     /// The positions of the indexed commands of a root process instance.
@@ -166,7 +210,7 @@ impl Backlog {
             .get(&root)
             .into_iter()
             .flat_map(|queue| queue.urgent.iter().chain(&queue.commands))
-            .copied()
+            .map(|pending| pending.position)
     }
 
     /// Whether the next command of a queue is a termination that no pause applies to.
@@ -188,12 +232,12 @@ impl Backlog {
     pub fn remove(&mut self, root: i64, position: i64, growth: isize) {
         let queue = self.queues.get_mut(&root).expect("the caller has its command");
         self.excess_count -= usize::from(queue.is_long());
-        let part =
-            if queue.urgent.front() == Some(&position) { &mut queue.urgent } else { &mut queue.commands };
-        assert_eq!(part.pop_front(), Some(position), "commands are processed in their order");
+        let is_next = |pending: &mut Pending| pending.position == position;
+        let removed = queue.urgent.pop_front_if(is_next).or_else(|| queue.commands.pop_front_if(is_next));
+        assert!(removed.is_some(), "commands are processed in their order");
         queue.growth = queue.growth.saturating_add(growth);
         let turn = queue.turn.take().expect("a paused queue has no turn");
-        self.turns.remove(&(turn, root));
+        self.turns.remove(&turn);
         if queue.len() == 0 {
             self.queues.remove(&root);
         } else {
@@ -205,7 +249,7 @@ impl Backlog {
     pub fn pause(&mut self, root: i64, pause: Pause) {
         let queue = self.queues.get_mut(&root).expect("the caller has its command");
         let turn = queue.turn.take().expect("a paused queue has no turn");
-        self.turns.remove(&(turn, root));
+        self.turns.remove(&turn);
         if pause == Pause::Memory {
             self.waiting_for_memory.insert(root);
         }
@@ -215,10 +259,11 @@ impl Backlog {
     /// remains, so a command that calls this may still be rolled back.
     pub fn resume(&mut self, root: i64) {
         let Some(queue) = self.queues.get_mut(&root).filter(|queue| queue.turn.is_none()) else { return };
-        let turn =
-            if queue.is_long() { self.last_position } else { queue.head().expect("no queue is empty") };
+        let head = queue.head().expect("no queue is empty");
+        let position = if queue.is_long() { self.last_position } else { head.position };
+        let turn = Turn { is_throttled: head.is_throttled, position, root };
         queue.turn = Some(turn);
-        self.turns.insert((turn, root));
+        self.turns.insert(turn);
         self.waiting_for_memory.remove(&root);
     }
 

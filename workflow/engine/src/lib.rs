@@ -40,3 +40,4 @@ pub use engine::{
     ApplyError, Engine, InstanceEvents, MemoryLimits, Pending, QueryError, QueryResult, Spilling, StateCheck,
     StateCheckpointLoader, StateLoader, instance_of_row,
 };
+pub use tidemill_feel::budget::Reading;

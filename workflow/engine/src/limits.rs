@@ -17,6 +17,12 @@ pub const STEPS_IN_BATCH_SOFT: u64 = 300_000;
 /// The number of evaluation steps that count as one command towards [`THROTTLED_CHAIN_COMMANDS`]. A batch that runs out
 /// of steps throttles its instance.
 pub const STEPS_PER_CHAIN_COMMAND: u64 = STEPS_IN_BATCH_SOFT / THROTTLED_CHAIN_COMMANDS as u64;
+/// The approximate duration of an evaluation step, ns.
+pub const NS_PER_STEP: u64 = tidemill_feel::budget::STEP as u64;
+/// The number of bytes of records that take as long to write and replicate as one evaluation step.
+pub const RECORD_BYTES_PER_STEP: u64 = 8;
+/// The number of steps that compiling one byte of a deployed resource counts as.
+pub const STEPS_PER_COMPILED_BYTE: usize = 1;
 /// The maximal number of due timers, jobs, messages and subscriptions in one sweep.
 pub const DUE_IN_SWEEP_MAX: usize = 50;
 /// The maximal number of messages that expire in one sweep.
@@ -40,7 +46,7 @@ pub const LEFTOVERS_INDEXED_MAX: usize = 1_024;
 pub const FOLLOW_UP_BYTES_WITHOUT_MEMORY: usize = 32 << 10;
 /// The number of consecutive commands without a wait state after which an instance is throttled.
 pub const THROTTLED_CHAIN_COMMANDS: u32 = 6_400;
-/// The maximal number of leftover commands that are searched for one of an instance that is not throttled.
+/// The maximal number of leftover commands that an inclusive join searches for tokens.
 pub const LEFTOVERS_SEARCHED_MAX: usize = 64;
 /// The maximal number of leftover commands of its call hierarchy that a migration searches for those of its instance.
 pub const LEFTOVERS_IN_MIGRATION_MAX: usize = 20_000;
@@ -125,6 +131,8 @@ pub const SCOPES_WANTED_MAX: usize = 64;
 pub const SCOPES_WANTED_BY_QUERY_MAX: usize = 2_000;
 /// The number of ranges of cold rows after which no more are wanted back at once.
 pub const RANGES_WANTED_SOFT: usize = 256;
+/// The size of cold rows after which no more are prefetched, bytes.
+pub const BYTES_WANTED_SOFT: usize = 4 << 20;
 /// The maximal number of cached input collections.
 pub const COLLECTIONS_RETAINED: usize = 16;
 /// The maximal size of cached input collections, bytes. A single larger one is still cached.

@@ -5,9 +5,10 @@ use crate::common::bpmn::{Resource, node};
 use crate::common::harness::{Cause, Harness};
 use crate::common::paths::{element, file, flow_if, for_each, mappings, path, task, timer};
 use serde_json::json;
+use tidemill_engine::Effects;
 use tidemill_feel::budget::Reading;
 use tidemill_feel::limits::EVALUATION_STEPS_MAX;
-use tidemill_record::RejectionType;
+use tidemill_record::{RejectionType, SliceOut};
 
 /// A process with an exclusive gateway and this condition.
 fn process(id: &str, condition: &str) -> (String, Vec<u8>) {
@@ -154,6 +155,75 @@ fn a_sweep_yields_after_an_expensive_expression() {
     });
     assert!(instances.iter().all(|instance| harness.is_completed(*instance)));
     harness.check_replay();
+}
+
+const CHEAP_STEPS: u64 = 30_000;
+
+#[test]
+fn a_preempted_command_leaves_no_trace() {
+    let resources = [file("p", &[path("start s end"), script("s", SLOW, "")])];
+    let [mut preempted, mut unlimited] = [(); 2].map(|()| deployed(&resources));
+    let value = json!({ "bpmnProcessId": "p", "variables": with_text() });
+    preempted.engine.set_preemption(Some(CHEAP_STEPS));
+    assert_eq!(preempted.command_only("PROCESS_INSTANCE_CREATION", "CREATE", -1, &value), 0);
+    assert!(preempted.engine.take_preempted() && preempted.engine.entry_steps() <= CHEAP_STEPS);
+    assert_eq!(preempted.answers.len(), unlimited.answers.len());
+    preempted.engine.set_preemption(None);
+    for harness in [&mut preempted, &mut unlimited] {
+        harness.command("PROCESS_INSTANCE_CREATION", "CREATE", -1, &value);
+    }
+    assert!(preempted.records == unlimited.records);
+    assert_eq!(preempted.engine.digest(), unlimited.engine.digest());
+}
+
+#[test]
+fn a_command_with_large_records_is_preempted() {
+    let mut harness = deployed(&[file("p", &[path("start end")])]);
+    harness.engine.set_preemption(Some(CHEAP_STEPS));
+    for (bytes, is_preempted) in [(10_000, false), (300_000, true)] {
+        let value = json!({ "bpmnProcessId": "p", "variables": { "text": "a".repeat(bytes) } });
+        harness.command_only("PROCESS_INSTANCE_CREATION", "CREATE", -1, &value);
+        assert_eq!(harness.engine.take_preempted(), is_preempted);
+    }
+}
+
+#[test]
+fn any_number_of_preempted_instances_let_others_pass() {
+    let wait = element("intermediateCatchEvent", "t", "", &timer("Duration", "PT1S"));
+    let mut harness = deployed(&[
+        file("p", &[path("start t s end"), wait, script("s", SLOW, "")]),
+        file("long", &[path("start s end"), script("s", "1", &for_each("=for i in 1..200 return i", ""))]),
+    ]);
+    let slow: Vec<i64> = (0..70).map(|_| harness.create("p", with_text())).collect();
+    harness.engine.set_preemption(Some(CHEAP_STEPS));
+    harness.now_ms += 1_000;
+    let run_unthrottled = |harness: &mut Harness| {
+        while let Some(pending) = harness.engine.next_pending(true) {
+            let (index, mut buffer) = (harness.entry_index + 1, vec![0; 1 << 20]);
+            let (mut out, mut effects) = (SliceOut::new(&mut buffer), Effects::default());
+            if harness
+                .engine
+                .process_pending(index, pending, harness.now_ms, &mut out, &mut effects)
+                .record_count
+                > 0
+            {
+                harness.entry_index = index;
+            }
+        }
+    };
+    while harness.engine.next_due_ms().is_some() {
+        harness.run(Cause::Due);
+        run_unthrottled(&mut harness);
+    }
+    harness.command_only("PROCESS_INSTANCE_CREATION", "CREATE", -1, &json!({ "bpmnProcessId": "long" }));
+    let (long, is_running) =
+        (harness.instance_of("long"), |harness: &Harness, key| harness.engine.state().element(key).is_some());
+    assert!(is_running(&harness, long));
+    run_unthrottled(&mut harness);
+    assert!(!is_running(&harness, long) && slow.iter().all(|key| is_running(&harness, *key)));
+    harness.engine.set_preemption(None);
+    harness.drain();
+    assert!(slow.iter().all(|key| !is_running(&harness, *key)));
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use serde_json::json;
 use tidemill_engine::MemoryLimits;
+use tidemill_engine::limits::BYTES_WANTED_SOFT;
 
 use crate::common::bpmn::{end, flows, multi_instance_of, node, process, start, task, task_with};
 use crate::common::cold_file::ColdFile;
@@ -104,6 +105,27 @@ fn each_resolution_grants_another_share() {
         assert!(harness.is_completed(instance));
         harness.check_replay();
     }
+}
+
+#[test]
+fn a_cancellation_loads_spilled_rows_in_parts_and_fills_the_undo_log() {
+    let mut harness = deployed();
+    let instance = begin(&mut harness, "fan", 40, 400_000);
+    harness.drain();
+    harness.engine.release(harness.entry_index);
+    let mut file = ColdFile::default();
+    file.freeze(&mut harness.engine);
+    harness.cold_file = Some(file);
+    harness.cancel(instance);
+    let loaded = harness.cold_file.take().expect("it was set").thawed_bytes_max;
+    assert!((BYTES_WANTED_SOFT..2 * BYTES_WANTED_SOFT).contains(&loaded), "{loaded} bytes at once");
+
+    let instance = begin(&mut harness, "once", 0, SHARE);
+    harness.engine.set_memory_limits(LIMITED);
+    harness.engine.release(harness.entry_index);
+    assert!(!harness.engine.is_undo_log_full());
+    harness.cancel(instance);
+    assert!(harness.engine.is_undo_log_full());
 }
 
 #[test]

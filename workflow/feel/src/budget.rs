@@ -8,6 +8,8 @@
 //! outermost `limited`, without calling the panic hook. No caller can mistake this for a recoverable error or continue
 //! with a partial result. Outside of `limited`, charges have no effect.
 //!
+//! A scheduler can stop work long before the budget is exhausted, to repeat it later: see [`preempt_after`].
+//!
 //! The unit of work is roughly a nanosecond of optimised code. A step is [`STEP`] units.
 
 use crate::limits::{EVALUATION_BYTES_MAX, EVALUATION_STEPS_MAX, VALUE_DEPTH_MAX};
@@ -53,6 +55,10 @@ impl fmt::Display for Exceeded {
 
 impl std::error::Error for Exceeded {}
 
+/// The payload with which work unwinds when it exceeds the limit of [`preempt_after`]. It passes through [`limited`].
+#[derive(Clone, Copy, Debug)]
+pub struct Preempted;
+
 struct Meter {
     /// The remaining work of the current [`limited`] call.
     left: Cell<i64>,
@@ -62,6 +68,10 @@ struct Meter {
     command_left: Cell<i64>,
     /// The work of all completed calls on this thread.
     total: Cell<u64>,
+    /// The value of `total` above which work is preempted.
+    preempt_at: Cell<u64>,
+    /// Whether `granted` was reduced because of `preempt_at`.
+    is_reduced: Cell<bool>,
     /// Changes with each command, and with each call outside of a command.
     period: Cell<u64>,
     /// An upper bound of the memory that the current call holds, bytes.
@@ -77,6 +87,8 @@ thread_local! {
             granted: Cell::new(None),
             command_left: Cell::new(UNLIMITED),
             total: Cell::new(0),
+            preempt_at: Cell::new(u64::MAX),
+            is_reduced: Cell::new(false),
             period: Cell::new(0),
             held: Cell::new(0),
             pinned: Cell::new(0),
@@ -109,7 +121,9 @@ fn begin() -> bool {
         if meter.command_left.get() == UNLIMITED {
             meter.period.set(meter.period.get() + 1);
         }
-        let granted = meter.command_left.get().min(WORK_MAX);
+        let budget = meter.command_left.get().min(WORK_MAX);
+        let granted = meter.preempt_at.get().saturating_sub(meter.total.get()).min(budget as u64) as i64;
+        meter.is_reduced.set(granted < budget);
         meter.granted.set(Some(granted));
         meter.left.set(granted);
         meter.held.set(0);
@@ -152,7 +166,37 @@ impl Drop for CommandGuard {
     }
 }
 
-/// A reading of the work that this thread has done within [`limited`].
+/// Makes work on this thread unwind with [`Preempted`] once it exceeds `steps` from `start` on, until the guard is
+/// dropped. Work that is not preempted has the same result as without this limit.
+pub fn preempt_after(start: Reading, steps: u64) -> PreemptionGuard {
+    METER.with(|meter| meter.preempt_at.set(start.0.saturating_add(steps * STEP as u64)));
+    PreemptionGuard(())
+}
+
+/// See [`preempt_after`].
+#[derive(Debug)]
+#[must_use]
+pub struct PreemptionGuard(());
+
+impl Drop for PreemptionGuard {
+    fn drop(&mut self) {
+        METER.with(|meter| meter.preempt_at.set(u64::MAX));
+    }
+}
+
+/// Announces work that depends on a cache, and therefore must not be charged to a budget. It counts towards
+/// [`Reading`] and can be preempted.
+pub fn announce(units: usize) {
+    METER.with(|meter| {
+        let total = meter.total.get().wrapping_add(units as u64);
+        if total > meter.preempt_at.get() {
+            resume_unwind(Box::new(Preempted));
+        }
+        meter.total.set(total);
+    });
+}
+
+/// A reading of the work that this thread has done within [`limited`], or has [announced](announce).
 #[derive(Clone, Copy, Debug)]
 pub struct Reading(u64);
 
@@ -191,7 +235,10 @@ pub fn spend(steps: usize) {
 
 #[cold]
 fn out_of_steps() {
-    let granted = METER.with(|meter| meter.granted.get());
+    let (granted, is_reduced) = METER.with(|meter| (meter.granted.get(), meter.is_reduced.get()));
+    if granted.is_some() && is_reduced {
+        resume_unwind(Box::new(Preempted));
+    }
     // A few cheap evaluations before an expensive one are not worth mentioning.
     let is_shared = granted.is_some_and(|granted| granted < WORK_MAX - WORK_MAX / 100);
     exceed(if is_shared { Exceeded::CommandSteps } else { Exceeded::Steps });
@@ -276,6 +323,19 @@ mod tests {
         assert_eq!(limited(|| spend(ALL / 2 + 1)), Err(Exceeded::CommandSteps));
         assert_eq!(reading.steps_since(), EVALUATION_STEPS_MAX);
         drop(guard);
+        assert_eq!(limited(|| spend(ALL)), Ok(()));
+    }
+
+    #[test]
+    fn preemption_is_not_a_result_of_the_work() {
+        let is_preempted = |work: fn()| catch_unwind(work).is_err_and(|payload| payload.is::<Preempted>());
+        let (reading, guard) = (Reading::now(), preempt_after(Reading::now(), 100));
+        assert_eq!(limited(|| spend(60)), Ok(()));
+        assert!(is_preempted(|| announce(41 * STEP)));
+        assert!(is_preempted(|| _ = limited(|| spend(41))));
+        assert_eq!(reading.steps_since(), 100);
+        drop(guard);
+        announce(2 * ALL * STEP);
         assert_eq!(limited(|| spend(ALL)), Ok(()));
     }
 

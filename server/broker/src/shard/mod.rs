@@ -79,6 +79,8 @@ pub struct BrokerShard {
     /// Job streams of this broker's gateway threads by global id, as they were opened.
     own_streams: BTreeMap<i64, Vec<u8>>,
     waits_for_rings: bool,
+    /// The index of the partition that works first in a turn. It rotates, so that each one gets to do expensive work.
+    first_to_work: usize,
     orders: Option<Receiver<ShardOrder>>,
     /// There may be more orders.
     has_orders: bool,
@@ -114,6 +116,7 @@ impl BrokerShard {
             credits: StreamCredits::default(),
             own_streams: BTreeMap::new(),
             waits_for_rings: false,
+            first_to_work: 0,
             orders: None,
             has_orders: false,
             catalog_watch: topics::CatalogWatch::default(),
@@ -232,6 +235,15 @@ impl BrokerShard {
         // Clocks of two machines do not compare: a command of another broker counts from its arrival.
         let sent_ns = if is_here { frame.sent_ns } else { context.now.monotonic_ns as i64 };
         partition.process(&command, context.now, sent_ns, &mut self.scratch);
+        self.share_pause(place);
+    }
+
+    /// Pauses expensive work on all partitions if this one has done so, because they share the thread.
+    fn share_pause(&mut self, index: usize) {
+        if let Some(pause) = self.partitions[index].take_new_pause() {
+            self.partitions.iter_mut().for_each(|partition| partition.join_pause(pause));
+            self.first_to_work = index + 1;
+        }
     }
 
     fn on_query(&mut self, context: &mut Context<'_>, origin: RequestOrigin, bytes: &[u8]) {
@@ -430,8 +442,10 @@ impl ShardApp for BrokerShard {
         self.move_partitions(context);
         let mut busy = self.has_orders;
         if !context.stopping {
-            for partition in &mut self.partitions {
-                busy |= partition.work(context.now, &mut self.scratch);
+            let first = self.first_to_work.min(self.partitions.len());
+            for index in (first..self.partitions.len()).chain(0..first) {
+                busy |= self.partitions[index].work(context.now, &mut self.scratch);
+                self.share_pause(index);
             }
         }
         if context.stopping {

@@ -124,6 +124,7 @@ impl Partition {
         let mut partition = Self {
             id,
             spill: Box::new(spill),
+            fairness: Box::default(),
             log: ReplicaLog::new(id, journal, committed, base, helper.clone()),
             consensus: Consensus::new(id, raft, consensus.tick_ns, settings.lag),
             hard_state,

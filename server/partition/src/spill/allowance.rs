@@ -6,6 +6,8 @@
 
 /// So many bytes of rows stay in any case, if the share allows. It is more than those that get copies for checkpoints.
 const BASE_BYTES: usize = 96 << 20;
+/// The least distance between the share and the hard limit.
+const OVERSHOOT_BYTES_MIN: usize = 4 << 20;
 /// In each period the room for rows that came back shrinks by this part: to half in 44 s.
 const SHRINK_PART: usize = 64;
 const PERIOD_NS: u64 = 1_000_000_000;
@@ -31,6 +33,11 @@ impl Allowance {
     /// Rows beyond so many bytes leave memory.
     pub(super) fn bytes(&self) -> usize {
         BASE_BYTES.saturating_add(self.needed_bytes).min(self.share_bytes)
+    }
+
+    /// The size of rows above which large reads get backpressure.
+    pub(super) fn hard_limit(&self) -> usize {
+        self.share_bytes.saturating_add((self.share_bytes / 4).max(OVERSHOOT_BYTES_MIN))
     }
 
     pub(super) fn set_share(&mut self, bytes: usize) {

@@ -14,6 +14,7 @@
 //!   checkpoint, and the next start has all rows from snapshot and log.
 
 mod allowance;
+mod backpressure;
 mod cold_file;
 mod copies;
 mod reads;
@@ -39,6 +40,7 @@ pub(crate) use cold_file::{BlockingSpill, ROWS_SUFFIX, open_rows};
 pub(crate) use waiting::{WaitingCommand, WaitingWork, Work};
 
 use allowance::Allowance;
+use backpressure::Backpressure;
 use copies::{Copies, RowUse};
 use reads::{Purpose, Read, Reads};
 
@@ -50,6 +52,8 @@ const REST_NS: u64 = 20_000_000;
 const READ_ATTEMPTS: u32 = 3;
 /// An entry that has missed rows so often has priority over rows that leave memory.
 const ROUNDS_PATIENT: u32 = 2;
+/// Loaded rows are also copied for an open snapshot. Large reads wait while it has this much to write, bytes.
+const SAVED_BYTES_SOFT: usize = 4 << 20;
 /// The local value of the token of a write. Those of reads are larger.
 const WRITE: u64 = 1;
 
@@ -75,6 +79,7 @@ pub(crate) struct Spill {
     helper: Helper,
     file: ColdFile,
     allowance: Allowance,
+    backpressure: Backpressure,
     copies: Copies,
     batch: ColdBatch,
     buffer: WriteBuffer,
@@ -102,6 +107,7 @@ impl Spill {
             token_base,
             helper,
             file: file.map_or(ColdFile::Absent, ColdFile::Open),
+            backpressure: Backpressure::Off,
             copies: Copies::default(),
             batch: ColdBatch::default(),
             buffer: Arc::new(AlignedBuffer::new(BLOCK_BYTES)),
@@ -179,8 +185,13 @@ impl Spill {
         {
             self.reads.add_segment(range, Purpose::Snapshot(range.segment));
         }
+        let is_over_limit = spilling.spillable_bytes() > self.allowance.hard_limit();
+        let can_evict = now_ns >= self.not_before_ns && !self.is_disk_full;
+        self.backpressure = self.backpressure.next(is_over_limit, can_evict, &self.waiting);
         if let ColdFile::Open(file) = &self.file {
-            self.reads.submit(io, file, self.token_base);
+            let has_room = spilling.saved_bytes() < SAVED_BYTES_SOFT;
+            let admits = |number| has_room && self.backpressure.admits(number, &self.waiting);
+            self.reads.submit(io, file, self.token_base, admits);
         }
         if let Some(search_for) = self.wanted(&spilling).filter(|_| self.may_write(now_ns)) {
             self.spill(io, engine, search_for, now_ns);
@@ -197,8 +208,16 @@ impl Spill {
     }
 
     fn may_write(&self, now_ns: u64) -> bool {
-        let is_patient = self.waiting.rounds_max() < ROUNDS_PATIENT;
-        self.write.is_none() && now_ns >= self.not_before_ns && !self.is_disk_full && is_patient
+        self.write.is_none() && now_ns >= self.not_before_ns && !self.is_disk_full && self.may_evict()
+    }
+
+    /// Whether eviction has priority over the work that waits for rows.
+    fn may_evict(&self) -> bool {
+        match self.backpressure {
+            Backpressure::Off => self.waiting.rounds_max() < ROUNDS_PATIENT,
+            Backpressure::Finishing(_) => false,
+            Backpressure::Evicting => true,
+        }
     }
 
     /// Goes on with the batch, and writes it when it is full.
@@ -336,11 +355,12 @@ impl Spill {
     /// When a call of [`Self::drive`] is wanted, monotonic ns.
     pub(crate) fn next_deadline_ns(&self, engine: &Engine) -> Option<u64> {
         let wants_out = engine.spillable_bytes() > self.allowance.bytes() || self.copies.are_looked_for();
-        let is_patient = self.waiting.rounds_max() < ROUNDS_PATIENT;
         // What is being created, written or read wakes the shard.
         let can_go_on = self.write.is_none() && !matches!(self.file, ColdFile::Creating(_));
-        let spills = wants_out && is_patient && can_go_on && !self.is_disk_full;
-        spills.then_some(self.not_before_ns).into_iter().chain(self.waiting.has_ready().then_some(0)).min()
+        let spills = wants_out && self.may_evict() && can_go_on && !self.is_disk_full;
+        // Reads that wait for eviction must not also wait for the end of its pause.
+        let deadline_ns = if self.backpressure == Backpressure::Evicting { 0 } else { self.not_before_ns };
+        spills.then_some(deadline_ns).into_iter().chain(self.waiting.has_ready().then_some(0)).min()
     }
 }
 

@@ -10,6 +10,10 @@ use tidemill_engine::table::{SegmentId, SegmentRange, WantedRows};
 const GAP_BYTES_MAX: u64 = 16 << 10;
 /// A read is at most as long, unless one row is longer.
 const READ_BYTES_MAX: u64 = 1 << 20;
+/// Shorter reads get no backpressure, so that ordinary instances do not wait for large ones.
+const LARGE_READ_BYTES: usize = 64 << 10;
+/// No large read starts while reads of this size are under way, bytes.
+const UNDER_WAY_BYTES_SOFT: usize = 4 << 20;
 /// The local values of the tokens of reads begin here, and are used again after so many.
 const TOKEN_FIRST: u64 = 16;
 const TOKEN_COUNT: u64 = 1 << 15;
@@ -102,12 +106,27 @@ impl Reads {
         self.add(start, end, Purpose::Rows { rows, waiter });
     }
 
-    /// Hands reads to the disk as long as it has room.
-    pub(super) fn submit(&mut self, io: &mut dyn Io, file: &File, token_base: Token) {
+    /// Submits reads while the disk accepts them. `admits` decides on large reads, by the number of their waiter.
+    pub(super) fn submit(
+        &mut self,
+        io: &mut dyn Io,
+        file: &File,
+        token_base: Token,
+        admits: impl Fn(u64) -> bool,
+    ) {
+        let mut bytes: usize =
+            self.reads.iter().filter(|read| read.is_under_way).map(|read| read.length).sum();
         for read in self.reads.iter_mut().filter(|read| !read.is_under_way) {
             if io.in_flight() + 2 >= io.depth_max() {
                 return;
             }
+            if let Purpose::Rows { waiter, .. } = read.purpose
+                && read.length >= LARGE_READ_BYTES
+                && (bytes >= UNDER_WAY_BYTES_SOFT || !admits(waiter))
+            {
+                continue;
+            }
+            bytes += read.length;
             let operation = Operation::Read {
                 file: file.clone(),
                 offset: read.start,

@@ -61,6 +61,13 @@ impl Work {
     }
 }
 
+/// Identifies work across the rounds in which it misses rows. The partition's own work gets a new number in each round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum WaiterId {
+    Number(u64),
+    Own { generation: u64 },
+}
+
 struct Waiter {
     work: Work,
     /// The key of the entity that it is for.
@@ -81,6 +88,8 @@ pub(crate) struct WaitingWork {
     /// How often the partition's own work has missed rows since it last got on. It needs a turn of its own to get on, and its
     /// rows must not leave before.
     own_round_count: u32,
+    /// Changes whenever the partition's own work makes progress.
+    own_generation: u64,
 }
 
 impl WaitingWork {
@@ -120,6 +129,25 @@ impl WaitingWork {
     /// The partition's own work has got on.
     pub(crate) fn note_own_progress(&mut self) {
         self.own_round_count = 0;
+        self.own_generation += 1;
+    }
+
+    pub(super) fn id_of(&self, number: u64) -> Option<WaiterId> {
+        Some(match self.waiters.get(&number)?.work {
+            Work::Own => WaiterId::Own { generation: self.own_generation },
+            _ => WaiterId::Number(number),
+        })
+    }
+
+    pub(super) fn oldest(&self) -> Option<WaiterId> {
+        self.id_of(*self.waiters.keys().next()?)
+    }
+
+    pub(super) fn is_unfinished(&self, id: WaiterId) -> bool {
+        match id {
+            WaiterId::Number(number) => self.waiters.contains_key(&number),
+            WaiterId::Own { generation } => generation == self.own_generation && self.own_round_count > 0,
+        }
     }
 
     /// So many reads bring what this work needs.

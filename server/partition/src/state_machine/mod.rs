@@ -277,21 +277,15 @@ impl StateMachine {
         self.undelivered = UndeliveredJobs::new(index);
     }
 
-    /// The next command that an earlier batch has left over; throttled instances may have to rest.
-    pub(crate) fn next_leftover(&self, now_ns: u64) -> Option<Pending> {
-        self.engine.next_pending(now_ns < self.throttled_until_ns)
+    /// The next leftover command. Throttled instances are skipped while they wait, and while expensive work is paused.
+    pub(crate) fn next_leftover(&self, is_paused: bool, now_ns: u64) -> Option<Pending> {
+        let next = self.engine.next_pending(is_paused || now_ns < self.throttled_until_ns);
+        next.filter(|_| !self.engine.is_undo_log_full())
     }
 
-    /// A throttled instance has written so many records.
+    /// Makes throttled instances wait, because one of them has written this many records.
     pub(crate) fn throttle(&mut self, record_count: u32, now_ns: u64) {
-        self.throttled_until_ns =
-            now_ns + self.evaluation_rest_ns() + u64::from(record_count) * THROTTLED_REST_NS_PER_RECORD;
-    }
-
-    /// The pause after an entry with expensive expressions, counted from the start of that entry. A client's command
-    /// needs several turns of the shard, and should not wait for such an entry in each of them.
-    fn evaluation_rest_ns(&self) -> u64 {
-        2 * self.engine.long_evaluation_ns()
+        self.throttled_until_ns = now_ns + u64::from(record_count) * THROTTLED_REST_NS_PER_RECORD;
     }
 
     /// When throttled instances may go on; `None` while there are none.
@@ -313,7 +307,7 @@ impl StateMachine {
             LARGE_SWEEP_RECORD_COUNT.. => 0,
             _ => SMALL_SWEEP_REST_NS,
         };
-        self.next_sweep_ns = now_ns + rest_ns + self.evaluation_rest_ns();
+        self.next_sweep_ns = now_ns + rest_ns;
     }
 
     /// When the next sweep has something to do, monotonic ns.

@@ -102,11 +102,26 @@ impl StateMachine {
 
     /// Nothing of a command is in the log: its client may try again.
     pub(crate) fn refuse_request(&mut self, request_id: i64, committed: u64) {
-        if request_id >= 0 {
-            let message = "the leader of the partition changed before the command was processed";
-            let refusal = RefusalFrame { request_id, code: UNAVAILABLE, message, transient: true };
+        let message = "the leader of the partition changed before the command was processed";
+        self.push_refusal(
+            &RefusalFrame { request_id, code: UNAVAILABLE, message, transient: true },
+            committed,
+        );
+    }
+
+    /// Refuses a request that was admitted but not processed, with RESOURCE_EXHAUSTED.
+    pub(crate) fn refuse_overloaded(&mut self, request_id: i64, refusal: crate::Refusal, committed: u64) {
+        let crate::Refusal { message, transient } = refusal;
+        self.push_refusal(
+            &RefusalFrame { request_id, code: crate::RESOURCE_EXHAUSTED, message, transient },
+            committed,
+        );
+    }
+
+    fn push_refusal(&mut self, refusal: &RefusalFrame<'_>, committed: u64) {
+        if refusal.request_id >= 0 {
             let index = self.pending.last_index().unwrap_or(0).max(committed);
-            self.pending.push(index, EffectKind::Frame(FrameKind::Refusal as u32), &encoded(&refusal));
+            self.pending.push(index, EffectKind::Frame(FrameKind::Refusal as u32), &encoded(refusal));
         }
     }
 

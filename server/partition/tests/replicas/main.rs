@@ -9,6 +9,7 @@ mod cold_rows;
 mod comparing;
 mod covered_log;
 mod damage;
+mod fairness;
 mod forced;
 mod full_disk;
 mod hand_over;

@@ -9,6 +9,7 @@ mod user_task;
 use std::sync::Arc;
 
 use tidemill_dmn::Program;
+use tidemill_feel::budget;
 use tidemill_model::{
     Element, ElementIndex, ElementType, EventType, Process, Violation, read_deployed_bpmn, read_deployed_dmn,
 };
@@ -19,7 +20,7 @@ pub use multi_instance_program::MultiInstanceProgram;
 pub use program::{ElementProgram, JobProgram};
 pub use user_task::UserTaskProgram;
 
-use crate::limits::COMPILED_BYTES;
+use crate::limits::{COMPILED_BYTES, STEPS_PER_COMPILED_BYTE};
 use crate::state::State;
 use cache::Cache;
 
@@ -216,6 +217,7 @@ impl Definitions {
                 siblings.processes
             }
             _ => {
+                announce_compilation(row.resource);
                 read_deployed_bpmn(row.resource_name, row.resource)
                     .unwrap_or_else(|_| panic!("process {key} was checked when it was deployed"))
                     .processes
@@ -242,6 +244,7 @@ impl Definitions {
             None => {}
         }
         let row = state.requirements(requirements_key)?;
+        announce_compilation(row.resource);
         let program = Arc::new(Program::new(read_deployed_dmn(row.resource_name, row.resource)?));
         let bytes = with_overhead(program.graph().memory_bytes());
         self.compiled.insert(requirements_key, Compiled::Decisions(program.clone()), bytes);
@@ -272,6 +275,10 @@ impl Definitions {
     pub fn clear(&mut self) {
         self.compiled.remove_since(0);
     }
+}
+
+fn announce_compilation(resource: &[u8]) {
+    budget::announce(resource.len() * STEPS_PER_COMPILED_BYTE * budget::STEP);
 }
 
 /// Adds the overhead of the allocator, which is about half of the size for many small allocations.

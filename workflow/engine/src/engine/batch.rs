@@ -7,17 +7,18 @@
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use tidemill_core::level::UPGRADE_UNFINISHED;
-use tidemill_feel::budget;
+use tidemill_feel::budget::{self, Preempted};
 use tidemill_record::value::ErrorValue;
 use tidemill_record::{ErrorIntent, RecordView, RejectionType, ValueType};
 
 use super::Engine;
+use super::preemption::CommandLimit;
 use crate::context::{CommandHeader, Context, FollowUp, Rejected};
 use crate::effects::{Effects, EffectsSavepoint};
 use crate::keys::KeyGenerator;
 use crate::limits::{
     AUTOMATIC_TIMER_MS_MIN, BATCH_BYTES_SOFT, FOLLOW_UP_BYTES_WITHOUT_MEMORY, RECORDS_IN_BATCH_MAX,
-    RECORDS_IN_BATCH_SOFT, STEPS_IN_BATCH_SOFT, STEPS_PER_CHAIN_COMMAND,
+    RECORDS_IN_BATCH_SOFT, STEPS_IN_BATCH_SOFT, STEPS_PER_CHAIN_COMMAND, THROTTLED_CHAIN_COMMANDS,
 };
 use crate::log::{Log, LogSavepoint, WrittenRecord};
 use crate::processor;
@@ -38,6 +39,7 @@ struct CommandSavepoint {
 enum CommandResult {
     Done,
     Overflow,
+    Preempted,
     Panicked(String),
 }
 
@@ -68,8 +70,10 @@ impl Engine {
         self.target = None;
         self.current.clear();
         self.current.extend_from_slice(log.bytes(written));
-        match self.run_command(log, effects, -1, usize::MAX) {
+        let limit = self.preemption.begin_batch(log);
+        match self.run_command(log, effects, -1, (usize::MAX, limit)) {
             CommandResult::Done => {}
+            CommandResult::Preempted => unreachable!("a due command has no limit"),
             CommandResult::Overflow => return false,
             CommandResult::Panicked(message) => self.ban_instance(log, effects, -1, &message),
         }
@@ -94,9 +98,12 @@ impl Engine {
             self.current.clear();
             self.current.extend_from_slice(log.bytes(written));
             log.mark_processed(written);
-            match self.run_command(log, effects, -1, end_max) {
+            match self.run_command(log, effects, -1, (end_max, self.preemption.follow_up_limit())) {
                 CommandResult::Done => {}
-                CommandResult::Overflow => {
+                result @ (CommandResult::Overflow | CommandResult::Preempted) => {
+                    if matches!(result, CommandResult::Preempted) {
+                        command_count += THROTTLED_CHAIN_COMMANDS as usize;
+                    }
                     log.mark_unprocessed(written);
                     self.queue.push_front(follow_up);
                     break;
@@ -113,15 +120,11 @@ impl Engine {
         self.entry_start.steps_since() >= STEPS_IN_BATCH_SOFT
     }
 
-    /// Roughly how long the expressions of the entry that was just processed have taken, ns. Zero unless the entry
-    /// has run out of steps.
-    pub fn long_evaluation_ns(&self) -> u64 {
-        if self.is_out_of_steps() { self.entry_start.steps_since() * budget::STEP as u64 } else { 0 }
-    }
-
     fn run_first_command(&mut self, log: &mut Log<'_, '_>, effects: &mut Effects, request_id: i64) {
-        match self.run_command(log, effects, request_id, usize::MAX) {
+        let limit = self.preemption.begin_batch(log);
+        match self.run_command(log, effects, request_id, (usize::MAX, limit)) {
             CommandResult::Done => {}
+            CommandResult::Preempted => unreachable!("the entry is abandoned"),
             CommandResult::Overflow => {
                 let reason =
                     "Expected to process the command, but what follows from it exceeds the size of a batch";
@@ -136,13 +139,14 @@ impl Engine {
         }
     }
 
-    /// Processes `self.current`. Its changes are rolled back if it fails, or if its records end after `end_max` bytes.
+    /// Processes `self.current`. Its changes are rolled back if it fails, if its records end after `end_max` bytes, or
+    /// if it is preempted.
     fn run_command(
         &mut self,
         log: &mut Log<'_, '_>,
         effects: &mut Effects,
         request_id: i64,
-        end_max: usize,
+        (end_max, limit): (usize, Option<CommandLimit>),
     ) -> CommandResult {
         let savepoint = CommandSavepoint {
             log: log.savepoint(),
@@ -160,6 +164,7 @@ impl Engine {
         let failing_on = self.config.failing_on;
         let mut context = self.context(log, effects, &record, request_id);
         let result = catch_unwind(AssertUnwindSafe(|| {
+            let _limit = limit.map(|limit| budget::preempt_after(limit.start, limit.steps));
             let mut outcome = processor::process(&mut context, record.body);
             if context.exceeds_level {
                 let reason = UPGRADE_UNFINISHED.to_owned();
@@ -176,6 +181,8 @@ impl Engine {
             _ => None,
         };
         let command_result = match result {
+            Ok(_) if limit.is_some_and(|limit| log.end() > limit.end) => CommandResult::Preempted,
+            Err(panic) if panic.is::<Preempted>() => CommandResult::Preempted,
             Ok(_) if log.overflowed() || records > RECORDS_IN_BATCH_MAX || log.end() > end_max => {
                 CommandResult::Overflow
             }
@@ -185,6 +192,11 @@ impl Engine {
             Err(panic) => CommandResult::Panicked(panic_message(panic.as_ref())),
         };
         self.current = current;
+        if matches!(command_result, CommandResult::Preempted)
+            && limit.is_some_and(|limit| limit.abandons_entry)
+        {
+            resume_unwind(Box::new(Preempted));
+        }
         if !matches!(command_result, CommandResult::Done) {
             self.roll_back(log, effects, &savepoint);
         } else if let Some((rejection_type, reason)) = rejection {

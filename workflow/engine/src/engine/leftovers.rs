@@ -11,7 +11,7 @@ use tidemill_record::RecordView;
 
 use super::Engine;
 use crate::backlog::Leftover;
-use crate::limits::{LEFTOVERS_INDEXED_MAX, LEFTOVERS_SEARCHED_MAX, THROTTLED_CHAIN_COMMANDS};
+use crate::limits::{LEFTOVERS_INDEXED_MAX, THROTTLED_CHAIN_COMMANDS};
 use crate::state::BytesRow;
 
 /// The lengths of the chains of leftover commands, in processed commands.
@@ -78,22 +78,16 @@ impl Engine {
         self.state.pending.len().saturating_sub(self.backlog.excess_count())
     }
 
-    /// The next leftover command in the order of the backlog, or, with `throttled_rest`, the next one that is not
-    /// throttled. Only the first [`LEFTOVERS_SEARCHED_MAX`] queues are searched. Commands of paused instances are skipped.
-    pub fn next_pending(&self, throttled_rest: bool) -> Option<Pending> {
+    /// The next leftover command in the order of the backlog, or, with `skips_throttled`, the next one that is not
+    /// throttled. Commands of paused instances are skipped.
+    pub fn next_pending(&self, skips_throttled: bool) -> Option<Pending> {
         if self.state.pending.is_empty() {
             return None;
         }
         if let Some(position) = self.backlog.unindexed(&self.state).next() {
             return Some(Pending { position, is_throttled: false });
         }
-        let heads = self.backlog.heads().take(LEFTOVERS_SEARCHED_MAX);
-        heads
-            .map(|(position, _)| Pending {
-                position,
-                is_throttled: self.chain_lengths.is_throttled(position),
-            })
-            .find(|pending| !(throttled_rest && pending.is_throttled))
+        self.backlog.next(skips_throttled)
     }
 
     /// The root process instance of a leftover command, if it is the command's turn. Indexes a limited number of the
@@ -103,8 +97,7 @@ impl Engine {
             let leftover = self.classify(unindexed);
             self.backlog.push(leftover);
         }
-        let mut heads = self.backlog.heads().take(LEFTOVERS_SEARCHED_MAX);
-        heads.find(|(head, _)| *head == position).map(|(_, root)| root)
+        self.backlog.root_with_turn(position)
     }
 
     /// Indexes the commands that the current entry leaves, unless older ones are still to be indexed.
@@ -121,7 +114,7 @@ impl Engine {
     fn classify(&self, position: i64) -> Leftover {
         let row: BytesRow<'_> = self.state.pending.row(&position).expect("an ordered key has a row");
         let (record, _) = RecordView::read(row.bytes).expect("pending commands are complete records");
-        Leftover::of(&self.state, &record)
+        Leftover::of(&self.state, &record, self.chain_lengths.is_throttled(position))
     }
 }
 
@@ -130,7 +123,7 @@ impl Engine {
 pub struct Pending {
     /// The position of the command in the log.
     pub position: i64,
-    /// Whether its instance has run for long without a wait state.
+    /// Whether its instance has run for long without a wait state, or the command was preempted.
     pub is_throttled: bool,
 }
 

@@ -55,6 +55,12 @@ impl Engine {
         self.memory_limits.free_bytes == 0
     }
 
+    /// Whether leftover commands wait for a commit. A small entry can remove large rows, which stay in the undo log
+    /// until then.
+    pub fn is_undo_log_full(&self) -> bool {
+        self.state.undo.unreleased_bytes() > self.memory_limits.instance_bytes_max / 2
+    }
+
     /// The memory of rows and indexes without the undo log, bytes.
     pub(super) fn table_bytes(&self) -> isize {
         (self.state.memory().used - self.state.undo.memory().used).cast_signed()

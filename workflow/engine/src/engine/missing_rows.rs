@@ -8,6 +8,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
+use tidemill_feel::budget::Preempted;
 use tidemill_record::{RecordView, SliceOut, records};
 
 use super::Engine;
@@ -51,7 +52,7 @@ impl Engine {
         })
     }
 
-    /// Processes an entry. If it misses a cold row, it has no record and leaves no trace but `self.missing`.
+    /// Processes an entry. If it misses a cold row or is preempted, it has no record and does not change the state.
     #[inline]
     pub(super) fn attempt(
         &mut self,
@@ -60,7 +61,7 @@ impl Engine {
         effects: &mut Effects,
         process: impl FnOnce(&mut Self, &mut SliceOut<'_>, &mut Effects) -> Processed,
     ) -> Processed {
-        if !self.state.undo.has_cold_rows() {
+        if !self.state.undo.has_cold_rows() && self.preemption.steps_max.is_none() {
             return process(self, out, effects);
         }
         assert!(self.missing.is_empty(), "missing rows are taken before the next entry");
@@ -77,16 +78,18 @@ impl Engine {
         match catch_unwind(AssertUnwindSafe(|| process(self, out, effects))) {
             Ok(processed) => processed,
             Err(panic) => match panic.downcast::<MissingRows>() {
-                Ok(missing) => self.abandon(&missing, &savepoint, out, effects),
+                Ok(missing) => self.abandon(Some(&missing), &savepoint, out, effects),
+                Err(panic) if panic.is::<Preempted>() => self.abandon(None, &savepoint, out, effects),
                 Err(panic) => resume_unwind(panic),
             },
         }
     }
 
+    /// Rolls the entry back. Without missing rows, it was preempted.
     #[cold]
     fn abandon(
         &mut self,
-        missing: &MissingRows,
+        missing: Option<&MissingRows>,
         savepoint: &EntrySavepoint,
         out: &mut SliceOut<'_>,
         effects: &mut Effects,
@@ -103,7 +106,11 @@ impl Engine {
         self.unprocessed_due = savepoint.unprocessed_due;
         (self.resend_at_ms, self.resend_from) = savepoint.resend;
         self.chain_lengths.abandon(savepoint.first_position, savepoint.resumed);
-        self.missing = self.rows_for_entry(missing, savepoint.resumed, out.bytes());
+        match (missing, savepoint.resumed) {
+            (Some(missing), resumed) => self.missing = self.rows_for_entry(missing, resumed, out.bytes()),
+            (None, Some(position)) => self.backlog.throttle(position),
+            (None, None) => self.preemption.has_abandoned = true,
+        }
         out.truncate(0);
         let first_position = self.next_position();
         Processed { record_count: 0, first_position, last_position: first_position - 1, timestamp: 0 }

@@ -8,6 +8,7 @@ mod due;
 mod leftovers;
 mod memory;
 mod missing_rows;
+mod preemption;
 mod push;
 mod query;
 mod replay;
@@ -34,6 +35,7 @@ use tidemill_record::print::check_value;
 use tidemill_record::{Malformed, RecordView, RejectionType, SliceOut};
 
 use self::counters::Counters;
+use self::preemption::{Abandons, Preemption};
 use crate::awaiting_clients::AwaitingClients;
 use crate::backlog::Backlog;
 use crate::buffers::Buffers;
@@ -127,6 +129,7 @@ pub struct Engine {
     decision_evaluator: DecisionEvaluator,
     /// The reading of the evaluation budget when the current entry began.
     entry_start: Reading,
+    preemption: Preemption,
     document_order: DocumentOrder,
     /// A copy of the current command. The log buffer changes while it is processed.
     current: Vec<u8>,
@@ -172,6 +175,7 @@ impl Engine {
             evaluator: Evaluator::new(),
             decision_evaluator: DecisionEvaluator::new(),
             entry_start: Reading::now(),
+            preemption: Preemption::new(),
             document_order: DocumentOrder::default(),
             current: Vec::new(),
             target: None,
@@ -184,7 +188,8 @@ impl Engine {
     /// Processes a command and its follow-ups in one entry. `entry_index` has to increase with each call. `out` has to
     /// be empty and receives the records. The caller has to hold back `effects` until the entry is committed.
     ///
-    /// Without a record, the entry has missed cold rows: see [`Self::take_missing`].
+    /// Without a record, the entry has missed cold rows or was preempted: see [`Self::take_missing`] and
+    /// [`Self::take_preempted`].
     pub fn process(
         &mut self,
         entry_index: u64,
@@ -195,6 +200,9 @@ impl Engine {
     ) -> Processed {
         self.attempt(None, out, effects, |engine, out, effects| {
             let mut log = engine.begin_entry(entry_index, now_ms, out);
+            if command.request_id >= 0 {
+                engine.preemption.abandons = Abandons::Batch;
+            }
             engine.run_client_command(command, &mut log, effects);
             engine.end_entry(&log)
         })
@@ -241,6 +249,7 @@ impl Engine {
     ) -> Log<'b, 'm> {
         assert_eq!(out.bytes().len(), 0, "an entry starts with an empty output");
         self.entry_start = Reading::now();
+        self.preemption.abandons = Abandons::Nothing;
         self.streams.entry_begins();
         self.awaiting.entry_begins();
         self.state.begin_entry(entry_index);
@@ -330,6 +339,7 @@ impl Engine {
         self.current.extend_from_slice(row.bytes);
         self.state.pending.remove(&mut self.state.undo, &position);
         self.chain_lengths.resume(position);
+        self.preemption.abandons = Abandons::FirstCommand;
         self.earliest_timer_ms = log.timestamp.saturating_add(limits::AUTOMATIC_TIMER_MS_MIN);
         let (record, _) = RecordView::read(&self.current).expect("pending commands are complete records");
         (log.source_position, log.operation_reference) = (position, record.header.operation_reference);

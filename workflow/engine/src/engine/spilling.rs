@@ -114,7 +114,12 @@ impl Spilling<'_> {
 
     /// Whether the open snapshot has rows that its next slice will take.
     pub fn has_saved_rows(&self) -> bool {
-        self.0.saved_bytes() > 0
+        self.saved_bytes() > 0
+    }
+
+    /// The size of these rows, bytes.
+    pub fn saved_bytes(&self) -> usize {
+        self.0.saved_bytes()
     }
 
     /// The segment that the open snapshot waits for.

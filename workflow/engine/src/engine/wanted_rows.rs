@@ -13,8 +13,8 @@ use tidemill_record::{RecordType, RecordView, ValueType};
 
 use crate::command::Command;
 use crate::limits::{
-    BATCH_ITEMS_IN_SWEEP_MAX, CHILDREN_IN_TERMINATE_BATCH, DUE_IN_SWEEP_MAX, JOBS_IN_ACTIVATION_MAX,
-    RANGES_WANTED_SOFT, SCOPE_WALK_MAX, SCOPES_WANTED_MAX, SIGNALLED_PER_COMMAND_MAX,
+    BATCH_ITEMS_IN_SWEEP_MAX, BYTES_WANTED_SOFT, CHILDREN_IN_TERMINATE_BATCH, DUE_IN_SWEEP_MAX,
+    JOBS_IN_ACTIVATION_MAX, RANGES_WANTED_SOFT, SCOPE_WALK_MAX, SCOPES_WANTED_MAX, SIGNALLED_PER_COMMAND_MAX,
 };
 use crate::state::{ElementRow, JobRow, State, texts_hash};
 use crate::table::{KeyRange, WantedRows, text_hash_wide};
@@ -24,12 +24,14 @@ pub(super) struct Wanted<'s> {
     state: &'s State,
     ranges: BTreeSet<KeyRange>,
     rows: Vec<WantedRows>,
+    byte_count: usize,
 }
 
 impl<'s> Wanted<'s> {
     /// Of this state, more than these.
     pub fn with(state: &'s State, rows: Vec<WantedRows>) -> Self {
-        Self { state, ranges: rows.iter().map(WantedRows::range).collect(), rows }
+        let byte_count = rows.iter().map(WantedRows::byte_count).sum();
+        Self { state, ranges: rows.iter().map(WantedRows::range).collect(), rows, byte_count }
     }
 
     /// Of this state, with the rows of a range that is missing.
@@ -48,12 +50,15 @@ impl<'s> Wanted<'s> {
 
     /// Whether these are enough for now.
     pub fn is_full(&self) -> bool {
-        self.rows.len() >= RANGES_WANTED_SOFT
+        self.rows.len() >= RANGES_WANTED_SOFT || self.byte_count >= BYTES_WANTED_SOFT
     }
 
     fn add_range(&mut self, range: KeyRange) {
-        if self.ranges.insert(range) {
-            self.rows.extend(self.state.undo.cold_rows_of(range));
+        if self.byte_count < BYTES_WANTED_SOFT && self.ranges.insert(range) {
+            for rows in self.state.undo.cold_rows_of(range) {
+                self.byte_count += rows.byte_count();
+                self.rows.push(rows);
+            }
         }
     }
 

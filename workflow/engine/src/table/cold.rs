@@ -74,6 +74,11 @@ pub struct WantedRows {
 }
 
 impl WantedRows {
+    /// Their size in the spill file, bytes.
+    pub fn byte_count(&self) -> usize {
+        self.length as usize
+    }
+
     /// The range of their keys.
     pub fn range(&self) -> KeyRange {
         self.range

@@ -4,6 +4,9 @@ use super::snapshot::SnapshotStep;
 use super::{AnyTable, BUCKET_COUNT, MemoryUse, TableDigest, TableId, Undo, UndoSavepoint};
 use std::sync::Arc;
 
+/// The size of saved rows above which their buffer is moved to the snapshot instead of copied, bytes.
+const MOVED_BYTES_MIN: usize = 1 << 20;
+
 /// The progress of the open snapshot.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SnapshotProgress {
@@ -138,7 +141,14 @@ pub trait Registry {
         if snapshot.entry_index.is_none() {
             return SnapshotStep::Dropped;
         }
-        out.append(&mut undo.saved);
+        if undo.saved.len() > MOVED_BYTES_MIN {
+            // A copy would need the memory twice, and both buffers would keep it.
+            let mut rows = std::mem::take(&mut undo.saved);
+            rows.splice(..0, out.iter().copied());
+            *out = rows;
+        } else {
+            out.append(&mut undo.saved);
+        }
         while let Some((id, _)) = Self::TABLES.get(self.parts_mut().1.table) {
             if !self.store_mut(*id).expect("declared").0.snapshot_slice(max_bytes, out) {
                 return SnapshotStep::More;

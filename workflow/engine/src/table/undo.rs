@@ -144,11 +144,16 @@ impl Undo {
         self.released_index = self.released_index.max(Some(entry_index));
     }
 
+    /// The size of the changes of uncommitted entries, bytes.
+    pub fn unreleased_bytes(&self) -> usize {
+        (self.end() - self.released) as usize
+    }
+
     /// The size of the logged changes and the allocated memory.
     pub fn memory(&self) -> MemoryUse {
         let buffers = self.staged.capacity() + self.saved.capacity() + self.change.bytes.capacity();
         MemoryUse {
-            used: (self.end() - self.released) as usize + self.saved.len() + self.cold.memory_bytes(),
+            used: self.unreleased_bytes() + self.saved.len() + self.cold.memory_bytes(),
             rows: 0,
             allocated: self.changes.capacity()
                 + buffers

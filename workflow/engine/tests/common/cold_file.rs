@@ -7,6 +7,8 @@ use tidemill_engine::table::{ColdBatch, ColdSearch, SearchFor, WantedRows};
 pub struct ColdFile {
     bytes: Vec<u8>,
     pub thawed_count: usize,
+    /// The most bytes that were loaded at once.
+    pub thawed_bytes_max: usize,
 }
 
 impl ColdFile {
@@ -28,6 +30,7 @@ impl ColdFile {
     }
 
     pub fn thaw(&mut self, engine: &mut Engine, rows: &[WantedRows]) {
+        self.thawed_bytes_max = self.thawed_bytes_max.max(rows.iter().map(WantedRows::byte_count).sum());
         let mut spilling = engine.spilling();
         for wanted in rows {
             let place = spilling.place_of(wanted);

@@ -1,0 +1,188 @@
+//! Keeps expensive work from delaying cheap commands.
+//!
+//! After about 10 ms of expensive entries, the leader pauses such work for as long as it took. During the pause the
+//! engine preempts each batch that turns out to be expensive. Preempted commands of clients wait in a multilevel
+//! feedback queue; preempted follow-up commands wait as throttled leftovers. Only the order of entries changes, so
+//! replicas know nothing of this.
+
+use std::collections::VecDeque;
+
+use tidemill_core::limits::LARGE_REQUESTS_BYTES_MAX;
+use tidemill_core::time::Now;
+use tidemill_engine::Command;
+use tidemill_engine::limits::{NS_PER_STEP, RECORD_BYTES_PER_STEP, STEPS_IN_BATCH_SOFT};
+use tidemill_record::ValueType;
+
+use crate::spill::WaitingCommand;
+use crate::{Partition, Refusal};
+
+/// The cost above which a batch is expensive, in evaluation steps: about 1 ms.
+const CHEAP_STEPS_MAX: u64 = 30_000;
+/// The cost limits of the queue's levels. A command that exceeds the first one moves to the second level.
+const LEVELS: [Option<u64>; 2] = [Some(STEPS_IN_BATCH_SOFT), None];
+/// The number of commands of the first level that go before one of the second. Together they cost less than it.
+const FIRST_LEVEL_SHARE: usize = 8;
+/// The longest pause, ns. A measured time may include a suspension of the process.
+const PAUSE_NS_MAX: u64 = 1_000_000_000;
+/// The bounds of the queue. Further commands are refused.
+const DEFERRED_COUNT_MAX: usize = 1_024;
+const DEFERRED_BYTES_MAX: usize = LARGE_REQUESTS_BYTES_MAX;
+/// A command that has waited this long is refused, so that it is not processed after its client has timed out, ns.
+const DEFERRED_NS_MAX: u64 = 5_000_000_000;
+
+const OVERLOADED: Refusal =
+    Refusal { message: "too many expensive commands are waiting; slow down and try again", transient: true };
+
+struct Deferred {
+    command: WaitingCommand,
+    expires_ns: u64,
+}
+
+/// A pause of expensive work that one partition has started. The other partitions of its shard have to join it.
+#[derive(Clone, Copy, Debug)]
+pub struct Pause {
+    since_ns: u64,
+    until_ns: u64,
+}
+
+/// The pause of expensive work, and the commands that wait for its end.
+#[derive(Default)]
+pub(crate) struct Fairness {
+    /// The cost of the expensive entries since the last pause, steps.
+    spent_steps: u64,
+    /// The end of the pause, monotonic ns. Only [`Self::advance`] ends it, so that new commands cannot overtake the queue.
+    paused_until_ns: Option<u64>,
+    /// The start of the shard's turn that caused the pause, until its duration is known.
+    unmeasured_since_ns: Option<u64>,
+    /// The pause that this partition has started, until the shard takes it.
+    started: Option<Pause>,
+    /// Whether throttled leftovers go before deferred commands. It changes with each pause.
+    pub(crate) prefers_leftovers: bool,
+    levels: [VecDeque<Deferred>; LEVELS.len()],
+    /// The commands that were taken from the first level since the last one of the second.
+    first_level_count: usize,
+    byte_count: usize,
+}
+
+impl Fairness {
+    pub(crate) fn is_paused(&self) -> bool {
+        self.paused_until_ns.is_some()
+    }
+
+    /// The cost limit for new work, steps.
+    pub(crate) fn steps_max(&self) -> Option<u64> {
+        self.paused_until_ns.map(|_| CHEAP_STEPS_MAX)
+    }
+
+    /// Accounts for an entry with these evaluation steps and bytes of records.
+    pub(crate) fn charge(&mut self, steps: u64, bytes: usize, now_ns: u64) {
+        let steps = steps + bytes as u64 / RECORD_BYTES_PER_STEP;
+        if steps <= CHEAP_STEPS_MAX || self.is_paused() {
+            return;
+        }
+        self.spent_steps += steps;
+        if self.spent_steps >= STEPS_IN_BATCH_SOFT {
+            let until_ns = now_ns + 2 * std::mem::take(&mut self.spent_steps) * NS_PER_STEP;
+            let pause = *self.started.insert(Pause { since_ns: now_ns, until_ns });
+            self.join(pause);
+            self.prefers_leftovers = !self.prefers_leftovers;
+        }
+    }
+
+    fn join(&mut self, pause: Pause) {
+        self.paused_until_ns = self.paused_until_ns.max(Some(pause.until_ns));
+        self.unmeasured_since_ns = Some(pause.since_ns);
+    }
+
+    /// Extends the pause if the work took longer than its steps suggest, or ends it.
+    pub(crate) fn advance(&mut self, now_ns: u64) {
+        let Some(mut until_ns) = self.paused_until_ns else { return };
+        if let Some(since_ns) = self.unmeasured_since_ns.take_if(|since_ns| *since_ns < now_ns) {
+            until_ns = until_ns.max(now_ns + (now_ns - since_ns).min(PAUSE_NS_MAX));
+        }
+        self.paused_until_ns = (now_ns < until_ns).then_some(until_ns);
+    }
+
+    /// When [`Self::advance`] has to be called, monotonic ns.
+    pub(crate) fn next_deadline_ns(&self) -> Option<u64> {
+        self.unmeasured_since_ns.map(|since_ns| since_ns + 1).or(self.paused_until_ns)
+    }
+
+    /// Whether a deferred command may be processed.
+    pub(crate) fn has_ready(&self) -> bool {
+        !self.is_paused() && self.levels.iter().any(|level| !level.is_empty())
+    }
+
+    fn push(&mut self, level: usize, deferred: Deferred) {
+        self.byte_count += deferred.command.command().value.len();
+        self.levels[level].push_back(deferred);
+    }
+
+    /// Takes the next command and its level. The first level has priority, but does not starve the second.
+    fn pop(&mut self) -> Option<(usize, Deferred)> {
+        let is_seconds_turn = self.first_level_count >= FIRST_LEVEL_SHARE && !self.levels[1].is_empty();
+        let level = usize::from(is_seconds_turn || self.levels[0].is_empty());
+        let deferred = self.levels[level].pop_front()?;
+        self.first_level_count = if level == 0 { self.first_level_count + 1 } else { 0 };
+        self.byte_count -= deferred.command.command().value.len();
+        Some((level, deferred))
+    }
+}
+
+impl Partition {
+    /// The pause that this partition has started since the last call.
+    #[inline]
+    pub fn take_new_pause(&mut self) -> Option<Pause> {
+        self.fairness.started.take()
+    }
+
+    /// Pauses expensive work, because another partition has used this thread for it.
+    pub fn join_pause(&mut self, pause: Pause) {
+        self.fairness.join(pause);
+    }
+
+    /// The cost limit for a new command. Job activations evaluate nothing, and are large by design.
+    pub(crate) fn steps_max_for(&self, command: &Command<'_>) -> Option<u64> {
+        self.fairness.steps_max().filter(|_| command.value_type != ValueType::JobBatch)
+    }
+
+    /// Queues a preempted command, or refuses it if the queue is full.
+    pub(crate) fn defer(&mut self, command: &Command<'_>, sent_ns: i64, now_ns: u64) {
+        let fairness = &mut self.fairness;
+        let count: usize = fairness.levels.iter().map(VecDeque::len).sum();
+        if count >= DEFERRED_COUNT_MAX || fairness.byte_count + command.value.len() > DEFERRED_BYTES_MAX {
+            return self.state.refuse_overloaded(command.request_id, OVERLOADED, self.log.committed());
+        }
+        let command = WaitingCommand::new(command, sent_ns);
+        fairness.push(0, Deferred { command, expires_ns: now_ns + DEFERRED_NS_MAX });
+    }
+
+    /// Processes deferred commands until the next pause.
+    pub(crate) fn run_deferred(&mut self, now: Now, scratch: &mut [u8]) {
+        while self.fairness.has_ready()
+            && self.has_room()
+            && self.unavailable().is_none()
+            && let Some((level, deferred)) = self.fairness.pop()
+        {
+            let (command, sent_ns) = (deferred.command.command(), deferred.command.sent_ns);
+            // Admission control has seen the command before it waited.
+            let expired = (now.monotonic_ns >= deferred.expires_ns).then_some(OVERLOADED);
+            if let Some(refusal) = expired.or_else(|| self.refusal(&command, now)) {
+                self.state.refuse_overloaded(command.request_id, refusal, self.log.committed());
+            } else if let Err(missing) = self.process_within(LEVELS[level], &command, now, sent_ns, scratch) {
+                self.postpone(&command, sent_ns, &missing);
+            } else if self.state.engine.take_preempted() {
+                // The attempt counts in full, even if its size has ended it before its steps.
+                self.fairness.charge(STEPS_IN_BATCH_SOFT, 0, now.monotonic_ns);
+                self.fairness.push(level + 1, deferred);
+            }
+        }
+    }
+
+    /// Refuses all deferred commands, because this replica stops processing. Clients can send them again.
+    pub(crate) fn refuse_deferred(&mut self) {
+        while let Some((_, deferred)) = self.fairness.pop() {
+            self.state.refuse_request(deferred.command.request_id, self.log.committed());
+        }
+    }
+}

@@ -1,0 +1,201 @@
+//! Expensive commands do not delay cheap ones. Work is measured in evaluation steps, and time is simulated.
+
+use tidemill_engine::Reading;
+use tidemill_engine::limits::NS_PER_STEP;
+use tidemill_record::frame::{FrameKind, RefusalFrame, encoded};
+use tidemill_record::value::{DeploymentResource, DeploymentValue, ProcessInstanceCreationValue, Value};
+use tidemill_record::{DeploymentIntent, ListBuffer, ProcessInstanceCreationIntent, ValueType};
+
+use super::cold_rows::partition;
+use super::world::World;
+
+/// Takes about this many steps, in a small fraction of the time that they stand for.
+const EXPENSIVE: &str = r#"{t: string join(for i in 1..1000 return "0123456789012345678901234567890123456789"),
+    r: some i in 1..700 satisfies contains(t, "x")}.r"#;
+const EXPENSIVE_STEPS: u64 = 900_000;
+const FOR_EACH: &str = r#"<multiInstanceLoopCharacteristics><extensionElements>
+    <z:loopCharacteristics inputCollection="=[1, 2, 3, 4]"/></extensionElements></multiInstanceLoopCharacteristics>"#;
+
+fn run_until(world: &mut World, is_done: impl Fn(&World) -> bool) {
+    for _ in 0..2_000 {
+        if is_done(world) {
+            return;
+        }
+        world.calm_round();
+    }
+    panic!("no progress: {:?}", world.describe());
+}
+
+fn submit(world: &mut World, value_type: ValueType, intent: tidemill_record::Intent, value: &[u8]) -> i64 {
+    run_until(world, |world| world.leader().is_some_and(|node| partition(world, node).has_room()));
+    let (leader, request) = (world.leader().expect("there is one"), world.next_request());
+    assert!(world.command(leader, value_type, intent, -1, value, request));
+    request
+}
+
+/// Deploys a process with one script task.
+fn deploy(world: &mut World, id: &str, expression: &str, content: &str) {
+    let text = format!(
+        r#"<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" xmlns:z="http://camunda.org/schema/zeebe/1.0"
+        targetNamespace="t"><process id="{id}" isExecutable="true"><startEvent id="s"/><scriptTask id="t">
+        <extensionElements><z:script expression='={expression}' resultVariable="r"/></extensionElements>{content}
+        </scriptTask><sequenceFlow id="f" sourceRef="s" targetRef="t"/></process></definitions>"#
+    );
+    let mut resources = ListBuffer::default();
+    resources.push(&DeploymentResource { resource_name: "p.bpmn", resource: text.as_bytes() });
+    let value = encoded(&DeploymentValue { resources: resources.as_list(), ..DeploymentValue::default() });
+    let request = submit(world, ValueType::Deployment, DeploymentIntent::Create.into(), &value);
+    world.heal();
+    assert!(world.clients.done.contains(&request), "{id} is deployed");
+}
+
+fn create(world: &mut World, id: &str) -> i64 {
+    let value = encoded(&ProcessInstanceCreationValue { bpmn_process_id: id, ..Default::default() });
+    submit(world, ValueType::ProcessInstanceCreation, ProcessInstanceCreationIntent::Create.into(), &value)
+}
+
+fn deployed(replica_count: usize) -> World {
+    let mut world = World::new(11, replica_count);
+    world.heal();
+    deploy(&mut world, "cheap", "1", "");
+    deploy(&mut world, "medium", "some i in 1..20000 satisfies i = 0", "");
+    deploy(&mut world, "expensive", EXPENSIVE, "");
+    deploy(&mut world, "each", EXPENSIVE, FOR_EACH);
+    world
+}
+
+/// The number of expensive expressions that are evaluated completely during `work`, if few others are evaluated.
+fn evaluations(world: &mut World, work: impl FnOnce(&mut World)) -> u64 {
+    let reading = Reading::now();
+    work(world);
+    (reading.steps_since() + EXPENSIVE_STEPS / 10) / EXPENSIVE_STEPS
+}
+
+/// Creates an instance that is expected to be refused.
+fn create_refused(world: &mut World) {
+    world.clients.questions.insert(world.clients.next + 1);
+    let request = create(world, "expensive");
+    world.clients.open.remove(&request);
+}
+
+fn refusal_codes(world: &World) -> Vec<i32> {
+    let refusals = world.clients.others.iter().filter(|(_, kind, _)| *kind == FrameKind::Refusal as u32);
+    refusals.map(|(_, _, bytes)| RefusalFrame::take(bytes).expect("a refusal").code).collect()
+}
+
+#[test]
+fn cheap_and_medium_commands_overtake_expensive_ones() {
+    let mut world = deployed(3);
+    let mut expensive = Vec::new();
+    let count =
+        evaluations(&mut world, |world| expensive.extend((0..16).map(|_| create(world, "expensive"))));
+    assert_eq!(count, 1, "all but the first are preempted");
+    let cheap = create(&mut world, "cheap");
+    let done = |world: &World| expensive.iter().filter(|it| world.clients.done.contains(it)).count();
+    run_until(&mut world, |world| world.clients.done.contains(&cheap));
+    assert!(done(&world) <= 2, "{} went first", done(&world));
+    let medium = create(&mut world, "medium");
+    run_until(&mut world, |world| world.clients.done.contains(&medium));
+    assert!(done(&world) <= 4, "{} went first", done(&world));
+    world.heal();
+    assert_eq!(done(&world), expensive.len());
+    assert!((0..3).all(|node| partition(&world, node).engine().state().elements.is_empty()), "no incident");
+}
+
+#[test]
+fn expensive_follow_ups_pause_for_their_estimated_or_measured_duration() {
+    let mut world = deployed(1);
+    let mut turns_after = |ns: u64, first: fn(&mut World)| {
+        evaluations(&mut world, |world| {
+            first(world);
+            world.now_ns += ns;
+            (0..10).for_each(|_| world.turn(0));
+        })
+    };
+    let estimate_ns = EXPENSIVE_STEPS * NS_PER_STEP;
+    assert_eq!(turns_after(1, |world| _ = create(world, "each")), 1);
+    assert_eq!(turns_after(estimate_ns, |_| ()), 0);
+    assert_eq!(turns_after(2 * estimate_ns, |_| ()), 1);
+    // The next turn begins late, so the evaluation has taken this long.
+    assert_eq!(turns_after(10 * estimate_ns, |_| ()), 0);
+    assert_eq!(turns_after(9 * estimate_ns, |_| ()), 0);
+    assert_eq!(turns_after(2 * estimate_ns, |_| ()), 1);
+}
+
+#[test]
+fn a_partition_joins_the_pause_of_another_one() {
+    let [mut first, mut second] = [1; 2].map(deployed);
+    second.now_ns = first.now_ns;
+    create(&mut first, "expensive");
+    let pause = first.replicas[0].partition.as_mut().expect("it runs").take_new_pause();
+    second.replicas[0].partition.as_mut().expect("it runs").join_pause(pause.expect("it has started one"));
+    assert_eq!(evaluations(&mut second, |world| _ = create(world, "expensive")), 0);
+    assert_eq!(evaluations(&mut second, World::heal), 1);
+}
+
+#[test]
+fn a_new_leader_pauses_between_the_expensive_leftovers_that_it_finds() {
+    let mut world = deployed(1);
+    create(&mut world, "each");
+    run_until(&mut world, |world| world.clients.open.is_empty());
+    let count = evaluations(&mut world, |world| {
+        world.crash(0);
+        world.start(0);
+    });
+    assert_eq!(count, 0, "a replay evaluates nothing");
+    assert!(partition(&world, 0).engine().has_pending());
+    assert_eq!(evaluations(&mut world, |world| (0..50).for_each(|_| world.turn(0))), 1);
+    run_until(&mut world, |world| partition(world, 0).engine().state().elements.is_empty());
+}
+
+#[test]
+fn deferred_commands_are_refused_when_the_queue_is_full_they_expire_or_the_broker_stops() {
+    const RESOURCE_EXHAUSTED: i32 = 8;
+    const UNAVAILABLE: i32 = 14;
+    let mut world = deployed(1);
+    create(&mut world, "expensive");
+    (0..1_025).for_each(|_| create_refused(&mut world));
+    (0..10).for_each(|_| world.turn(0));
+    assert_eq!(refusal_codes(&world), [RESOURCE_EXHAUSTED]);
+    for _ in 0..2 {
+        world.now_ns += 5_000_000_000;
+        (0..10).for_each(|_| world.turn(0));
+    }
+    assert_eq!(refusal_codes(&world), [RESOURCE_EXHAUSTED; 1_025]);
+    world.clients.others.clear();
+    create(&mut world, "expensive");
+    create_refused(&mut world);
+    world.replicas[0].partition.as_mut().expect("it runs").prepare_stop();
+    world.heal();
+    assert_eq!(refusal_codes(&world), [UNAVAILABLE]);
+}
+
+#[test]
+fn a_follower_that_catches_up_compiles_one_large_model_at_a_time() {
+    const MODEL_BYTES: usize = 310_000;
+    let mut world = deployed(3);
+    let ids = ["a", "b", "c", "d", "e"];
+    ids.iter().for_each(|id| deploy(&mut world, id, "1", &" ".repeat(MODEL_BYTES)));
+    let leader = world.leader().expect("there is one");
+    let follower = (leader + 1) % 3;
+    world.isolated = Some(follower);
+    ids.iter().for_each(|id| _ = create(&mut world, id));
+    run_until(&mut world, |world| world.clients.open.is_empty());
+    world.isolated = None;
+    let mut counts = Vec::new();
+    let mut count = |world: &mut World, node: usize, work: &dyn Fn(&mut World)| {
+        let reading = Reading::now();
+        work(world);
+        counts.extend((node == follower).then(|| reading.steps_since() as usize / MODEL_BYTES));
+    };
+    for _ in 0..100 {
+        world.tick(leader);
+        (0..3).for_each(|node| count(&mut world, node, &|world| world.turn(node)));
+        while !world.bag.is_empty() {
+            let node = world.bag[0].to.get() as usize - 1;
+            count(&mut world, node, &|world| world.deliver(0, false));
+        }
+    }
+    counts.retain(|count| *count > 0);
+    assert_eq!(counts, [1; 5]);
+}
