@@ -13,6 +13,14 @@ pub const XML_ATTRIBUTES_MAX: usize = 256;
 pub const SCOPE_DEPTH_MAX: usize = 64;
 /// The maximal number of elements in a process, including sequence flows and multi-instance bodies.
 pub const PROCESS_ELEMENTS_MAX: usize = 100_000;
+/// The steps that an XML element is charged to a deployment's budget, for parsing and validating it.
+pub const XML_NODE_STEPS: usize = 15;
+/// The memory that an XML element is charged to a deployment's budget, bytes.
+pub const XML_NODE_BYTES: usize = 256;
+/// The same for an attribute.
+pub const XML_ATTRIBUTE_BYTES: usize = 96;
+/// The same for an element of a process. It covers the element's compiled form in the engine.
+pub const PROCESS_ELEMENT_BYTES: usize = 3_000;
 /// The maximal number of processes in a resource.
 pub const PROCESSES_MAX: usize = 1_000;
 /// The maximal number of violations that are reported for a resource.

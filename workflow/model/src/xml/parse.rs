@@ -4,11 +4,14 @@ use super::error::{SECOND_ROOT, UNFINISHED, wording};
 use super::position::Lines;
 use super::{Document, Namespace, Node, NodeId, XmlError, attributes, is_xml_char};
 use crate::encoding;
-use crate::limits::{RESOURCE_BYTES_MAX, XML_DEPTH_MAX, XML_NODES_MAX};
+use crate::limits::{
+    RESOURCE_BYTES_MAX, XML_ATTRIBUTE_BYTES, XML_DEPTH_MAX, XML_NODE_BYTES, XML_NODE_STEPS, XML_NODES_MAX,
+};
 use quick_xml::events::{BytesRef, BytesStart, Event};
 use quick_xml::name::ResolveResult;
 use quick_xml::reader::NsReader;
 use std::collections::HashSet;
+use tidemill_feel::budget;
 
 const DOCTYPE: &str = "DOCTYPE is disallowed when the feature \
     \"http://apache.org/xml/features/disallow-doctype-decl\" set to true.";
@@ -141,6 +144,8 @@ impl Builder<'_> {
             line: self.lines.line(reader.buffer_position() as usize),
             end_line: None,
         };
+        budget::spend(XML_NODE_STEPS);
+        budget::allocate(XML_NODE_BYTES + node.attributes.len() * XML_ATTRIBUTE_BYTES);
         if let (ResolveResult::Bound(uri), None) = (&resolved, node.parent) {
             self.root_uri = uri.as_ref().into();
         }

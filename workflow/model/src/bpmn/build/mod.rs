@@ -10,10 +10,11 @@ mod user_task;
 
 use super::Model;
 use crate::graph::{Element, ElementIndex, ElementType, Process};
-use crate::limits::{PROCESS_ELEMENTS_MAX, PROCESSES_MAX, SCOPE_DEPTH_MAX};
+use crate::limits::{PROCESS_ELEMENT_BYTES, PROCESS_ELEMENTS_MAX, PROCESSES_MAX, SCOPE_DEPTH_MAX};
 use crate::violation::Violation;
 use crate::xml::NodeId;
 use std::collections::HashMap;
+use tidemill_feel::budget;
 
 /// Builds all processes of a model.
 ///
@@ -86,6 +87,7 @@ impl Builder<'_> {
         if usize::from(element.depth) > SCOPE_DEPTH_MAX {
             return Err(model.violation(node, format!("Scopes are nested deeper than {SCOPE_DEPTH_MAX}")));
         }
+        budget::allocate(PROCESS_ELEMENT_BYTES);
         self.elements.push(element);
         self.by_node.entry(node).or_insert(index);
         Ok(index)
