@@ -46,11 +46,13 @@ FOREVER = "some x in 1..1000000, y in 1..1000 satisfies null = is defined"
 # The names in budgets.txt of the expressions that take the most time or memory.
 WORST = [
     'matches("a", "(?i)\\\\p{Any}"',
+    "loop in loop",
+    "sort",
+    "five loops",
+    "distinct",
+    "regex quadratic plain",
     "many contexts",
-    "nested loops",
-    "powers",
-    "x / 7",
-    "string(now())",
+    "powers of a long number",
 ]
 
 
@@ -205,7 +207,7 @@ def largest(name: str, model: Callable[[str, int], str], use: Callable[[Client, 
     def prepare(client: Client) -> Request:
         size = RESOURCE_BYTES * 40_000 // len(model("m0", 40_000))
         while (result := client.deploy(name, model("m0", size)))[0] == 400 and "too complex" in result[1]:
-            size = size * 9 // 10
+            size = size * 17 // 20
         required(result)
         texts = [model(f"m{number}", size) for number in range(2)]
         required(client.deploy(name, texts[1]))
