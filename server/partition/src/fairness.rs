@@ -24,6 +24,8 @@ const LEVELS: [Option<u64>; 2] = [Some(STEPS_IN_BATCH_SOFT), None];
 const FIRST_LEVEL_SHARE: usize = 8;
 /// The longest pause, ns. A measured time may include a suspension of the process.
 const PAUSE_NS_MAX: u64 = 1_000_000_000;
+/// The time by which a pause is extended while eviction is behind, ns.
+const EVICTION_WAIT_NS: u64 = 2_000_000;
 /// The bounds of the queue. Further commands are refused.
 const DEFERRED_COUNT_MAX: usize = 1_024;
 const DEFERRED_BYTES_MAX: usize = LARGE_REQUESTS_BYTES_MAX;
@@ -54,6 +56,8 @@ pub(crate) struct Fairness {
     paused_until_ns: Option<u64>,
     /// The start of the shard's turn that caused the pause, until its duration is known.
     unmeasured_since_ns: Option<u64>,
+    /// The pause is not extended for eviction after this time, monotonic ns.
+    extensible_until_ns: u64,
     /// The pause that this partition has started, until the shard takes it.
     started: Option<Pause>,
     /// Whether throttled leftovers go before deferred commands. It changes with each pause.
@@ -92,13 +96,18 @@ impl Fairness {
     fn join(&mut self, pause: Pause) {
         self.paused_until_ns = self.paused_until_ns.max(Some(pause.until_ns));
         self.unmeasured_since_ns = Some(pause.since_ns);
+        self.extensible_until_ns = pause.since_ns + PAUSE_NS_MAX;
     }
 
-    /// Extends the pause if the work took longer than its steps suggest, or ends it.
-    pub(crate) fn advance(&mut self, now_ns: u64) {
+    /// Extends the pause if the work took longer than its steps suggest, or if rows are written faster than they are
+    /// evicted. Ends it when it is over.
+    pub(crate) fn advance(&mut self, is_eviction_behind: bool, now_ns: u64) {
         let Some(mut until_ns) = self.paused_until_ns else { return };
         if let Some(since_ns) = self.unmeasured_since_ns.take_if(|since_ns| *since_ns < now_ns) {
             until_ns = until_ns.max(now_ns + (now_ns - since_ns).min(PAUSE_NS_MAX));
+        }
+        if is_eviction_behind && (until_ns..self.extensible_until_ns).contains(&now_ns) {
+            until_ns = now_ns + EVICTION_WAIT_NS;
         }
         self.paused_until_ns = (now_ns < until_ns).then_some(until_ns);
     }
@@ -184,5 +193,23 @@ impl Partition {
         while let Some((_, deferred)) = self.fairness.pop() {
             self.state.refuse_request(deferred.command.request_id, self.log.committed());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pause_waits_for_eviction_for_a_limited_time() {
+        let end_ms = |evicted_at_ms: u64| {
+            let mut fairness = Fairness::default();
+            fairness.charge(0, 4_000_000, 0);
+            (1..2_000).find(|ms| {
+                fairness.advance(*ms < evicted_at_ms, ms * 1_000_000);
+                !fairness.is_paused()
+            })
+        };
+        assert_eq!([0, 100, u64::MAX].map(end_ms), [Some(32), Some(100), Some(1_000)]);
     }
 }

@@ -98,7 +98,7 @@ impl Partition {
     /// more at once.
     pub fn work(&mut self, now: Now, scratch: &mut [u8]) -> bool {
         let is_behind = self.catch_up() || self.consensus.waits_for_disk();
-        self.fairness.advance(now.monotonic_ns);
+        self.fairness.advance(self.spill.is_eviction_behind(), now.monotonic_ns);
         if !self.can_append() {
             return is_behind;
         }

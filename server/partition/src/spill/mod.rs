@@ -80,6 +80,7 @@ pub(crate) struct Spill {
     file: ColdFile,
     allowance: Allowance,
     backpressure: Backpressure,
+    is_eviction_behind: bool,
     copies: Copies,
     batch: ColdBatch,
     buffer: WriteBuffer,
@@ -108,6 +109,7 @@ impl Spill {
             helper,
             file: file.map_or(ColdFile::Absent, ColdFile::Open),
             backpressure: Backpressure::Off,
+            is_eviction_behind: false,
             copies: Copies::default(),
             batch: ColdBatch::default(),
             buffer: Arc::new(AlignedBuffer::new(BLOCK_BYTES)),
@@ -122,6 +124,11 @@ impl Spill {
 
     pub(crate) fn thawed_row_count(&self) -> u64 {
         self.thawed_row_count
+    }
+
+    /// Whether the rows in memory are above their hard limit, and eviction can reduce them.
+    pub(crate) fn is_eviction_behind(&self) -> bool {
+        self.is_eviction_behind
     }
 
     pub(crate) fn set_hot_bytes_max(&mut self, bytes: usize) {
@@ -187,6 +194,7 @@ impl Spill {
         }
         let is_over_limit = spilling.spillable_bytes() > self.allowance.hard_limit();
         let can_evict = now_ns >= self.not_before_ns && !self.is_disk_full;
+        self.is_eviction_behind = is_over_limit && can_evict;
         self.backpressure = self.backpressure.next(is_over_limit, can_evict, &self.waiting);
         if let ColdFile::Open(file) = &self.file {
             let has_room = spilling.saved_bytes() < SAVED_BYTES_SOFT;
