@@ -227,19 +227,27 @@ LARGE_TEXT = "x" * 500_000
 PAUSED_COUNT = 10
 
 
+def create_when_admitted(client: Client, process_id: str, **variables: object) -> str:
+    """Waits until the broker has memory for an instance. Returns its key."""
+    deadline = time.monotonic() + REQUEST_TIMEOUT_SECONDS
+    while (result := client.create(process_id, **variables))[0] == 503 and time.monotonic() < deadline:
+        time.sleep(BACKOFF_SECONDS)
+    return str(required(result)["processInstanceKey"])
+
+
 def cancellations(client: Client) -> Request:
     """Cancels instances that have outgrown their share of the memory, and whose rows have been spilled."""
     instances(CHILD, FAN_OUT)(client)
     keys = []
     for count in range(1, PAUSED_COUNT + 1):
+        keys.append(create_when_admitted(client, "p", text=LARGE_TEXT))
         deadline = time.monotonic() + REQUEST_TIMEOUT_SECONDS
-        while (result := client.create("p", text=LARGE_TEXT))[0] != 200 and time.monotonic() < deadline:
-            time.sleep(BACKOFF_SECONDS)
-        keys.append(required(result)["processInstanceKey"])
         while incident_count(client) < count:
             if time.monotonic() > deadline:
                 raise RuntimeError("the instance was not paused")
             time.sleep(BACKOFF_SECONDS)
+
+    create_when_admitted(client, "child")
 
     def request(number: int) -> int:
         if number < len(keys):
