@@ -25,13 +25,17 @@ pub fn prefer_huge_pages<T>(buffer: &Vec<T>) {
 /// Makes the allocator return freed blocks of at least `bytes` to the kernel at once, and keep at most twice as much at
 /// the end of each thread's heap, where [`release_free_memory`] does not reach. By default glibc raises both thresholds
 /// as it sees large blocks, up to 32 MiB and 64 MiB.
+///
+/// It also disables glibc's fast bins. Small blocks in them are not merged when they are freed, so a heap that was full of
+/// such blocks never shrinks.
 pub fn limit_retained_memory(bytes: usize) {
     #[cfg(all(target_env = "gnu", not(miri)))]
     if let Ok(trim_bytes) = libc::c_int::try_from(bytes.saturating_mul(2)) {
-        // SAFETY: both calls only set parameters of the allocator, under its lock. It ignores values out of range.
+        // SAFETY: the calls only set parameters of the allocator, under its lock. It ignores values out of range.
         unsafe {
             libc::mallopt(libc::M_MMAP_THRESHOLD, trim_bytes / 2);
             libc::mallopt(libc::M_TRIM_THRESHOLD, trim_bytes);
+            libc::mallopt(libc::M_MXFAST, 0);
         }
     }
     let _ = bytes;
