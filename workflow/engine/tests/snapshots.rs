@@ -1,6 +1,7 @@
 //! Snapshots that are read in slices while commands are processed, loaded, and completed with the rest of the log.
 
 use crate::common::harness::{Harness, config};
+use crate::common::paths::{file, path, task};
 use crate::common::random_commands::{FILES, step};
 use crate::common::random_numbers::Random;
 use tidemill_engine::table::SnapshotStep;
@@ -64,4 +65,21 @@ fn undoing_the_entry_of_a_snapshot_drops_it() {
     assert_eq!(harness.engine.snapshot_slice(100, &mut Vec::new()), SnapshotStep::Dropped);
     let (slices, _) = snapshot(&mut harness, &mut random, 1 << 20);
     assert!(!slices.is_empty(), "another one can follow");
+}
+
+#[test]
+fn large_rows_that_are_removed_during_a_snapshot_are_in_it() {
+    let mut harness = Harness::new();
+    harness.deploy_bytes(&[file("p", &[path("start a end"), task("a", "")])]);
+    let instance = harness.create("p", serde_json::json!({ "text": "x".repeat(2 << 20) }));
+    let (digest, index, mut rows) = (harness.engine.digest(), harness.entry_index, Vec::new());
+    harness.engine.begin_snapshot(index);
+    assert_eq!(harness.engine.snapshot_slice(1, &mut rows), SnapshotStep::More);
+    assert!((1..1 << 20).contains(&rows.len()), "the variable has not been read yet");
+    harness.cancel(instance);
+    while harness.engine.snapshot_slice(usize::MAX, &mut rows) == SnapshotStep::More {}
+    let (mut loaded, mut loader) = (Engine::new(config()), StateLoader::default());
+    loader.take(&rows).expect("own rows");
+    loaded.adopt(loader.finish().expect("own rows"), index);
+    assert_eq!(loaded.digest(), digest);
 }
