@@ -2,7 +2,7 @@
 
 use clap::Args;
 use serde_json::{Map, Value};
-use tidemill_gateway::proto::gateway::CancelProcessInstanceRequest;
+use tidemill_grpc::proto::gateway::CancelProcessInstanceRequest;
 
 use super::connection::{Connection, block_on};
 use super::{CliError, bulk, output};

@@ -6,9 +6,9 @@ use std::time::Duration;
 use clap::Args;
 use serde_json::Value;
 use tidemill_core::address::BrokerAddress;
-use tidemill_gateway::Client;
-use tidemill_gateway::call_options::{HINTS_METADATA, TOPIC_METADATA};
-use tidemill_gateway::proto::GatewayClient;
+use tidemill_grpc::Client;
+use tidemill_grpc::metadata::{HINTS_METADATA, TOPIC_METADATA};
+use tidemill_grpc::proto::GatewayClient;
 use tonic::metadata::MetadataValue;
 
 use super::CliError;
@@ -52,7 +52,7 @@ pub fn block_on<T>(work: impl Future<Output = Result<T, CliError>>) -> Result<T,
     runtime.map_err(|error| CliError::Other(format!("cannot start a runtime: {error}")))?.block_on(work)
 }
 
-/// Wraps a request so that the gateway adds hints for people to its errors; see `tidemill_gateway::call_options`.
+/// Wraps a request so that the gateway adds hints for people to its errors; see `tidemill_grpc::metadata`.
 pub fn with_hints<T>(request: T) -> tonic::Request<T> {
     let mut request = tonic::Request::new(request);
     request.metadata_mut().insert(HINTS_METADATA, MetadataValue::from_static("true"));

@@ -2,10 +2,8 @@
 
 use clap::Args;
 use serde_json::{Value, json};
-use tidemill_gateway::call_options::INSTANCE_METADATA;
-use tidemill_gateway::proto::gateway::{
-    CreateProcessInstanceRequest, CreateProcessInstanceWithResultRequest,
-};
+use tidemill_grpc::metadata::INSTANCE_METADATA;
+use tidemill_grpc::proto::gateway::{CreateProcessInstanceRequest, CreateProcessInstanceWithResultRequest};
 use tonic::{Code, Status};
 
 use super::connection::{Connection, block_on, with_hints};

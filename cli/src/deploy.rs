@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde_json::{Value, json};
-use tidemill_gateway::proto::gateway::deployment::Metadata;
-use tidemill_gateway::proto::gateway::{DeployResourceRequest, DeployResourceResponse, Resource};
+use tidemill_grpc::proto::gateway::deployment::Metadata;
+use tidemill_grpc::proto::gateway::{DeployResourceRequest, DeployResourceResponse, Resource};
 
 use super::connection::{Connection, block_on};
 use super::{CliError, output};
@@ -113,7 +113,7 @@ fn rows(deployed: &Value) -> Vec<Vec<String>> {
 
 #[cfg(test)]
 mod tests {
-    use tidemill_gateway::proto::gateway::{
+    use tidemill_grpc::proto::gateway::{
         DecisionMetadata, DecisionRequirementsMetadata, Deployment, ProcessMetadata,
     };
 

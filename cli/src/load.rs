@@ -3,7 +3,7 @@
 use clap::Args;
 use tidemill_core::address::BrokerAddress;
 use tidemill_core::exit::ExitCode;
-use tidemill_gateway::InTopic;
+use tidemill_grpc::InTopic;
 use tidemill_tools::load::{Connector, LoadOptions, run as run_load};
 use tonic::transport::Endpoint;
 

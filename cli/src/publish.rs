@@ -2,8 +2,8 @@
 
 use clap::Args;
 use serde_json::json;
-use tidemill_gateway::call_options::UNKNOWN_NAME_METADATA;
-use tidemill_gateway::proto::gateway::PublishMessageRequest;
+use tidemill_grpc::metadata::UNKNOWN_NAME_METADATA;
+use tidemill_grpc::proto::gateway::PublishMessageRequest;
 
 use super::connection::{Connection, block_on, with_hints};
 use super::{CliError, output, variables};

@@ -1,9 +1,7 @@
 //! `tidemill resolve`: resolves an incident, optionally after changing the job's retries or the variables.
 
 use clap::Args;
-use tidemill_gateway::proto::gateway::{
-    ResolveIncidentRequest, SetVariablesRequest, UpdateJobRetriesRequest,
-};
+use tidemill_grpc::proto::gateway::{ResolveIncidentRequest, SetVariablesRequest, UpdateJobRetriesRequest};
 
 use super::connection::{Connection, block_on};
 use super::{CliError, output, variables};

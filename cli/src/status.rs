@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use serde_json::{Value, json};
 use tidemill_cluster::DEFAULT_TOPIC;
-use tidemill_gateway::call_options::{NEXT_TOPIC_METADATA, TOPIC_METADATA};
-use tidemill_gateway::proto::gateway::partition::{PartitionBrokerHealth, PartitionBrokerRole};
-use tidemill_gateway::proto::gateway::{TopologyRequest, TopologyResponse};
+use tidemill_grpc::metadata::{NEXT_TOPIC_METADATA, TOPIC_METADATA};
+use tidemill_grpc::proto::gateway::partition::{PartitionBrokerHealth, PartitionBrokerRole};
+use tidemill_grpc::proto::gateway::{TopologyRequest, TopologyResponse};
 
 use super::connection::{Connection, block_on, with_hints};
 use super::{CliError, output};

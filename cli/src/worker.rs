@@ -2,9 +2,9 @@
 
 use clap::{Args, ValueEnum};
 use serde_json::json;
-use tidemill_gateway::Client;
-use tidemill_gateway::call_options::UNKNOWN_NAME_METADATA;
-use tidemill_gateway::proto::gateway::{
+use tidemill_grpc::Client;
+use tidemill_grpc::metadata::UNKNOWN_NAME_METADATA;
+use tidemill_grpc::proto::gateway::{
     ActivateJobsRequest, ActivatedJob, CompleteJobRequest, FailJobRequest, ThrowErrorRequest,
 };
 

@@ -89,7 +89,7 @@ pub const OPEN_REQUEST_COUNT_MAX: usize = 65_536;
 pub const CLIENT_CONNECTION_COUNT_MAX: usize = 16_384;
 /// Connections to one address of the HTTP endpoint. A lower limit on open files reduces it.
 pub const HTTP_CONNECTION_COUNT_MAX: usize = 16_384;
-/// Total bytes of HTTP request bodies that have been received only in part.
+/// Total bytes of HTTP request bodies, each from its first byte to its response.
 pub const RECEIVED_BYTES_MAX: usize = 256 * MIB;
 /// Frames that wait in an outbox while their ring is full.
 pub const OUTBOX_FRAME_COUNT_MAX: usize = 16_384;

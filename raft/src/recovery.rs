@@ -191,15 +191,6 @@ impl Raft {
         }
     }
 
-    /// The operator takes the log as it is, though entries that were acknowledged may be lost. Returns up to
-    /// where.
-    pub fn dismiss_suspect_tail(&mut self) -> Option<Index> {
-        let last = self.recovery.suspect_tail.take()?.last_index;
-        self.output.alarms.push(Alarm::SuspectTailDismissed { last });
-        self.settle();
-        Some(last)
-    }
-
     /// Asks the others for lost entries, instead of an election, which this replica must not start.
     pub(crate) fn query_suspect_tail(&mut self) {
         let Some(suspect_tail) = self.recovery.suspect_tail else { return };

@@ -17,7 +17,6 @@ use tidemill_core::ids::Index;
 
 use crate::entry::{EntryId, EntryMeta};
 use crate::ids::{Chain, NodeId};
-use crate::limits::DAMAGE_COUNT_MAX;
 use crate::message::{Append, Body};
 use crate::options::{Damage, SuspectTail};
 use crate::output::{LogOperation, Role};
@@ -27,22 +26,6 @@ use crate::raft::Raft;
 const REQUESTS_OF_EACH_MAX: usize = 4;
 
 impl Raft {
-    /// The driver has found entries that cannot be read any more. `false` when there are too many ranges, or the end of
-    /// the log is among them: the replica has to start again, with that end as a suspect tail.
-    pub fn damage_found(&mut self, damage: Damage) -> bool {
-        let sound = damage.first <= damage.last && damage.first > self.log.base().index;
-        assert!(sound, "a range of the log");
-        if self.recovery.damages.len() == DAMAGE_COUNT_MAX || damage.last >= self.log.last() {
-            return false;
-        }
-        if self.recovery.damages.iter().any(|known| known.first <= damage.last && damage.first <= known.last)
-        {
-            return true;
-        }
-        self.recovery.damages.push(damage);
-        true
-    }
-
     /// Ranges that are not repaired yet.
     pub fn damages(&self) -> &[Damage] {
         &self.recovery.damages

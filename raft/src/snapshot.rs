@@ -278,15 +278,6 @@ impl Raft {
         }
     }
 
-    /// A part of a snapshot survived a restart: its sender need not start again.
-    pub fn resume_snapshot(&mut self, last_included: EntryId, total: u64, received: u64) {
-        assert!(received < total, "a complete one is installed");
-        if self.lacks_entries_up_to(last_included.index) {
-            self.incoming =
-                Some(Incoming { last_included, total, received, installing: false, quiet_ticks: 0 });
-        }
-    }
-
     /// The snapshot is durable and applied, with `configuration` as of its last entry. The journal goes on with what
     /// it had behind it, if [`Raft::continues_after`] said so, and begins anew otherwise.
     pub fn snapshot_installed(&mut self, last_included: EntryId, configuration: &Configuration) {

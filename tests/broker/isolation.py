@@ -95,10 +95,10 @@ KEY_FIELDS = {
     "variables": "variableKey",
 }
 # Segments whose placeholders name nothing that a tenant or a process owns.
-UNOWNED = "ad-hoc-activities backupRuntime backups console documents global global-task-listeners loggers sinks".split()
+UNOWNED = "ad-hoc-activities backupRuntime backups clients console documents global global-task-listeners loggers sinks".split()
 # Reading routes whose responses have no names or values of users, so that not even the administrator gets a marker.
 WITHOUT_DATA = re.compile(
-    r"/|/console/.*|(/actuator)?/health.*|/stages|/sinks|/backups|/query/digest"
+    r"/|/console/.*|(/actuator)?/health.*|/operations|/stages|/sinks|/backups|/query/digest"
     r"|/actuator/(partitions|loggers|backup|clock).*|/v2/jobs/statistics/(global|time-series)"
     r"|/v2/(status|license|openapi.json|topology|authentication/.*|system/configuration|resources/{key}.*)"
 )
@@ -110,20 +110,22 @@ class Rule:
     method: str
     path: str
     permission: str
+    is_public: bool
 
     def is_read(self):
-        return self.method == "GET" or self.permission.endswith("Read") or self.path.endswith("/search")
+        return self.method == "GET" or self.permission.endswith(":read") or self.path.endswith("/search")
 
 
-def read_table():
-    """The routes and the RPCs of the permission table. The broker refuses everything else."""
-    source = (ROOT / "server/identity/src/table.rs").read_text()
-    source = source[source.index("pub const RPCS") : source.index("static BY_RPC")]
-    found = re.findall(r'\b(?:route|rpc|login|open)\(\s*(?:"(\w+)",\s*)?"(/[^"]*)"(?:,\s*(\w+))?', source)
-    expect(len(found) == source.count('"/'), "the table has entries that this test cannot read")
-    rules = [Rule(method or "POST", path, permission) for method, path, permission in found]
-    rpcs = [rule for rule in rules if re.match(r"/\w+(\.\w+)+/", rule.path)]
-    return [rule for rule in rules if rule not in rpcs], [rule.path for rule in rpcs]
+def read_table(world):
+    """The routes and the RPCs of the permission table, which the broker derives from their declarations."""
+    status, text = world.request("root", "GET", "/operations")
+    expect(status == 200, text)
+    table = json.loads(text.split("\n\n", 1)[1])
+    rules = [
+        Rule(route["method"], re.sub(r"{\w*Key}", "{key}", route["path"]), route["permission"] or "", route["isPublic"])
+        for route in table["routes"]
+    ]
+    return rules, [rpc["path"] for rpc in table["rpcs"]]
 
 
 def definitions(process_id, body, outside=""):
@@ -212,7 +214,7 @@ class World:
         self.broker = broker
         self.connection = http.client.HTTPConnection(broker.http, timeout=PATIENCE_SECONDS)
         self.channel = grpc.insecure_channel(broker.grpc)
-        self.routes, self.rpcs = read_table()
+        self.routes, self.rpcs = read_table(self)
         self.keys = {"forms": [], "resources": []}
         self.streams = []
 
@@ -319,9 +321,7 @@ class World:
         """The rule's path with every combination of known keys."""
         choices, segments = [], rule.path.split("/")
         for before, segment in zip(["", *segments], segments):
-            if segment == "{members}":
-                choices.append(["users", "clients", "groups", "roles", "mapping-rules"])
-            elif not segment.startswith("{"):
+            if not segment.startswith("{"):
                 choices.append([segment])
             elif before in UNOWNED or before.startswith("{"):
                 choices.append(["1"])
@@ -330,7 +330,7 @@ class World:
                 choices.append([key.replace("<", "%3C").replace(">", "%3E") for key in self.keys[before]])
         paths = ["/".join(choice) for choice in itertools.product(*choices)]
         # Routes for administrators refuse the caller before they look at a key.
-        if rule.permission == "SystemChange":
+        if rule.permission == "system:change":
             return paths[:1]
         # The audit log would show users the marker that they have put into a path themselves.
         return paths if rule.is_read() else [path for path in paths if TENANT not in path]
@@ -467,8 +467,17 @@ def table_is_complete(world):
                 shape(rule.path).replace("{}", "[^/]+") for rule in world.routes if rule.method == method.upper()
             ]
             expect(any(re.fullmatch(pattern, shape(path)) for pattern in patterns), f"{method} {path} is missing")
-    declared = re.findall(r"rpc (\w+)", (ROOT / "server/gateway/proto/gateway.proto").read_text())
+    declared = re.findall(r"rpc (\w+)", (ROOT / "server/api/grpc/proto/gateway.proto").read_text())
     expect(declared and {SERVICE + name for name in declared} <= set(world.rpcs), f"{declared}")
+
+
+@suite.check("only probes and the console are public, and changes of the cluster need system:change")
+def table_is_narrow(world):
+    public = r"/|/console/.*|(/actuator)?/health.*|/v2/(status|license)"
+    others = [rule for rule in world.routes if rule.is_public and not re.fullmatch(public, rule.path)]
+    expect(not others, f"{others}")
+    changes = [rule for rule in world.routes if rule.method != "GET" and re.match("/(cluster|actuator|sinks)/", rule.path)]
+    expect(len(changes) > 10 and all(rule.permission == "system:change" for rule in changes), f"{changes}")
 
 
 @suite.check("the administrator receives a marker from every route that has data")
@@ -589,7 +598,8 @@ class AuthenticatedBroker(Broker):
         return super().environment() | {"TIDEMILL_USER": "root", "TIDEMILL_PASSWORD": PASSWORD}
 
 
-def main():
+def run(suite):
+    """Runs the checks of a suite in a world with planted markers."""
     with tempfile.TemporaryDirectory(prefix="tidemill-isolation-") as directory:
         users = pathlib.Path(directory) / "users.toml"
         command = [TIDEMILL, "user", "add", "root", "--role", "admin", "--password-stdin", "--users-file", users]
@@ -607,4 +617,4 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(run(suite))

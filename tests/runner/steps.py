@@ -106,7 +106,7 @@ def broker_suites() -> Iterator[Step]:
             yield suite(f"{name}/{io}", f"broker/{name}.py", "--io", io)
         yield suite(f"crash/{io}", "broker/crash.py", "--io", io, "--rounds", "3")
     yield suite("parallel", "broker/parallel.py", cores=0.6)
-    for name in ("verbs", "dashboards", "batches", "selection", "isolation", "memory"):
+    for name in ("verbs", "dashboards", "batches", "selection", "search_filters", "isolation", "memory"):
         yield suite(name, f"broker/{name}.py")
     yield suite("cluster/health", "cluster/health.py", needs=["root"])
     yield suite("cluster/slow-links", "cluster/slow_links.py", needs=["curl", "openssl", "ip", "unshare"])

@@ -2,9 +2,9 @@
 
 use prost::Message;
 use tidemill_bench::report::{Load, Row};
-use tidemill_gateway::proto::GatewayClient;
-use tidemill_gateway::proto::gateway::TopologyRequest;
-use tidemill_gateway::{Client, MESSAGE_HEAD_BYTES};
+use tidemill_grpc::proto::GatewayClient;
+use tidemill_grpc::proto::gateway::TopologyRequest;
+use tidemill_grpc::{Client, GRPC_PREFIX_BYTES};
 
 use super::bare_server::Answer;
 use super::beside_bare::Comparison;
@@ -26,7 +26,7 @@ fn ask(broker: &Measured, load: Load, seconds: f64) -> Result<Row, CliError> {
         let mut client = client(broker).await?;
         let refused = || CliError::refused("the broker refused a call");
         let answer = client.topology(TopologyRequest {}).await.map_err(refused())?;
-        let bytes = 2 * MESSAGE_HEAD_BYTES + answer.get_ref().encoded_len();
+        let bytes = 2 * GRPC_PREFIX_BYTES + answer.get_ref().encoded_len();
         let operation = move || {
             let mut client = client.clone();
             async move { client.topology(TopologyRequest {}).await.map(drop) }

@@ -4,10 +4,11 @@
 use tidemill_core::limits::FRAME_BYTES_MAX;
 use tidemill_core::ring::{Consumer, Producer, ring};
 use tidemill_core::wake::{Sleeper, waker};
-use tidemill_gateway::ShardLink;
-use tidemill_gateway::proto::gateway::CreateProcessInstanceRequest;
-use tidemill_gateway::rpc::Reply;
-use tidemill_gateway::simulated::{CallResult, ClientCall, SimulatedConfig, SimulatedGateway};
+use tidemill_dispatch::ShardLink;
+use tidemill_dispatch::simulated::Reply;
+use tidemill_dispatch::simulated::{CallResult, SimulatedConfig, SimulatedGateway};
+use tidemill_grpc::proto::gateway::CreateProcessInstanceRequest;
+use tidemill_grpc::requests;
 use tidemill_record::frame::{AnswerFrame, CommandFrame, FrameKind, encoded};
 use tidemill_record::value::{ProcessInstanceCreationValue, Value};
 use tidemill_record::{Intent, ProcessInstanceCreationIntent, ValueType};
@@ -74,14 +75,22 @@ pub fn walk(count: u64) {
         process_instance_key: key,
         ..Default::default()
     };
-    let (created, mut told) = (encoded(&created), Vec::new());
+    let (created, mut results) = (encoded(&created), Vec::new());
     for number in 0..count {
         let now_ns = number * NS_PER_CALL;
-        gateway.ask(ClientCall::Create(request.clone()), now_ns).expect("the partition is there");
+        gateway
+            .start_call(requests::create(request.clone()).expect("it is valid").into(), now_ns)
+            .expect("the partition is there");
         shard.answer(key, &created);
-        gateway.turn(now_ns, &mut told);
-        let Some((_, CallResult::Reply(reply))) = told.pop() else { panic!("no answer came") };
-        assert!(matches!(*reply, Reply::Create(ref created) if created.process_instance_key == key));
+        gateway.turn(now_ns, &mut results);
+        let Some((_, CallResult::Reply(Reply::Event(event)))) = results.pop() else {
+            panic!("no response came")
+        };
+        assert!(
+            event
+                .value()
+                .is_ok_and(|created: ProcessInstanceCreationValue<'_>| created.process_instance_key == key)
+        );
     }
 }
 

@@ -13,7 +13,7 @@ use clap::Args;
 use oauth2::Scope;
 use serde::Deserialize;
 use tidemill_core::address::BrokerAddress;
-use tidemill_gateway::{Authorization, InTopic};
+use tidemill_grpc::{Authorization, InTopic};
 use tidemill_identity::oidc::{Endpoints, HttpClient, OAuthClient, OAuthError};
 
 use super::stored;

@@ -109,11 +109,6 @@ impl<A: ShardApp> Shard<A> {
         &mut self.app
     }
 
-    /// The shard's `Io`, between turns.
-    pub fn io_mut(&mut self) -> &mut dyn Io {
-        &mut *self.io
-    }
-
     fn work(&mut self, now: Now) -> Result<Next, Fatal> {
         self.take_frames(now)?;
         self.fire_timers(now)?;

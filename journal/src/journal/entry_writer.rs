@@ -73,12 +73,6 @@ impl<'a> EntryWriter<'a> {
         Some(&mut self.batch().memory()[start..end])
     }
 
-    /// The records written so far, for changes in place.
-    pub fn records_mut(&mut self) -> &mut [u8] {
-        let range = self.body..self.end;
-        &mut self.batch().memory()[range]
-    }
-
     /// Removes everything after the first `record_bytes` bytes of records.
     pub fn truncate(&mut self, record_bytes: usize) {
         assert!(record_bytes <= self.record_bytes(), "truncation beyond the end");

@@ -52,11 +52,6 @@ impl FrameReader {
         [&self.buffer, &self.ordinary].into_iter().flatten().map(|buffer| buffer.len()).sum()
     }
 
-    /// Whether the kernel owns the buffer.
-    pub fn is_lent(&self) -> bool {
-        self.buffer.is_none()
-    }
-
     /// The buffer and its free range for the next receive. Before this, call [`FrameReader::next_frame`] until it
     /// returns `None`.
     ///

@@ -6,6 +6,5 @@ pub mod config;
 pub mod disk_space;
 mod http;
 pub mod memory;
-mod questions;
 pub mod shard;
 pub mod start;

@@ -4,6 +4,7 @@
 //! other brokers, and the gateway reads both. This crate knows nothing about the contents of partitions, clients or
 //! threads.
 
+mod broker_id;
 mod catalog;
 pub mod cluster_file;
 mod distribution;
@@ -17,6 +18,7 @@ mod live_leaders;
 mod map;
 pub mod members_file;
 pub mod peer_frames;
+pub mod peer_rpc;
 mod placement;
 mod release;
 mod shard_assignment;
@@ -25,6 +27,7 @@ pub mod topics_file;
 pub mod topology;
 mod view;
 
+pub use broker_id::BrokerId;
 pub use catalog::Catalog;
 pub use distribution::{BROKER_COUNT_MAX, Distribution, DistributionError};
 pub use following::{LaggingReplica, ReplicaNotFollowing};

@@ -9,6 +9,7 @@
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use tidemill_core::ids::PartitionId;
 use tidemill_core::level::{AgreedLevel, Level};
 use tidemill_core::limits::PARTITION_COUNT_MAX;
 use tidemill_record::value::TopicValue;
@@ -93,6 +94,16 @@ impl Topic {
     /// Number after the last partition.
     pub fn end(&self) -> u32 {
         self.first_partition + self.partition_count
+    }
+
+    /// The first partition. It distributes the topic's deployments.
+    pub fn first(&self) -> PartitionId {
+        PartitionId::new(self.first_partition).expect("the catalog assigns valid partitions")
+    }
+
+    /// All partitions, in order.
+    pub fn partitions(&self) -> impl Iterator<Item = PartitionId> + use<> {
+        (self.first_partition..self.end()).filter_map(PartitionId::new)
     }
 
     /// Whether a partition belongs to the topic.

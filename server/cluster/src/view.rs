@@ -121,6 +121,11 @@ impl ClusterView {
         self.node
     }
 
+    /// This broker.
+    pub fn broker_id(&self) -> crate::BrokerId {
+        crate::BrokerId::of_node(self.node)
+    }
+
     /// The partitions and their replicas.
     pub fn map(&self) -> &PartitionMap {
         &self.map

@@ -1,9 +1,8 @@
-//! What a unary call costs the gateway thread: CPU microseconds a call, beside the floor of the gRPC library.
+//! Measures the gateway thread's CPU microseconds per unary call, compared with a bare gRPC server.
 //!
-//! Three servers in turn, the same client in a runtime of its own: the library's own server with an empty
-//! handler (the floor), the gateway with a call that needs no partition (Topology), the gateway with
-//! CompleteJob over the rings and a shard thread that answers at once. CPU time is the server thread's own,
-//! from `/proc/self/task`.
+//! One client, in its own runtime, runs three cases in sequence: tonic's server with an empty handler (the baseline), the
+//! gateway without a partition (Topology), and the gateway with CompleteJob over the rings to a shard thread that responds
+//! immediately. CPU time is the server thread's, from `/proc/self/task`.
 //!
 //! `cargo run --release -p tidemill-gateway --example call_cost -- [calls] [concurrency]`
 #![allow(clippy::print_stdout, reason = "it prints what it measured")]
@@ -19,11 +18,11 @@ use tidemill_core::metrics::Registry;
 use tidemill_core::ring::{Consumer, Producer, ring};
 use tidemill_core::time::Clock;
 use tidemill_core::wake::{Sleeper, waker};
-use tidemill_gateway::proto::gateway::{CompleteJobRequest, TopologyRequest};
-use tidemill_gateway::proto::health::health_check_response::ServingStatus;
-use tidemill_gateway::proto::health::{HealthCheckRequest, HealthCheckResponse};
-use tidemill_gateway::proto::{GatewayClient, HealthClient, HealthServer, HealthService};
 use tidemill_gateway::{Gateway, GatewayConfig, GatewayThread, ShardLink};
+use tidemill_grpc::proto::gateway::{CompleteJobRequest, TopologyRequest};
+use tidemill_grpc::proto::health::health_check_response::ServingStatus;
+use tidemill_grpc::proto::health::{HealthCheckRequest, HealthCheckResponse};
+use tidemill_grpc::proto::{GatewayClient, HealthClient, HealthServer, HealthService};
 use tidemill_record::compose_key;
 use tidemill_record::frame::{AnswerFrame, CommandFrame, FrameKind, encoded};
 use tidemill_record::value::Value;
@@ -103,7 +102,7 @@ async fn gateway(calls: usize, concurrency: usize) {
     let stop = Arc::new(AtomicBool::new(false));
     let shard = std::thread::spawn({
         let stop = stop.clone();
-        move || answer_all(shard_sleeper, from_gateway, to_gateway, &stop)
+        move || respond_to_all(shard_sleeper, from_gateway, to_gateway, &stop)
     });
     let config = GatewayConfig::new("127.0.0.1:0".parse().unwrap(), 1, Clock::system());
     let links = vec![ShardLink { producer, consumer, partitions: vec![1] }];
@@ -132,7 +131,7 @@ async fn gateway(calls: usize, concurrency: usize) {
     shard.join().unwrap();
 }
 
-fn answer_all(mut sleeper: Sleeper, mut commands: Consumer, mut answers: Producer, stop: &AtomicBool) {
+fn respond_to_all(mut sleeper: Sleeper, mut commands: Consumer, mut answers: Producer, stop: &AtomicBool) {
     while !stop.load(Ordering::Relaxed) {
         while let Some(frame) = commands.read() {
             let command = CommandFrame::take(&frame).unwrap();
@@ -166,14 +165,14 @@ async fn run<F>(calls: usize, concurrency: usize, call: &impl Fn() -> F)
 where
     F: Future<Output = Result<(), Status>> + Send + 'static,
 {
-    let mut under_way = tokio::task::JoinSet::<Result<(), Status>>::new();
+    let mut in_flight = tokio::task::JoinSet::<Result<(), Status>>::new();
     for _ in 0..calls {
-        if under_way.len() >= concurrency {
-            under_way.join_next().await.expect("one is under way").unwrap().unwrap();
+        if in_flight.len() >= concurrency {
+            in_flight.join_next().await.expect("one is under way").unwrap().unwrap();
         }
-        under_way.spawn(call());
+        in_flight.spawn(call());
     }
-    while let Some(done) = under_way.join_next().await {
+    while let Some(done) = in_flight.join_next().await {
         done.unwrap().unwrap();
     }
 }

@@ -1,4 +1,4 @@
-//! Starting and ending a gateway.
+//! Gateway startup and shutdown.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -8,99 +8,99 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use axum::Router;
+use tidemill_auth::Guard;
+use tidemill_cluster::topology::TopologySource;
+use tidemill_cluster::{Topic, TopicDirectory};
 use tidemill_core::limits::{
     CLIENT_CONNECTION_COUNT_MAX, GATEWAY_COUNT_MAX, HTTP_CONNECTION_COUNT_MAX, OPEN_REQUEST_COUNT_MAX,
     PARKED_POLL_MS_DEFAULT,
 };
 use tidemill_core::metrics::{Gauge, Registry};
-use tidemill_core::ring::{Consumer, Producer};
 use tidemill_core::time::Clock;
 use tidemill_core::wake::Sleeper;
+use tidemill_dispatch::{
+    GatewayMetrics, OpenStreams, PROBE_MS_DEFAULT, PlacementSettings, RequestsConfig, ShardLink,
+};
 use tidemill_feel::Zone;
-use tidemill_identity::{EndpointTls, LoginMethod};
+use tidemill_identity::{EndpointTls, Identity};
 use tidemill_proxy::TrustedProxies;
+use tidemill_rest::{Backends, RestConfig, Routes, routers};
 use tokio::sync::watch;
 
-use crate::guard::{Guard, Security};
-use crate::http::{Doors, HttpEndpoint, HttpParts, Observer, Sessions};
-use crate::metrics::GatewayMetrics;
-use crate::own_names::OwnNames;
-use crate::requests::{PROBE_MS_DEFAULT, PlacementSettings, RequestsConfig};
-use crate::rest::{Expressions, RestState, Selections};
-use crate::server::{
-    HandedSockets, HttpListener, HttpService, OpenStreams, Room, ThreadPlan, listener, listeners, run,
-};
-use tidemill_cluster::topology::TopologySource;
-use tidemill_cluster::{Topic, TopicDirectory};
+use crate::connection::ConnectionLimit;
+use crate::http_connection::HttpService;
+use crate::listen::{HandedSockets, listener, listeners};
+use crate::thread::{HttpListener, ThreadPlan, run};
 
-/// How long a client waits for an answer when it does not say, ms: as Zeebe's gateway.
-pub const REQUEST_TIMEOUT_MS_DEFAULT: u64 = 15_000;
+/// The same as in Zeebe's gateway.
+const REQUEST_TIMEOUT_MS_DEFAULT: u64 = 15_000;
 
 /// Connections to the address for scrapers and probes.
 const SCRAPER_COUNT_MAX: usize = 256;
 
-/// How long held requests have when the gateway goes down, ms.
+/// How long a shutdown waits for open requests, ms.
 const DRAIN_MS_DEFAULT: u64 = 3000;
 
-/// Where the HTTP endpoint is served once more, because clients of Camunda look for its API there.
+/// A second HTTP address, at which Camunda's clients expect the API.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RestAddress {
-    /// Nowhere.
+    /// Disabled.
     #[default]
     Nowhere,
-    /// Here; where it is taken the gateway does not start.
+    /// Startup fails if this address is in use.
     Chosen(SocketAddr),
-    /// Here, unless something else listens there: then the gateway says so and starts without.
+    /// If this address is in use, the gateway logs that and starts without it.
     IfFree(SocketAddr),
 }
 
-/// How a gateway is set up.
+/// Gateway configuration.
 #[derive(Debug, Clone)]
 pub struct GatewayConfig {
-    /// Where gRPC clients connect; port 0 takes a free one.
+    /// The gRPC address; port 0 picks a free port.
     pub address: SocketAddr,
-    /// Where HTTP clients connect; served by the first thread. `None`: nowhere.
+    /// The HTTP address, served by the first thread; `None` disables it.
     pub http_address: Option<SocketAddr>,
-    /// Where the same is served once more.
+    /// The second HTTP address.
     pub rest_address: RestAddress,
-    /// Where metrics and health are served, and nothing else. `None`: nowhere.
+    /// An address for metrics and health only; `None` disables it.
     pub metrics_address: Option<SocketAddr>,
-    /// Sockets that are open already: they are used for the addresses at which they listen.
+    /// Inherited sockets, used instead of binding their addresses.
     pub handed_sockets: HandedSockets,
-    /// How clients reach this broker, for messages about time-outs: `host:port`.
+    /// This broker's `host:port`, for timeout messages.
     pub advertised_address: String,
-    /// The topics of the cluster with all their partitions, also those that are not here: messages are spread over
-    /// all of a topic's.
+    /// The cluster's topics, including remote partitions, because messages are hashed over all partitions of a topic.
     pub topics: Arc<TopicDirectory>,
-    /// Where new instances go unless their topic says otherwise.
+    /// Placement for topics without their own policy.
     pub placement: PlacementSettings,
-    /// Connections of gRPC clients to one thread; more are closed at once.
+    /// Limit for gRPC connections per thread; more are closed at once.
     pub connection_count_max: usize,
-    /// Connections of HTTP clients to one address.
+    /// Limit for HTTP connections per address.
     pub http_connection_count_max: usize,
-    /// Connections of all clients together. Those of HTTP leave a seventh of them to gRPC.
+    /// Limit for all client connections. A seventh is reserved for gRPC.
     pub client_count_max: usize,
-    /// Open requests of one thread; more are refused.
+    /// Limit for open requests per thread; more are refused.
     pub open_request_count_max: usize,
-    /// How long a client waits for an answer when it does not say, ms.
+    /// The timeout of requests that have none, ms.
     pub request_timeout_ms: u64,
-    /// How long a poll waits for jobs when the client does not say, ms.
+    /// The timeout of polls that have none, ms.
     pub long_poll_ms: u64,
-    /// After so long a waiting poll asks again though no shard told it of a job, ms.
+    /// A waiting poll retries after this time even without a notification, ms.
     pub probe_ms: u64,
-    /// How long held requests have when the gateway goes down, ms.
+    /// How long a shutdown waits for open requests, ms.
     pub drain_ms: u64,
     /// Clients may stop the engine's clock.
     pub is_clock_controlled: bool,
-    /// Whose clocks expressions go by.
+    /// The time zone of expressions.
     pub zone: Zone,
-    /// Who may come in.
+    /// The broker's memory budget.
+    pub memory_bytes: u64,
+    /// Authentication and TLS.
     pub security: Security,
-    /// Names by which browsers may reach the console beside those of the machine; `*`: all.
+    /// Host names of the console in addition to the machine's; `*` for all.
     pub console_hosts: Vec<String>,
-    /// Reverse proxies whose `X-Forwarded-*` headers are believed.
+    /// Reverse proxies whose `X-Forwarded-*` headers are trusted.
     pub trusted_proxies: TrustedProxies,
-    /// The broker's clock; commands carry its reading, for the time that they take to the shard.
+    /// The broker's clock. Commands are timestamped to measure their latency to the shard.
     pub clock: Clock,
 }
 
@@ -126,6 +126,7 @@ impl GatewayConfig {
             drain_ms: DRAIN_MS_DEFAULT,
             is_clock_controlled: false,
             zone: Zone::UTC,
+            memory_bytes: u64::MAX,
             security: Security::default(),
             console_hosts: Vec::new(),
             trusted_proxies: TrustedProxies::default(),
@@ -134,19 +135,26 @@ impl GatewayConfig {
     }
 }
 
-/// The rings between a gateway thread and a shard.
-pub struct ShardLink {
-    /// To the shard.
-    pub producer: Producer,
-    /// Back from it.
-    pub consumer: Consumer,
-    /// The partitions of the default topic that live there.
-    pub partitions: Vec<u32>,
+/// Authentication and TLS.
+#[derive(Clone, Debug, Default)]
+pub struct Security {
+    /// `None` disables authentication.
+    pub identity: Option<Arc<Identity>>,
+    /// `None` disables TLS.
+    pub tls: Option<Arc<EndpointTls>>,
 }
 
-/// What one gateway thread is built from.
+/// The broker's part of the HTTP API.
+pub struct HttpParts {
+    /// The backends of the standard routes.
+    pub backends: Backends,
+    /// Its own routes.
+    pub routes: Routes,
+}
+
+/// The inputs of one gateway thread.
 pub struct GatewayThread {
-    /// What shards wake it with; its waker stands in the rings of `links`. Made by `core::wake::waker`.
+    /// Shards wake the thread through this; the rings in `links` hold its waker. See `core::wake::waker`.
     pub sleeper: Sleeper,
     /// One per shard, in the same order on every thread.
     pub links: Vec<ShardLink>,
@@ -156,7 +164,7 @@ pub struct GatewayThread {
 #[derive(Debug)]
 pub struct Gateway;
 
-/// A running gateway; dropped, it goes down without waiting for its threads.
+/// A running gateway; dropping it starts a shutdown without waiting for the threads.
 #[derive(Debug)]
 pub struct GatewayHandle {
     address: SocketAddr,
@@ -169,7 +177,7 @@ impl Gateway {
     /// Binds the addresses and starts one thread for each of `threads`.
     ///
     /// # Errors
-    /// An address cannot be had, or the system refuses a thread or what it needs.
+    /// An address cannot be bound, or a thread cannot be started.
     pub fn start(
         config: GatewayConfig,
         threads: Vec<GatewayThread>,
@@ -188,13 +196,12 @@ impl Gateway {
             }
             None => Default::default(),
         };
-        let (shutdown, told) = watch::channel(false);
-        let (begun, begins) = mpsc::channel();
+        let (shutdown, receiver) = watch::channel(false);
+        let (started, starts) = mpsc::channel();
         let mut handle = GatewayHandle { address, http: http_addresses, shutdown, threads: Vec::new() };
         for (index, (thread, listener)) in threads.into_iter().zip(sockets).enumerate() {
-            let (links, rings) = thread.links.into_iter().map(split).unzip();
             let metrics = GatewayMetrics::register(registry, index);
-            let room = Room {
+            let limit = ConnectionLimit {
                 own: metrics.connections.clone(),
                 own_max: config.connection_count_max,
                 all: all_clients.clone(),
@@ -202,28 +209,30 @@ impl Gateway {
             };
             let plan = ThreadPlan {
                 config: requests_config(&config, index),
-                room,
+                limit,
                 drain: Duration::from_millis(config.drain_ms),
                 listener,
                 http: std::mem::take(&mut http),
-                sleeper: thread.sleeper,
-                links,
-                rings,
+                thread,
                 topology: topology.clone(),
                 open_streams: open_streams.clone(),
                 metrics,
-                security: config.security.clone(),
-                trusted_proxies: config.trusted_proxies.clone(),
+                guard: config
+                    .security
+                    .identity
+                    .clone()
+                    .map(|identity| Guard::new(identity, config.trusted_proxies.clone())),
+                tls: config.security.tls.clone(),
                 clock: config.clock.clone(),
-                shutdown: told.clone(),
-                begun: begun.clone(),
+                shutdown: receiver.clone(),
+                started: started.clone(),
             };
             let builder = std::thread::Builder::new().name(format!("gateway-{index}"));
             handle.threads.push(builder.spawn(move || run(plan))?);
         }
-        drop(begun);
-        if begins.iter().take(handle.threads.len()).count() < handle.threads.len() {
-            // One has ended with the reason; the others go down with it.
+        drop(started);
+        if starts.iter().take(handle.threads.len()).count() < handle.threads.len() {
+            // The thread that failed returns the error.
             handle.shutdown()?;
             return Err(io::Error::other("a gateway thread ended at its start"));
         }
@@ -231,7 +240,7 @@ impl Gateway {
     }
 }
 
-/// Where HTTP is served, with the ports that were taken.
+/// The bound HTTP addresses.
 #[derive(Clone, Copy, Debug, Default)]
 struct HttpAddresses {
     http: Option<SocketAddr>,
@@ -239,7 +248,7 @@ struct HttpAddresses {
     metrics: Option<SocketAddr>,
 }
 
-/// The sockets for HTTP, each with what is served there.
+/// The HTTP sockets, each with its service.
 fn http_listeners(
     config: &GatewayConfig,
     parts: HttpParts,
@@ -247,55 +256,55 @@ fn http_listeners(
     open_streams: &Arc<OpenStreams>,
     (registry, all_clients): (&Registry, &Arc<AtomicUsize>),
 ) -> io::Result<(Vec<HttpListener>, HttpAddresses)> {
-    let (selections, has_history) = (Selections::new(parts.search.clone()), parts.search.is_some());
-    let endpoint = HttpEndpoint::new(parts);
-    let Security { identity, tls } = &config.security;
-    let doors = Doors {
-        names: match (identity, tls) {
-            (None, None) => OwnNames::of_machine(&config.console_hosts),
-            _ => OwnNames::any(&config.console_hosts),
-        },
-        proxies: config.trusted_proxies.clone(),
-        logins: identity.clone().map(|identity| {
-            let sessions = Sessions::new(identity.clone(), config.clock.clone(), tls.is_some());
-            (Arc::new(sessions), Guard::new(identity, config.trusted_proxies.clone()))
-        }),
-        observer: Observer::new(registry),
-    };
-    let state = RestState {
+    let rest_config = RestConfig {
         topology: topology.clone(),
-        expressions: Expressions::new(config.zone),
-        selections,
+        open_streams: open_streams.clone(),
+        identity: config.security.identity.clone(),
+        has_tls: config.security.tls.is_some(),
+        console_hosts: config.console_hosts.clone(),
+        trusted_proxies: config.trusted_proxies.clone(),
         is_clock_controlled: config.is_clock_controlled,
-        is_login_delegated: identity.as_ref().is_some_and(|identity| identity.method() == LoginMethod::Oidc),
-        has_history,
+        zone: config.zone,
+        clock: config.clock.clone(),
+        memory_bytes: config.memory_bytes,
+        rpcs: tidemill_grpc::operations(),
     };
-    let all = endpoint.clone().router(state, open_streams.clone(), doors);
+    let routers = routers(rest_config, parts.backends, parts.routes, registry);
     let mut opened = Vec::new();
     let own_max = config.http_connection_count_max;
-    let of_clients = || Room {
+    let of_clients = || ConnectionLimit {
         own: Gauge::default(),
         own_max,
         all: all_clients.clone(),
         all_max: config.client_count_max / 7 * 6,
     };
-    // Few come there, and no crowd elsewhere keeps them out.
-    let of_scrapers =
-        Room { own_max: own_max.min(SCRAPER_COUNT_MAX), all_max: usize::MAX, ..Room::default() };
-    let mut open =
-        |socket: Option<TcpListener>, router: &Router, tls: &Option<Arc<EndpointTls>>, room: Room| {
-            let Some(socket) = socket else { return Ok(None) };
-            let address = socket.local_addr()?;
-            opened.push((socket, HttpService { router: router.clone(), room, tls: tls.clone() }));
-            Ok::<_, io::Error>(Some(address))
-        };
+    // A separate limit, so that probes work while clients use all of theirs.
+    let of_scrapers = ConnectionLimit {
+        own_max: own_max.min(SCRAPER_COUNT_MAX),
+        all_max: usize::MAX,
+        ..ConnectionLimit::default()
+    };
+    let mut open = |socket: Option<TcpListener>,
+                    router: &Router,
+                    tls: &Option<Arc<EndpointTls>>,
+                    limit: ConnectionLimit| {
+        let Some(socket) = socket else { return Ok(None) };
+        let address = socket.local_addr()?;
+        opened.push((socket, HttpService { router: router.clone(), limit, tls: tls.clone() }));
+        Ok::<_, io::Error>(Some(address))
+    };
     let handed = &config.handed_sockets;
     let listener = |address| listener(address, handed);
-    let http =
-        open(config.http_address.map(listener).transpose()?, &all, &config.security.tls, of_clients())?;
+    let http = open(
+        config.http_address.map(listener).transpose()?,
+        &routers.all,
+        &config.security.tls,
+        of_clients(),
+    )?;
     let metrics = config.metrics_address.map(listener).transpose()?;
-    let metrics = open(metrics, &endpoint.scrapers_router(), &None, of_scrapers)?;
-    let rest = open(rest_listener(config.rest_address, handed)?, &all, &config.security.tls, of_clients())?;
+    let metrics = open(metrics, &routers.scrapers, &None, of_scrapers)?;
+    let rest =
+        open(rest_listener(config.rest_address, handed)?, &routers.all, &config.security.tls, of_clients())?;
     Ok((opened, HttpAddresses { http, rest, metrics }))
 }
 
@@ -313,10 +322,6 @@ fn rest_listener(address: RestAddress, handed: &HandedSockets) -> io::Result<Opt
     }
 }
 
-fn split(link: ShardLink) -> ((Producer, Vec<u32>), Consumer) {
-    ((link.producer, link.partitions), link.consumer)
-}
-
 fn requests_config(config: &GatewayConfig, thread: usize) -> RequestsConfig {
     RequestsConfig {
         thread,
@@ -331,40 +336,40 @@ fn requests_config(config: &GatewayConfig, thread: usize) -> RequestsConfig {
 }
 
 impl GatewayHandle {
-    /// Where gRPC clients connect, with the port that was taken.
+    /// The bound gRPC address.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Where HTTP clients connect.
+    /// The bound HTTP address.
     pub fn http_address(&self) -> Option<SocketAddr> {
         self.http.http
     }
 
-    /// Where the same is served for clients of Camunda's REST API.
+    /// The bound second HTTP address, for Camunda's REST clients.
     pub fn rest_address(&self) -> Option<SocketAddr> {
         self.http.rest
     }
 
-    /// Where metrics and health are served, and nothing else.
+    /// The bound address for metrics and health only.
     pub fn metrics_address(&self) -> Option<SocketAddr> {
         self.http.metrics
     }
 
-    /// Begins to go down: nothing new is taken, what is held is answered. Does not wait.
+    /// Starts a shutdown without waiting for it: new requests are refused and open ones are completed.
     pub fn begin_shutdown(&self) {
         self.shutdown.send_replace(true);
     }
 
-    /// Goes down and waits for the threads, little longer than held requests have. Shards have to run meanwhile.
+    /// Shuts down and waits for the threads, for little more than `drain_ms`. The shards must still be running.
     ///
     /// # Errors
-    /// What ended a thread earlier.
+    /// A thread had failed.
     pub fn shutdown(self) -> io::Result<()> {
         self.begin_shutdown();
         let mut all = Ok(());
         for thread in self.threads {
-            // Each one is waited for, also behind one that failed.
+            // Join all threads, even after an error.
             all = all.and(thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
         }
         all

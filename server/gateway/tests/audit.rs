@@ -1,10 +1,10 @@
-//! Changes are kept with who made them, what they were about and what became of them.
+//! The audit log stores the actor, target and outcome of each change.
 
 use std::sync::{Arc, Mutex};
 
 use tidemill_core::time::Clock;
-use tidemill_gateway::proto::gateway::CancelProcessInstanceRequest;
-use tidemill_identity::audit::{EntityType, Entry, OperationType, Outcome, Trail};
+use tidemill_grpc::proto::gateway::CancelProcessInstanceRequest;
+use tidemill_identity::audit::{AuditWriter, EntityType, Entry, OperationType, Outcome};
 use tidemill_identity::{Identity, IdentitySettings};
 use tidemill_record::compose_key;
 use tonic::Request;
@@ -13,29 +13,29 @@ use crate::guard::{Users, basic, get, send, start_with};
 
 /// Keeps entries in memory.
 #[derive(Default)]
-struct Kept(Mutex<Vec<Entry>>);
+struct MemoryLog(Mutex<Vec<Entry>>);
 
-impl Trail for Kept {
-    fn keep(&self, entry: Entry) {
+impl AuditWriter for MemoryLog {
+    fn append(&self, entry: Entry) {
         self.0.lock().expect("no panic").push(entry);
     }
 }
 
-impl Kept {
+impl MemoryLog {
     fn take(&self) -> Vec<Entry> {
         std::mem::take(&mut *self.0.lock().expect("no panic"))
     }
 }
 
 #[tokio::test]
-async fn changes_are_kept_whoever_asks_and_however() {
+async fn changes_are_audited_for_all_callers_and_transports() {
     let all =
         [("ann", "operator", "<default>"), ("eye", "reader", "<default>"), ("tess", "operator", "acme")];
     let users = Users::new("audit", &all);
     let settings = IdentitySettings::Basic { users: users.0.clone() };
     let identity = Identity::start(settings, Clock::system()).expect("settings that fit");
-    let kept = Arc::new(Kept::default());
-    identity.keep_changes(kept.clone());
+    let kept = Arc::new(MemoryLog::default());
+    identity.set_audit_writer(kept.clone());
     let world = start_with(identity);
     let login = |name: &str| basic(name, "secret");
 
@@ -49,9 +49,9 @@ async fn changes_are_kept_whoever_asks_and_however() {
         ("ann", EntityType::ProcessInstance, OperationType::Cancel)
     );
     assert_eq!((done.entity_key.as_str(), done.tenant.as_str()), (key.to_string().as_str(), "<default>"));
-    // Where it is says the partition, before the instance is gone.
+    // The partition reports the location before the instance is removed.
     assert_eq!(
-        (done.place.process_definition_id.as_str(), done.place.process_instance_key),
+        (done.location.process_definition_id.as_str(), done.location.process_instance_key),
         ("order-new", 99)
     );
     assert_eq!(done.outcome, Outcome::Success);
@@ -70,7 +70,7 @@ async fn changes_are_kept_whoever_asks_and_however() {
     let entries = kept.take();
     let [done, refused] = &entries[..] else { panic!("{entries:?}") };
     assert_eq!(
-        (done.tenant.as_str(), done.place.process_instance_key, done.outcome),
+        (done.tenant.as_str(), done.location.process_instance_key, done.outcome),
         ("acme", 99, Outcome::Success)
     );
     assert_eq!(
@@ -78,9 +78,9 @@ async fn changes_are_kept_whoever_asks_and_however() {
         ("acme", Outcome::Fail),
         "the caller's own tenant"
     );
-    assert_eq!(refused.place.process_definition_id, "", "nothing is told of what belongs to others");
+    assert_eq!(refused.location.process_definition_id, "", "nothing is told of what belongs to others");
 
-    // Who may not is kept as well, with the thing that it was about. Questions are not.
+    // Denied changes are stored too, with their target. Queries are not.
     assert_eq!(get(&world, "POST", &path, login("eye").as_deref()).await.0, 403);
     assert_eq!(
         send(&world, "POST", "/v2/process-instances/search", login("eye").as_deref(), "{}").await.0,
@@ -93,11 +93,8 @@ async fn changes_are_kept_whoever_asks_and_however() {
 
     let search =
         async |name: &str| send(&world, "POST", "/v2/audit-logs/search", login(name).as_deref(), "{}").await;
-    assert_eq!(
-        search("tess").await,
-        (200, r#"Some(["acme"])"#.to_owned()),
-        "others' entries are not asked for"
-    );
+    let (status, scope) = search("tess").await;
+    assert!(status == 200 && scope.contains(r#""tenants":["acme"]"#), "{scope}");
     let path = "/v2/user-tasks/7/assignee";
     assert_ne!(get(&world, "DELETE", path, login("ann").as_deref()).await.0, 403);
     assert_eq!(kept.take()[0].operation, OperationType::Unassign, "people work on user tasks");
@@ -108,8 +105,8 @@ async fn a_change_is_audited_if_its_client_does_not_wait_for_the_response() {
     let users = Users::new("audit-cancelled", &[("ann", "operator", "<default>")]);
     let settings = IdentitySettings::Basic { users: users.0.clone() };
     let identity = Identity::start(settings, Clock::system()).expect("valid settings");
-    let log = Arc::new(Kept::default());
-    identity.keep_changes(log.clone());
+    let log = Arc::new(MemoryLog::default());
+    identity.set_audit_writer(log.clone());
     let world = start_with(identity);
     let login = basic("ann", "secret").expect("a login");
     let request = || {

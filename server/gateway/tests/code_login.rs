@@ -51,7 +51,7 @@ impl Setting {
         };
         assert!(head.starts_with("HTTP/1.1 200"), "{head}\n{body}");
         let cookie = head.lines().find_map(|line| line.strip_prefix("set-cookie: ")).expect("a cookie");
-        assert!(cookie.ends_with("; Path=/; HttpOnly; SameSite=Lax; Max-Age=900"), "{cookie}");
+        assert!(cookie.ends_with("; HttpOnly; SameSite=Lax; Path=/; Max-Age=900"), "{cookie}");
         cookie.split(';').next().unwrap().clone_into(&mut self.browser.cookie);
         let answer: Value = serde_json::from_str(&body).unwrap();
         let address = answer["address"].as_str().unwrap();
@@ -70,7 +70,7 @@ impl Setting {
             "{cookies:?}"
         );
         self.browser.cookie = cookies.get(1).map_or(String::new(), |cookie| {
-            assert!(cookie.ends_with("; Path=/; HttpOnly; SameSite=Strict"), "{cookie}");
+            assert!(cookie.ends_with("; HttpOnly; SameSite=Strict; Path=/"), "{cookie}");
             cookie.split(';').next().unwrap().to_owned()
         });
         head.lines().find_map(|line| line.strip_prefix("location: ")).expect("a place").to_owned()

@@ -1,11 +1,11 @@
-//! Nobody gets in who should not: each RPC and each route, with each kind of login that does not do.
+//! Each RPC and each route, with each kind of insufficient credentials.
 
 #[path = "../../identity/tests/issuer.rs"]
 #[allow(dead_code, reason = "tests of tokens need more of it")]
 pub mod issuer;
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use base64::Engine;
@@ -15,11 +15,11 @@ use serde_json::{Value, json};
 use tidemill_cluster::Topic;
 use tidemill_core::time::Clock;
 use tidemill_gateway::Security;
-use tidemill_gateway::proto::DESCRIPTORS;
-use tidemill_gateway::proto::gateway::*;
+use tidemill_grpc::operations;
+use tidemill_grpc::proto::DESCRIPTORS;
+use tidemill_grpc::proto::gateway::*;
 use tidemill_identity::access::{Entry, UserChange};
-use tidemill_identity::table::{Needs, ROUTES, RPCS, Rule, of_route, of_rpc};
-use tidemill_identity::{AccessFile, Identity, IdentitySettings};
+use tidemill_identity::{AccessFile, Identity, IdentitySettings, Requirement};
 use tidemill_record::compose_key;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -33,7 +33,7 @@ use issuer::{Issuer, Signer};
 const HASH_OF_SECRET: &str =
     "$argon2id$v=19$m=19456,t=2,p=1$MjR4bkgx6u5aYL8doSRk8w$JQlzu5FJpYUDXefg0bTVXzuXqftPfUqtaBLQbFPKg8s";
 
-/// A users file that is gone with its test.
+/// A users file that is deleted after its test.
 pub struct Users(pub PathBuf);
 
 impl Users {
@@ -70,12 +70,12 @@ pub fn basic(name: &str, password: &str) -> Option<String> {
     Some(format!("Basic {}", STANDARD.encode(format!("{name}:{password}"))))
 }
 
-/// A gateway with logins; partition 2 is the topic of tenant `acme`.
+/// A gateway with authentication; partition 2 is the topic of tenant `acme`.
 pub fn start(settings: IdentitySettings) -> World {
     start_with(Identity::start(settings, Clock::system()).expect("settings that fit"))
 }
 
-/// The same with what checks logins.
+/// Like `start`, with a given `Identity`.
 pub fn start_with(identity: Identity) -> World {
     let of_acme = Topic {
         name: "of-acme".to_owned(),
@@ -107,7 +107,7 @@ pub async fn get(world: &World, method: &str, path: &str, login: Option<&str>) -
     send(world, method, path, login, "").await
 }
 
-/// The same with a body of JSON.
+/// Like `get`, with a JSON body.
 pub async fn send(world: &World, method: &str, path: &str, login: Option<&str>, body: &str) -> (u16, String) {
     let mut stream = TcpStream::connect(world.gateway.http_address().unwrap()).await.unwrap();
     let login = login.map_or(String::new(), |login| format!("authorization: {login}\r\n"));
@@ -123,11 +123,21 @@ pub async fn send(world: &World, method: &str, path: &str, login: Option<&str>, 
     (head.split(' ').nth(1).unwrap().parse().unwrap(), body.to_owned())
 }
 
-/// The path of a rule with something in its gaps.
-fn filled(rule: &Rule) -> String {
-    let part =
-        |part: &str| if part.starts_with('{') { "2251799813685250".to_owned() } else { part.to_owned() };
-    rule.path.split('/').map(part).collect::<Vec<_>>().join("/")
+/// The routes in the permission table, each with its method and a path that matches.
+async fn routes(world: &World, login: &str) -> Vec<(String, String, Value)> {
+    let table: Value =
+        serde_json::from_str(&get(world, "GET", "/operations", Some(login)).await.1).expect("the table");
+    let routes = table["routes"].as_array().expect("routes").iter().map(|route| {
+        let parts = route["path"]
+            .as_str()
+            .unwrap()
+            .split('/')
+            .map(|part| if part.starts_with('{') { "2251799813685250" } else { part });
+        (route["method"].as_str().unwrap().to_owned(), parts.collect::<Vec<_>>().join("/"), route.clone())
+    });
+    let routes: Vec<_> = routes.collect();
+    assert!(routes.len() > 150, "{table}");
+    routes
 }
 
 fn has_changed(world: &World) -> bool {
@@ -146,58 +156,22 @@ fn every_rpc_of_the_protocol_has_its_rule() {
         }
     }
     assert!(paths.len() > 20, "{paths:?}");
-    let missing: Vec<_> = paths.iter().filter(|path| of_rpc(path).is_none()).collect();
-    assert!(missing.is_empty(), "the table of tidemill-identity lacks {missing:?}");
+    let missing: Vec<_> =
+        paths.iter().filter(|path| !operations().into_iter().any(|rpc| rpc.path == **path)).collect();
+    assert!(missing.is_empty(), "rpcs.rs lacks {missing:?}");
 }
 
-/// Paths that sources match on or give to a router; those that end in a slash go on with something.
-fn paths_in(folder: &Path) -> BTreeSet<String> {
-    let mut paths = BTreeSet::new();
-    for entry in std::fs::read_dir(folder).expect("the folder of routes").flatten() {
-        let text = std::fs::read_to_string(entry.path()).unwrap_or_default();
-        let code = text.split("#[cfg(test)]").next().unwrap_or_default();
-        let lines = code.lines().filter(|line| !line.trim_start().starts_with("//"));
-        let texts = lines.flat_map(|line| line.split('"').skip(1).step_by(2));
-        paths.extend(texts.filter(|text| text.starts_with('/') && text.len() > 1).map(str::to_owned));
+/// Calls each RPC and each route with invalid credentials. `valid` is used to list the routes.
+async fn refused(world: &World, valid: &str, case: &str, login: Option<&str>) {
+    for rpc in operations().into_iter().filter(|rpc| rpc.requirement != Requirement::Public) {
+        let status = call(world, &rpc.path, login).await.unwrap_err();
+        assert_eq!(status.code(), Code::Unauthenticated, "{case}: {} {status}", rpc.path);
     }
-    paths
-}
-
-#[tokio::test]
-async fn every_route_has_its_rule() {
-    let (_, document) = get(&World::start(Setup::default()), "GET", "/v2/openapi.json", None).await;
-    let document: Value = serde_json::from_str(&document).expect("the description of the API");
-    let mut missing = Vec::new();
-    for (path, methods) in document["paths"].as_object().expect("paths") {
-        let path = path.split('/').map(|part| if part.starts_with('{') { "1" } else { part });
-        let path = path.collect::<Vec<_>>().join("/");
-        for method in methods.as_object().expect("methods").keys().map(|method| method.to_uppercase()) {
-            missing.extend(of_route(&method, &path).is_none().then(|| format!("{method} {path}")));
-        }
-    }
-    // Other routes are matched on in sources alone.
-    let server = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("a folder of servers");
-    let mut paths = paths_in(&server.join("gateway/src/http"));
-    paths.extend(paths_in(&server.join("broker/src/http")));
-    assert!(paths.len() > 20 && paths.contains("/cluster/add-node"), "{paths:?}");
-    for path in &paths {
-        let whole = if path.ends_with('/') { format!("{path}1") } else { path.clone() };
-        let below = |rule: &&Rule| path.ends_with('/') && rule.path.starts_with(path.as_str());
-        let is_known = ["GET", "POST", "DELETE"].iter().any(|method| of_route(method, &whole).is_some());
-        missing.extend((!is_known && !ROUTES.iter().any(|rule| below(&rule))).then(|| path.clone()));
-    }
-    assert!(missing.is_empty(), "the table of tidemill-identity lacks {missing:?}");
-}
-
-/// Holds each RPC and each route against a login that does not do.
-async fn refused(world: &World, case: &str, login: Option<&str>) {
-    for rule in RPCS.iter().filter(|rule| rule.needs != Needs::Nothing) {
-        let status = call(world, rule.path, login).await.unwrap_err();
-        assert_eq!(status.code(), Code::Unauthenticated, "{case}: {} {status}", rule.path);
-    }
-    for rule in ROUTES.iter().filter(|rule| rule.needs != Needs::Nothing) {
-        let (status, body) = get(world, rule.method, &filled(rule), login).await;
-        assert_eq!(status, 401, "{case}: {} {}", rule.method, rule.path);
+    for (method, path, _) in
+        routes(world, valid).await.iter().filter(|(_, _, route)| route["isPublic"] == false)
+    {
+        let (status, body) = get(world, method, path, login).await;
+        assert_eq!(status, 401, "{case}: {method} {path}");
         assert!(body.len() < 300 && !body.contains("partition"), "{case}: {body}");
     }
     for path in ["/nothing", "/v2/nothing", "/test/echo"] {
@@ -207,19 +181,20 @@ async fn refused(world: &World, case: &str, login: Option<&str>) {
 }
 
 #[tokio::test]
-async fn nobody_comes_in_without_a_good_password() {
+async fn invalid_passwords_are_refused() {
     let users = Users::new("passwords", &[("ann", "admin", "*"), ("eye", "reader", "<default>")]);
     let world = start(IdentitySettings::Basic { users: users.0.clone() });
-    refused(&world, "no login", None).await;
-    refused(&world, "a wrong password", basic("ann", "guess").as_deref()).await;
-    refused(&world, "an unknown user", basic("eve", "secret").as_deref()).await;
-    refused(&world, "a token", Some("Bearer abc")).await;
-    // Probes go on without one, and are told no more than they need.
+    let valid = basic("eye", "secret").unwrap();
+    refused(&world, &valid, "no login", None).await;
+    refused(&world, &valid, "a wrong password", basic("ann", "guess").as_deref()).await;
+    refused(&world, &valid, "an unknown user", basic("eve", "secret").as_deref()).await;
+    refused(&world, &valid, "a token", Some("Bearer abc")).await;
+    // Probes need no credentials and get no details.
     let (status, body) = get(&world, "GET", "/health", None).await;
     assert_eq!((status, body.as_str()), (200, r#"{"status":"UP","ready":false}"#));
     assert_eq!(get(&world, "GET", "/v2/status", None).await.0, 204);
     assert!(call(&world, "/grpc.health.v1.Health/Check", None).await.is_ok());
-    // Who guesses a name makes nobody else wait.
+    // Guessing a name does not throttle other users.
     let reader = basic("eye", "secret");
     assert_eq!(get(&world, "GET", "/metrics", reader.as_deref()).await.0, 200);
     let (_, health) = get(&world, "GET", "/health", reader.as_deref()).await;
@@ -227,33 +202,33 @@ async fn nobody_comes_in_without_a_good_password() {
 }
 
 #[tokio::test]
-async fn who_may_read_changes_nothing() {
+async fn readers_cannot_make_changes() {
     let users = Users::new("reader", &[("eye", "reader", "*"), ("boss", "admin", "<default>")]);
     let world = start(IdentitySettings::Basic { users: users.0.clone() });
     let reader = basic("eye", "secret");
-    for rule in RPCS.iter().filter(|rule| !rule.path.contains(".Health/")) {
-        let code = call(&world, rule.path, reader.as_deref())
+    for rule in operations().into_iter().filter(|rule| !rule.path.contains(".Health/")) {
+        let code = call(&world, &rule.path, reader.as_deref())
             .await
             .map_or_else(|status| status.code(), |()| Code::Ok);
-        let expected = if rule.needs == Needs::Login { Code::Ok } else { Code::PermissionDenied };
+        let expected =
+            if rule.requirement == Requirement::Authenticated { Code::Ok } else { Code::PermissionDenied };
         assert_eq!(code, expected, "{}", rule.path);
     }
-    for rule in ROUTES {
-        let (status, body) = get(&world, rule.method, &filled(rule), reader.as_deref()).await;
-        let may = rule.needs.permission().is_none_or(|permission| permission.is_read());
-        assert_eq!(status != 403, may, "{} {}: {status} {body}", rule.method, rule.path);
-        assert_ne!(status, 401, "{} {}", rule.method, rule.path);
+    for (method, path, route) in routes(&world, reader.as_deref().unwrap()).await {
+        let (status, body) = get(&world, &method, &path, reader.as_deref()).await;
+        let may = route["permission"].as_str().is_none_or(|permission| permission.ends_with(":read"));
+        assert_eq!(status != 403, may, "{method} {path}: {status} {body}");
+        assert_ne!(status, 401, "{method} {path}");
     }
     assert!(!has_changed(&world), "{:?}", world.shards[0].state().seen);
-    // A route that the table does not know is nobody's.
     let admin = basic("boss", "secret");
-    assert_eq!(get(&world, "GET", "/test/echo", admin.as_deref()).await.0, 404);
+    assert_eq!(get(&world, "GET", "/nothing", admin.as_deref()).await.0, 404);
     let status = call(&world, "/gateway_protocol.Gateway/Nothing", admin.as_deref()).await.unwrap_err();
     assert_eq!(status.code(), Code::Unimplemented);
 }
 
 #[tokio::test]
-async fn nobody_comes_in_with_a_token_of_others() {
+async fn foreign_tokens_are_refused() {
     let signer = Signer::new("one");
     let issuer = Issuer::start(vec![signer.public()]);
     let users = Users::new("tokens", &[("ann", "admin", "*")]);
@@ -264,13 +239,14 @@ async fn nobody_comes_in_with_a_token_of_others() {
         claims[name] = value;
         signer.token(&claims)
     };
-    refused(&world, "no token", None).await;
-    refused(&world, "an expired token", Some(&token("exp", json!(1_000)))).await;
-    refused(&world, "another audience", Some(&token("aud", json!("other")))).await;
-    refused(&world, "another issuer", Some(&token("iss", json!("http://127.0.0.1:1")))).await;
-    refused(&world, "a password", basic("ann", "secret").as_deref()).await;
+    let valid = token("sub", json!("ann"));
+    refused(&world, &valid, "no token", None).await;
+    refused(&world, &valid, "an expired token", Some(&token("exp", json!(1_000)))).await;
+    refused(&world, &valid, "another audience", Some(&token("aud", json!("other")))).await;
+    refused(&world, &valid, "another issuer", Some(&token("iss", json!("http://127.0.0.1:1")))).await;
+    refused(&world, &valid, "a password", basic("ann", "secret").as_deref()).await;
     assert_eq!(get(&world, "GET", "/metrics", Some(&token("sub", json!("ann")))).await.0, 200);
-    // Known to the provider, and nobody here.
+    // Known to the provider, but not to the broker.
     let stranger = token("sub", json!("eve"));
     assert_eq!(get(&world, "GET", "/metrics", Some(&stranger)).await.0, 403);
     let status = call(&world, "/gateway_protocol.Gateway/CreateProcessInstance", Some(&stranger)).await;
@@ -279,7 +255,7 @@ async fn nobody_comes_in_with_a_token_of_others() {
 }
 
 #[tokio::test]
-async fn tenants_keep_to_themselves() {
+async fn tenants_are_isolated() {
     let users = Users::new("tenants", &[("ann", "operator", "<default>"), ("tess", "operator", "acme")]);
     let world = start(IdentitySettings::Basic { users: users.0.clone() });
     let client = world.client().await;
@@ -305,7 +281,7 @@ async fn tenants_keep_to_themselves() {
     };
     assert_eq!((create("ann", None, "").await, create("tess", None, "acme").await), (Ok(1), Ok(2)));
     assert_eq!(create("tess", Some("of-acme"), "").await, Ok(2));
-    // Whether there is such a tenant, or such a topic, is not told.
+    // The error does not reveal whether the tenant or topic exists.
     let denied = |tenant: &str| {
         Err((Code::PermissionDenied, format!("the caller is not assigned to the tenant '{tenant}'")))
     };
@@ -366,7 +342,7 @@ async fn tenants_keep_to_themselves() {
     for (name, partitions) in [("ann", "[1]"), ("tess", "[2]")] {
         let login = basic(name, "secret");
         let (_, searched) = get(&world, "POST", "/v2/process-instances/search", login.as_deref()).await;
-        assert_eq!(searched, partitions, "{name} searches in the partitions of others");
+        assert!(searched.contains(&format!(r#""partitions":{partitions}"#)), "{name}: {searched}");
         assert_eq!(see(name, "/records/tail").await.1, partitions, "{name} watches the partitions of others");
     }
     assert_eq!(see("ann", "/records?partition=1").await.0, 200);

@@ -55,7 +55,7 @@ async fn each_route_answers() {
     assert_eq!(ask(&world, "GET", "/query/instance/5", "").await.0, 503);
     check("POST", "/test/echo", "{}", 200, "POST {}").await;
     assert_eq!(ask(&world, "GET", "/nothing", "").await.0, 404);
-    let broken = "the answer failed by a fault of the broker; its log has the cause\n";
+    let broken = "the request failed because of a fault in the broker; its log has the cause\n";
     // On a helper thread, and on the gateway thread itself.
     check("GET", "/test/broken", "", 500, broken).await;
     check("GET", "/records?partition=2", "", 500, broken).await;

@@ -1,4 +1,4 @@
-//! Users, groups, roles, tenants and rules written over REST: they count at once, and what cannot be is told.
+//! Users, groups, roles, tenants and rules over REST: changes apply immediately, and invalid ones are reported.
 
 use serde_json::{Value as Json, json};
 use tidemill_identity::{AccessFile, IdentitySettings};
@@ -7,7 +7,7 @@ use crate::common::World;
 use crate::guard::issuer::{Issuer, Signer};
 use crate::guard::{Users, basic, send, start};
 
-/// Asks as an administrator: `METHOD path`, and the body.
+/// Sends an administrator's request: `METHOD path`, and the body.
 async fn ask(world: &World, login: &str, request: &str, body: Json) -> (u16, Json) {
     let (method, path) = request.split_once(' ').expect("a method and a path");
     let body = if body.is_null() { String::new() } else { body.to_string() };
@@ -25,7 +25,7 @@ fn begin(name: &str) -> (World, Users, String) {
 }
 
 #[tokio::test]
-async fn a_user_comes_gets_rights_and_goes() {
+async fn a_user_is_created_authorized_and_deleted() {
     let (world, users, boss) = begin("written");
     let boss = async |request: &str, body: Json| ask(&world, &boss, request, body).await;
     let ann = basic("ann", "a password").expect("a login");
@@ -78,7 +78,7 @@ async fn a_user_comes_gets_rights_and_goes() {
     let text = std::fs::read_to_string(&users.0).expect("the users file");
     assert!(text.contains("permissions = [\"process:read\"]") && !text.contains("a password"), "{text}");
 
-    // A new password counts at once, and the old one no more.
+    // A new password replaces the old one immediately.
     assert_eq!(boss("PUT users/ann", json!({"password": "another one", "name": "Ann"})).await.0, 200);
     assert_eq!(ann(search, Json::Null).await, 401);
     assert_eq!(boss("DELETE roles/clerk", Json::Null).await.0, 204);
@@ -88,7 +88,7 @@ async fn a_user_comes_gets_rights_and_goes() {
 }
 
 #[tokio::test]
-async fn tenants_are_added_to_what_somebody_has() {
+async fn tenant_assignments_are_additive() {
     let users = Users::new("tenants-written", &[("boss", "admin", "*")]);
     let mut file = AccessFile::open(&users.0).unwrap();
     file.add("ann", &Default::default()).unwrap();
@@ -113,7 +113,7 @@ async fn tenants_are_added_to_what_somebody_has() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_written_names_its_field() {
+async fn invalid_changes_name_their_field() {
     let (world, users, boss) = begin("refused");
     let before = std::fs::read(&users.0).expect("the users file");
     for (request, body, status, told) in [
@@ -153,7 +153,7 @@ async fn what_cannot_be_written_names_its_field() {
 }
 
 #[tokio::test]
-async fn people_of_a_provider_are_given_roles_by_name() {
+async fn provider_users_are_assigned_roles_by_name() {
     let signer = Signer::new("one");
     let issuer = Issuer::start(vec![signer.public()]);
     let users = Users::new("provided", &[("boss", "admin", "*")]);

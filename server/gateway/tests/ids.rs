@@ -1,7 +1,7 @@
-//! Roles for some processes alone: commands, jobs and questions about others are refused, also where a key stands for them.
+//! Roles limited to some processes: commands, jobs and queries for other processes are refused, also by key.
 
 use serde_json::{Value as Json, json};
-use tidemill_gateway::proto::gateway::*;
+use tidemill_grpc::proto::gateway::*;
 use tidemill_identity::IdentitySettings;
 use tidemill_record::compose_key;
 use tidemill_record::value::{JobBatchValue, Value};
@@ -22,7 +22,7 @@ fn with_login<T>(message: T) -> Request<T> {
     request
 }
 
-/// The fake partition says that keys ending in 1 are of `order-new`, those in 2 of `secret`.
+/// The fake partition maps keys ending in 1 to `order-new`, and those ending in 2 to `secret`.
 const OF_ORDERS: i64 = (1 << 51) + 1;
 const OF_OTHERS: i64 = (1 << 51) + 2;
 
@@ -66,7 +66,7 @@ async fn commands_are_for_the_processes_of_a_role() {
 }
 
 #[tokio::test]
-async fn jobs_are_asked_for_by_process() {
+async fn jobs_are_requested_by_process() {
     let (world, _users) = begin("jobs");
     let request = ActivateJobsRequest {
         r#type: "ship".into(),
@@ -89,7 +89,7 @@ async fn jobs_are_asked_for_by_process() {
 }
 
 #[tokio::test]
-async fn questions_are_about_the_processes_of_a_role() {
+async fn queries_are_limited_to_the_processes_of_a_role() {
     let (world, _users) = begin("questions");
     let login = basic("ann", "secret");
     let create = async |id: &str| {
@@ -98,15 +98,15 @@ async fn questions_are_about_the_processes_of_a_role() {
     };
     assert_eq!((create("order-new").await, create("secret").await), (200, 403));
     let (_, searched) = get(&world, "POST", "/v2/process-instances/search", login.as_deref()).await;
-    assert_eq!(searched, r#"[1] Some(Processes(["order-*"]))"#, "the search gets what its caller may see");
-    // What cannot be shown in part is not shown.
+    assert!(searched.contains(r#""partitions":[1],"patterns":["order-*"]"#), "{searched}");
+    // Responses that cannot be filtered are denied.
     for path in ["/records?partition=1", "/v2/resources/1", "/v2/audit-logs/1"] {
         assert_eq!(get(&world, "GET", path, login.as_deref()).await.0, 403, "{path}");
     }
 }
 
 #[tokio::test]
-async fn the_users_file_is_shown_in_camundas_words() {
+async fn the_users_file_is_listed_in_camundas_format() {
     let (world, _users) = begin("shown");
     let login = basic("ann", "secret");
     assert_eq!(get(&world, "GET", "/v2/users/ann", login.as_deref()).await.0, 403, "not to everybody");

@@ -1,10 +1,10 @@
-//! Jobs on their way to workers: polls, long polls, streams, and what becomes of jobs that no client takes.
+//! Job delivery: polls, long polls, streams, and undelivered jobs.
 
 use std::time::{Duration, Instant};
 
 use crate::common::{Setup, World, eventually};
-use tidemill_gateway::proto::GatewayClient;
-use tidemill_gateway::proto::gateway::*;
+use tidemill_grpc::proto::GatewayClient;
+use tidemill_grpc::proto::gateway::*;
 use tidemill_record::compose_key;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
@@ -38,7 +38,7 @@ fn key(partition: u32, counter: u64) -> i64 {
 }
 
 #[tokio::test]
-async fn jobs_come_from_all_partitions_up_to_the_wanted_number() {
+async fn jobs_come_from_all_partitions_up_to_the_requested_number() {
     let world = World::start(Setup { shards: vec![vec![1, 2], vec![3]], ..Default::default() });
     let mut client = world.client().await;
     for counter in 0..4 {
@@ -55,7 +55,7 @@ async fn jobs_come_from_all_partitions_up_to_the_wanted_number() {
 }
 
 #[tokio::test]
-async fn what_does_not_fit_into_one_message_comes_with_the_next() {
+async fn jobs_that_do_not_fit_follow_in_the_next_message() {
     let world = World::start(Setup { shards: vec![vec![1], vec![2]], ..Default::default() });
     let mut client = world.client().await;
     for (shard, partition) in world.shards.iter().zip(1..) {
@@ -67,7 +67,7 @@ async fn what_does_not_fit_into_one_message_comes_with_the_next() {
 }
 
 #[tokio::test]
-async fn unusable_requests_are_told() {
+async fn invalid_requests_are_refused() {
     let world = World::start(Setup::default());
     let mut client = world.client().await;
     let status = activate(&mut client, request("", 1, 0)).await.unwrap_err();
@@ -82,7 +82,7 @@ async fn unusable_requests_are_told() {
 }
 
 #[tokio::test]
-async fn a_poll_without_jobs_ends_well_after_its_wait() {
+async fn an_empty_poll_succeeds_after_its_timeout() {
     let world = World::start(Setup::default());
     let mut client = world.client().await;
     let start = Instant::now();
@@ -147,7 +147,7 @@ async fn a_client_that_leaves_a_long_poll_takes_no_job_with_it() {
     poll.abort();
     eventually("it is gone", || world.metric("tidemill_gateway_parked_polls") == 0).await;
 
-    // One that leaves while a partition is asked: the job is given back.
+    // The client disconnects during a partition request, so the job is yielded.
     world.shards[0].state().paused = true;
     let mut leaving = client.clone();
     let poll = tokio::spawn(async move { activate(&mut leaving, request("u", 1, 60_000)).await });
@@ -155,7 +155,7 @@ async fn a_client_that_leaves_a_long_poll_takes_no_job_with_it() {
     eventually("it asked", || world.metric("tidemill_gateway_requests_total") > sent).await;
     poll.abort();
     let _ = poll.await;
-    // Answers over the same connection come after its end was heard there.
+    // Later responses on the same connection show that the cancellation was processed.
     for _ in 0..10 {
         client.clone().topology(TopologyRequest {}).await.unwrap();
     }
@@ -165,7 +165,7 @@ async fn a_client_that_leaves_a_long_poll_takes_no_job_with_it() {
     eventually("the job came back", || world.shards[0].state().count(&yielded) == 1).await;
 }
 
-/// A client that takes a kilobyte and then no more until it has read it.
+/// A client with a flow-control window of one kilobyte.
 async fn narrow_client(world: &World) -> GatewayClient<Channel> {
     let endpoint = tonic::transport::Endpoint::new(format!("http://{}", world.gateway.address())).unwrap();
     let endpoint = endpoint.initial_stream_window_size(1024).initial_connection_window_size(65_535);
@@ -173,7 +173,7 @@ async fn narrow_client(world: &World) -> GatewayClient<Channel> {
 }
 
 #[tokio::test]
-async fn jobs_that_were_on_their_way_to_a_client_that_leaves_are_given_back() {
+async fn jobs_in_flight_are_yielded_on_disconnect() {
     let world = World::start(Setup::default());
     let mut client = narrow_client(&world).await;
     world.shards[0].state().variables_bytes = 100_000;
@@ -185,7 +185,7 @@ async fn jobs_that_were_on_their_way_to_a_client_that_leaves_are_given_back() {
     assert_eq!(world.shards[0].state().count("COMMAND JOB YIELD"), 0);
     drop(responses);
     eventually("they came back", || world.shards[0].state().count("COMMAND JOB YIELD") == 3).await;
-    // One that reads them keeps them, whatever their size.
+    // A client that reads its jobs keeps them, at any size.
     for (counter, variables_bytes) in [(4, 100_000), (5, 0), (6, 300), (7, 20_000)] {
         world.shards[0].state().variables_bytes = variables_bytes;
         world.shards[0].state().add_job("t", key(1, counter));
@@ -255,12 +255,12 @@ async fn a_client_that_takes_nothing_stops_the_pushes_and_loses_no_job() {
     }
     drop(jobs);
     eventually("the stream is closed", || stream_of(&world).is_none()).await;
-    // What is left has gone into the kilobyte that the client takes.
+    // The rest fitted into the client's window.
     eventually("the others came back", || pushed as usize - given_back() < 64).await;
 }
 
 #[tokio::test]
-async fn a_push_for_a_stream_that_is_gone_is_given_back() {
+async fn a_push_for_a_closed_stream_is_yielded() {
     let world = World::start(Setup::default());
     let mut client = world.client().await;
     let jobs = client.stream_activated_jobs(stream_request("t", 500)).await.unwrap();
@@ -292,7 +292,7 @@ async fn streams_are_checked() {
 }
 
 #[tokio::test]
-async fn going_down_ends_polls_and_streams() {
+async fn shutdown_ends_polls_and_streams() {
     let world = World::start(Setup::default());
     let mut client = world.client().await;
     let mut jobs = client.stream_activated_jobs(stream_request("t", 500)).await.unwrap().into_inner();

@@ -1,14 +1,12 @@
-//! Each command of gRPC and REST, as it would do something, with each kind of caller: it reaches its partition for those
-//! who may, and for nobody else.
+//! Runs each valid gRPC and REST command with each kind of caller. It reaches its partition only for authorized callers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message;
 use serde_json::{Value, json};
-use tidemill_gateway::proto::gateway::modify_process_instance_request::TerminateInstruction;
-use tidemill_gateway::proto::gateway::*;
-use tidemill_identity::table::{Needs, RPCS};
-use tidemill_identity::{IdentitySettings, Permission};
+use tidemill_grpc::proto::gateway::modify_process_instance_request::TerminateInstruction;
+use tidemill_grpc::proto::gateway::*;
+use tidemill_identity::{IdentitySettings, Permission, Requirement};
 use tidemill_record::compose_key;
 use tonic::{Code, Request};
 
@@ -32,7 +30,7 @@ macro_rules! rpcs {
     };
 }
 
-/// The RPCs that change something, about a key of the partition.
+/// Calls the mutating RPCs with a key of the partition.
 async fn all_rpcs(world: &World, login: &str, key: i64) -> BTreeMap<&'static str, Code> {
     let (process, variables) = (|| "order".to_owned(), || "{}".to_owned());
     let creation = || CreateProcessInstanceRequest { bpmn_process_id: process(), ..Default::default() };
@@ -72,7 +70,7 @@ async fn all_rpcs(world: &World, login: &str, key: i64) -> BTreeMap<&'static str
     }
 }
 
-/// The same over HTTP.
+/// Calls the mutating HTTP routes.
 async fn all_routes(world: &World, login: &str, key: i64) -> BTreeMap<String, u16> {
     let activate = json!([{"elementId": "a"}]);
     let mapping = json!([{"sourceElementId": "a", "targetElementId": "a"}]);
@@ -113,7 +111,7 @@ async fn all_routes(world: &World, login: &str, key: i64) -> BTreeMap<String, u1
     answers
 }
 
-/// What came to the partition since the last look.
+/// The number of commands received since the last call.
 fn taken(world: &World) -> usize {
     let mut state = world.shards[0].state();
     std::mem::take(&mut state.seen)
@@ -123,7 +121,7 @@ fn taken(world: &World) -> usize {
 }
 
 #[tokio::test]
-async fn commands_reach_a_partition_for_those_who_may_alone() {
+async fn only_authorized_commands_reach_a_partition() {
     let users = [
         ("ann", "admin", "<default>"),
         ("tess", "operator", "acme"),
@@ -137,9 +135,10 @@ async fn commands_reach_a_partition_for_those_who_may_alone() {
 
     let rpcs = all_rpcs(&world, &login("ann"), key).await;
     let reads = ["Topology", "ActivateJobs", "StreamActivatedJobs", "EvaluateConditional"];
-    let names = RPCS
+    let operations = tidemill_grpc::operations();
+    let names = operations
         .iter()
-        .filter(|rule| rule.needs != Needs::Nothing)
+        .filter(|rule| rule.requirement != Requirement::Public)
         .filter_map(|rule| rule.path.split('/').nth(2));
     let names: BTreeSet<&str> = names.filter(|name| !reads.contains(name)).collect();
     assert_eq!(rpcs.keys().copied().collect::<BTreeSet<_>>(), names, "an RPC without a request here");
@@ -149,7 +148,7 @@ async fn commands_reach_a_partition_for_those_who_may_alone() {
     assert!(routes.values().all(|status| *status < 300), "{routes:?}");
     assert_eq!(taken(&world), routes.len(), "each does something");
 
-    // Another tenant hears that there is nothing, or that the tenant is not its own.
+    // Another tenant gets a not-found or foreign-tenant error.
     let foreign = all_rpcs(&world, &login("tess"), key).await;
     assert!(
         foreign.values().all(|code| [Code::NotFound, Code::PermissionDenied].contains(code)),
@@ -169,14 +168,14 @@ async fn commands_reach_a_partition_for_those_who_may_alone() {
     }
     assert_eq!(taken(&world), 0, "nothing of all that got through");
 
-    // A worker does its work and no more.
+    // A worker may only process jobs.
     let worker = all_rpcs(&world, &login("bot"), key).await;
     let done = worker.values().filter(|code| **code == Code::Ok).count();
     assert_eq!((worker["CompleteJob"], worker["CancelProcessInstance"]), (Code::Ok, Code::PermissionDenied));
     assert_eq!(taken(&world), done);
 }
 
-/// Roles that may do everything that can be limited, with some processes and decisions.
+/// A role with all permissions that can be limited, for some processes and decisions.
 fn limited_role(name: &str, ids: &str) -> String {
     let permissions = Permission::ALL.iter().filter(|permission| permission.is_by_id());
     let permissions: Vec<String> = permissions.map(|permission| format!("{permission}@{ids}")).collect();
@@ -184,13 +183,13 @@ fn limited_role(name: &str, ids: &str) -> String {
 }
 
 #[tokio::test]
-async fn commands_reach_a_partition_for_the_processes_of_a_role_alone() {
+async fn only_commands_for_allowed_processes_reach_a_partition() {
     let roles = limited_role("orders", "order*") + &limited_role("bills", "bill*");
     let users = [("ann", "orders", "<default>"), ("bob", "bills", "<default>")];
     let users = Users::with_roles("limited", &roles, &users);
     let world = start(IdentitySettings::Basic { users: users.0.clone() });
     let login = |name: &str| basic(name, "secret").unwrap();
-    // What the partition says is of the process `order-new`.
+    // The partition maps this key to the process `order-new`.
     let key = compose_key(1, 1);
 
     let (rpcs, routes) =

@@ -2,7 +2,7 @@
 
 use crate::common::{Setup, World};
 use serde_json::{Value, json};
-use tidemill_gateway::proto::gateway::TopologyRequest;
+use tidemill_grpc::proto::gateway::TopologyRequest;
 use tidemill_record::compose_key;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -45,7 +45,7 @@ async fn workers_get_jobs_and_complete_them() {
 }
 
 #[tokio::test]
-async fn instances_begin_and_results_come_back() {
+async fn instances_start_and_return_results() {
     let world = World::start(Setup::default());
     let request = json!({"processDefinitionId": "order", "variables": {"total": 12}});
     let (status, made) = json_ask(&world, "POST", "/v2/process-instances", request).await;
@@ -74,7 +74,7 @@ async fn files_are_deployed_as_parts_of_a_form() {
 }
 
 #[tokio::test]
-async fn faults_are_problems_that_name_what_is_wrong() {
+async fn errors_are_problems_that_name_the_cause() {
     let world = World::start(Setup::default());
     let check = async |method: &str, path: &str, body: &str, status: u16, said: &str| {
         let (code, problem) = ask(&world, method, path, "application/json", body).await;
@@ -135,7 +135,7 @@ async fn probes_of_zeebe_find_their_routes() {
 }
 
 #[tokio::test]
-async fn scrapers_reach_metrics_and_health_alone() {
+async fn scrapers_reach_only_metrics_and_health() {
     let world = World::start(Setup::default());
     let get = async |path: &str| {
         let mut stream = TcpStream::connect(world.gateway.metrics_address().unwrap()).await.unwrap();
@@ -154,15 +154,14 @@ async fn scrapers_reach_metrics_and_health_alone() {
 }
 
 #[tokio::test]
-async fn searches_reach_whoever_keeps_what_ran() {
+async fn searches_reach_the_history() {
     let world = World::start(Setup::default());
     let (status, answer) =
         json_ask(&world, "POST", "/v2/process-instances/search", json!({"filter": {}})).await;
-    assert_eq!((status, &answer["path"]), (200, &json!("POST process-instances/search")));
-    assert_eq!(answer["length"], 13);
-    // Beside routes of the same path that change something.
+    assert_eq!((status, &answer["partitions"]), (200, &json!([1])));
+    // This path also has mutating routes.
     let (status, answer) = ask(&world, "GET", "/v2/user-tasks/7", "", "").await;
-    assert_eq!((status, &answer["path"]), (200, &json!("GET user-tasks/7")));
+    assert_eq!((status, &answer["key"]), (200, &json!(7)));
     let (status, problem) = ask(&world, "GET", "/v2/incidents/5", "", "").await;
     assert_eq!(
         (status, &problem["title"], &problem["detail"]),
@@ -195,7 +194,7 @@ async fn expressions_are_evaluated_with_their_variables() {
 }
 
 #[tokio::test]
-async fn idle_connections_make_room_for_new_clients() {
+async fn idle_connections_are_evicted_for_new_clients() {
     let world = World::start(Setup { http_connection_count_max: 16, ..Default::default() });
     let mut idle = Vec::new();
     for _ in 0..100 {
@@ -206,7 +205,7 @@ async fn idle_connections_make_room_for_new_clients() {
 }
 
 #[tokio::test]
-async fn a_crowd_of_uploads_leaves_room_for_others() {
+async fn concurrent_uploads_do_not_starve_other_requests() {
     let world = World::start(Setup { client_count_max: 14, ..Default::default() });
     let upload =
         b"POST /v2/deployments HTTP/1.1\r\nhost: x\r\ncontent-type: multipart/form-data; boundary=b\r\n\
@@ -216,7 +215,7 @@ async fn a_crowd_of_uploads_leaves_room_for_others() {
         let mut client = TcpStream::connect(world.gateway.rest_address().unwrap()).await.unwrap();
         // One that was closed at once cannot send.
         let _ = client.write_all(upload).await;
-        // Until its request is read it counts as idle, and would give way to the next one.
+        // Until its request is read, it counts as idle and could be evicted.
         let mut status = [0; 12];
         match client.read_exact(&mut status).await {
             Ok(_) => assert_eq!(&status, b"HTTP/1.1 100"),
@@ -236,7 +235,7 @@ async fn a_crowd_of_uploads_leaves_room_for_others() {
 #[tokio::test]
 async fn requests_are_counted_by_route_and_status() {
     let world = World::start(Setup::default());
-    for key in ["5", "6", "x"] {
+    for key in ["6", "7", "8"] {
         ask(&world, "GET", &format!("/v2/user-tasks/{key}"), "", "").await;
     }
     ask(&world, "GET", "/v2/incidents/5", "", "").await;
@@ -252,7 +251,7 @@ async fn requests_are_counted_by_route_and_status() {
 }
 
 #[tokio::test]
-async fn what_a_client_calls_an_instance_comes_back() {
+async fn client_labels_of_an_instance_are_returned() {
     let world = World::start(Setup::default());
     let request = json!({"processDefinitionId": "order", "tags": ["vip"], "businessId": "A-17"});
     let (status, made) = json_ask(&world, "POST", "/v2/process-instances", request).await;
@@ -267,7 +266,7 @@ async fn what_a_client_calls_an_instance_comes_back() {
 }
 
 #[tokio::test]
-async fn what_is_too_large_is_told_to_a_client_that_goes_on_sending() {
+async fn an_oversized_body_is_reported_while_the_client_still_sends() {
     let world = World::start(Setup::default());
     let large = "x".repeat(6 << 20);
     let (status, problem) = ask(&world, "POST", "/v2/messages/publication", "application/json", &large).await;

@@ -65,7 +65,7 @@ impl Browser {
     async fn log_in_with(&mut self, login: Value) -> u16 {
         let (status, _, cookie) = self.send("POST", "/console/session", &self.authority, &login).await;
         if let Some(cookie) = cookie {
-            assert!(cookie.ends_with("; Path=/; HttpOnly; SameSite=Strict"), "{cookie}");
+            assert!(cookie.ends_with("; HttpOnly; SameSite=Strict; Path=/"), "{cookie}");
             cookie.split(';').next().unwrap().clone_into(&mut self.cookie);
         }
         status

@@ -1,9 +1,9 @@
-//! Calls that are a command and its answer, through sockets, gateway threads and rings.
+//! Unary calls through sockets, gateway threads and rings.
 
 use crate::common::{Setup, World, eventually};
-use tidemill_gateway::proto::gateway::*;
-use tidemill_gateway::proto::health::HealthCheckRequest;
-use tidemill_gateway::proto::{GatewayClient, HealthClient};
+use tidemill_grpc::proto::gateway::*;
+use tidemill_grpc::proto::health::HealthCheckRequest;
+use tidemill_grpc::proto::{GatewayClient, HealthClient};
 use tidemill_record::compose_key;
 use tonic::{Code, Status};
 
@@ -137,7 +137,7 @@ async fn messages_are_bounded() {
     let error = client.deploy_resource(request(5 << 20)).await.unwrap_err();
     assert_eq!(error.code(), Code::ResourceExhausted, "{error:?}");
     client.deploy_resource(request((4 << 20) - 100)).await.unwrap();
-    // JSON may need more room as MessagePack than it had as text; what is too much is said, not cut.
+    // JSON can grow as MessagePack. Oversized variables are an error, not truncated.
     let variables = format!("{{\"a\":[{}]}}", vec!["1.5"; 1_000_000].join(","));
     let request = CompleteJobRequest { job_key: key(1), variables, result: None };
     let error = client.complete_job(request).await.unwrap_err();
@@ -145,7 +145,7 @@ async fn messages_are_bounded() {
 }
 
 #[tokio::test]
-async fn creations_go_round_and_past_partitions_that_refuse() {
+async fn creations_rotate_and_skip_refusing_partitions() {
     let world = World::start(Setup { shards: vec![vec![1, 2], vec![3]], ..Default::default() });
     let mut client = world.client().await;
     let request = CreateProcessInstanceRequest { bpmn_process_id: "pr".to_owned(), ..Default::default() };
@@ -172,7 +172,7 @@ async fn creations_go_round_and_past_partitions_that_refuse() {
     assert!(refused.iter().all(|code| matches!(code, Code::InvalidArgument | Code::ResourceExhausted)));
 }
 
-/// Requests of each kind, with so many bytes.
+/// Sends each kind of request with this size.
 async fn send_each(
     mut client: GatewayClient<tonic::transport::Channel>,
     byte_count: usize,
@@ -190,11 +190,11 @@ async fn send_each(
 }
 
 #[tokio::test]
-async fn requests_of_all_sizes_that_come_at_once_wait_for_their_turn() {
+async fn concurrent_requests_of_all_sizes_are_queued() {
     const KIB: usize = 1024;
     let world = World::start(Setup::default());
     let client = world.client().await;
-    // Around half of a ring frames begin to go over the heap.
+    // From about half the ring size, frames go through the heap.
     for (byte_count, count) in
         [(KIB, 200), (20 * KIB, 100), (31 * KIB, 60), (33 * KIB, 60), (500 * KIB, 30), (4080 * KIB, 12)]
     {
@@ -212,7 +212,7 @@ async fn requests_of_all_sizes_that_come_at_once_wait_for_their_turn() {
 }
 
 #[tokio::test]
-async fn large_requests_that_wait_long_for_their_answer_keep_nobody_out() {
+async fn slow_large_requests_do_not_block_admission() {
     let world = World::start(Setup::default());
     let client = world.client().await;
     let create = |id: &str| CreateProcessInstanceRequest {
@@ -237,10 +237,10 @@ async fn large_requests_that_wait_long_for_their_answer_keep_nobody_out() {
 }
 
 #[tokio::test]
-async fn a_command_waits_for_a_partition_that_refuses_it_for_a_moment() {
+async fn a_command_is_retried_after_a_transient_refusal() {
     let world = World::start(Setup::default());
     let mut client = world.client().await;
-    // Too much to do, or a leader that does not serve yet.
+    // Overload, or a leader that is not ready yet.
     for (round, code) in [Code::ResourceExhausted, Code::Unavailable].into_iter().enumerate() {
         let refusals = world.metric("tidemill_gateway_refusals_total");
         world.shards[0].state().refuse.insert(1, code as i32);
@@ -253,7 +253,7 @@ async fn a_command_waits_for_a_partition_that_refuses_it_for_a_moment() {
         world.shards[0].state().refuse.clear();
         creating.await.unwrap().unwrap_or_else(|status| panic!("round {round}: {status}"));
     }
-    // What lasts is told at once.
+    // A permanent refusal is returned immediately.
     world.shards[0].state().refuse.insert(1, Code::ResourceExhausted as i32);
     world.shards[0].state().transient = false;
     let refused = client.create_process_instance(CreateProcessInstanceRequest::default()).await;
@@ -301,7 +301,7 @@ async fn a_client_that_goes_away_frees_its_request() {
 }
 
 #[tokio::test]
-async fn a_shard_that_dies_leaves_nobody_waiting() {
+async fn a_shard_exit_fails_its_open_requests() {
     let mut world = World::start(Setup::default());
     world.shards[0].state().silent = true;
     let mut client = world.client().await;
@@ -312,7 +312,7 @@ async fn a_shard_that_dies_leaves_nobody_waiting() {
     });
     eventually("the command came", || world.shards[0].state().seen.len() == 1).await;
     world.shards[0].stop();
-    // It was handed over: never UNAVAILABLE.
+    // The command was sent, so the code is never UNAVAILABLE.
     assert_eq!(text(waiting.await.unwrap()).0, Code::Aborted);
     assert_eq!(text(client.complete_job(request).await).0, Code::Unavailable);
 }
@@ -338,7 +338,7 @@ async fn malformed_bodies_are_errors() {
 }
 
 #[tokio::test]
-async fn health_is_told() {
+async fn health_is_reported() {
     let world = World::start(Setup::default());
     let mut client = HealthClient::connect(format!("http://{}", world.gateway.address())).await.unwrap();
     for service in ["", "gateway_protocol.Gateway"] {
@@ -356,7 +356,7 @@ async fn health_is_told() {
 }
 
 #[tokio::test]
-async fn going_down_answers_what_is_held_and_refuses_the_rest() {
+async fn shutdown_completes_open_requests_and_refuses_new_ones() {
     let world = World::start(Setup { threads: 2, ..Default::default() });
     world.shards[0].state().silent = true;
     let endpoint = tonic::transport::Endpoint::new(format!("http://{}", world.gateway.address())).unwrap();
@@ -374,7 +374,7 @@ async fn going_down_answers_what_is_held_and_refuses_the_rest() {
     world.gateway.begin_shutdown();
     assert_eq!(watch.message().await.unwrap().unwrap().status, 2, "its thread has heard of it");
     let refused = client.complete_job(request).await.unwrap_err();
-    // From us, or from the client itself, which was told to use this connection no more.
+    // From the server, or from the client itself after GOAWAY.
     assert!(matches!(refused.code(), Code::Unavailable | Code::Cancelled), "{refused:?}");
     let request_id = world.shards[0].state().last_request_id;
     let answer = tidemill_record::frame::AnswerFrame { request_id, ..Default::default() };

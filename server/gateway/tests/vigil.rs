@@ -1,8 +1,8 @@
-//! What lasts ends with the login of its caller: job streams, long polls, awaited results.
+//! Job streams, long polls and awaited results end when their caller is no longer authorized.
 
 use serde_json::json;
 use tidemill_core::time::Clock;
-use tidemill_gateway::proto::gateway::*;
+use tidemill_grpc::proto::gateway::*;
 use tidemill_identity::access::UserChange;
 use tidemill_identity::{AccessFile, IdentitySettings};
 use tidemill_record::compose_key;
@@ -18,7 +18,7 @@ fn with_login<T>(message: T, login: &str) -> Request<T> {
     request
 }
 
-/// The jobs that a stream brings, and how it ends.
+/// The jobs of a stream and its final status.
 async fn stream(world: &World, login: &str) -> (usize, Code) {
     let request = StreamActivatedJobsRequest { r#type: "ship".into(), timeout: 1000, ..Default::default() };
     let mut client = world.client().await;
@@ -57,7 +57,7 @@ async fn await_result(world: &World, login: &str) -> Code {
     answer.map_or_else(|status| status.code(), |_| Code::Ok)
 }
 
-/// Whatever lasts for this login, until `change` is made and everything has ended.
+/// Starts each long-lived request, applies `change`, and waits for all to end.
 async fn all_end(world: &World, login: &str, change: impl AsyncFnOnce()) -> (Vec<Code>, u16) {
     let body = json!({"type": "ship", "timeout": 1000, "maxJobsToActivate": 1, "requestTimeout": 600_000});
     let body = body.to_string();
@@ -84,7 +84,7 @@ async fn all_end(world: &World, login: &str, change: impl AsyncFnOnce()) -> (Vec
 }
 
 #[tokio::test]
-async fn what_lasts_ends_when_its_user_is_removed() {
+async fn long_lived_requests_end_when_the_user_is_removed() {
     let users = Users::new("removed", &[("ann", "worker", "<default>"), ("bob", "worker", "<default>")]);
     let world = start(IdentitySettings::Basic { users: users.0.clone() });
     let login = basic("ann", "secret").unwrap();
@@ -97,7 +97,7 @@ async fn what_lasts_ends_when_its_user_is_removed() {
 }
 
 #[tokio::test]
-async fn what_lasts_ends_when_its_user_loses_the_permission() {
+async fn long_lived_requests_end_when_the_permission_is_revoked() {
     let users = Users::new("demoted", &[("ann", "worker", "<default>")]);
     let world = start(IdentitySettings::Basic { users: users.0.clone() });
     let login = basic("ann", "secret").unwrap();
@@ -111,14 +111,14 @@ async fn what_lasts_ends_when_its_user_loses_the_permission() {
 }
 
 #[tokio::test]
-async fn what_lasts_ends_when_its_token_expires() {
+async fn long_lived_requests_end_when_the_token_expires() {
     let signer = Signer::new("one");
     let issuer = Issuer::start(vec![signer.public()]);
     let users = Users::new("expired", &[("ann", "worker", "<default>")]);
     let provider = issuer.settings();
     let world = start(IdentitySettings::Oidc { provider, users: Some(users.0.clone()) });
     let mut claims = issuer.claims();
-    // Clocks may differ by a minute: it counts for three more seconds.
+    // With a minute of allowed clock skew, the token is valid for three more seconds.
     claims["exp"] = json!(Clock::system().wall().ms() / 1000 - 57);
     let login = signer.token(&claims);
     let ended = all_end(&world, &login, async || {});

@@ -1,14 +1,15 @@
 //! Connections for searches. They stay open between two of them: to open a file and read its schema costs more than most
-//! questions do.
+//! queries do.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rusqlite::{Connection, OpenFlags};
+use tidemill_search::Visibility;
 
 use crate::limits::SEARCH_CONNECTIONS_KEPT_MAX;
-use crate::seen::Seen;
+use crate::visibility;
 
 /// Statements that a connection keeps: one search has a few of them.
 const STATEMENTS_KEPT: usize = 12;
@@ -18,7 +19,7 @@ const STATEMENTS_KEPT: usize = 12;
 pub struct Lent {
     pub connection: Connection,
     path: PathBuf,
-    seen: Option<Seen>,
+    visibility: Option<Visibility>,
     /// Which files there were.
     generation: u64,
 }
@@ -41,11 +42,11 @@ impl Connections {
         &self,
         path: &Path,
         definitions: Option<&Path>,
-        seen: Option<&Seen>,
+        visibility: Option<&Visibility>,
     ) -> rusqlite::Result<Lent> {
         let kept = {
             let mut kept = self.lock();
-            let found = kept.iter().rposition(|it| it.path == path && it.seen.as_ref() == seen);
+            let found = kept.iter().rposition(|it| it.path == path && it.visibility.as_ref() == visibility);
             found.map(|at| kept.swap_remove(at))
         };
         if let Some(lent) = kept {
@@ -58,11 +59,11 @@ impl Connections {
         if let Some(definitions) = definitions {
             connection.execute("ATTACH ? AS d", [definitions.to_string_lossy()])?;
         }
-        if let Some(seen) = seen {
-            connection.execute_batch(&seen.views())?;
+        if let Some(visibility) = visibility {
+            connection.execute_batch(&visibility::views(visibility))?;
         }
         connection.execute_batch("PRAGMA query_only = ON")?;
-        Ok(Lent { connection, path: path.to_owned(), seen: seen.cloned(), generation })
+        Ok(Lent { connection, path: path.to_owned(), visibility: visibility.cloned(), generation })
     }
 
     /// Keeps one for the next search, without what it has read.

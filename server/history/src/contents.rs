@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use rusqlite::Connection;
 use rusqlite::types::Value;
 
+use crate::History;
 use crate::store::OWNERS;
-use crate::{History, SearchError};
 
 /// A row: the process instance that it belongs to, 0 for none, and its values.
 pub type ContentRow = (i64, String);
@@ -19,7 +19,7 @@ impl History {
     ///
     /// # Errors
     /// A file cannot be read.
-    pub fn contents(&self, partition: u32) -> Result<Contents, SearchError> {
+    pub fn contents(&self, partition: u32) -> Result<Contents, Box<dyn std::error::Error>> {
         let mut contents = Contents::new();
         for entry in std::fs::read_dir(self.settings.partition_folder(partition))? {
             let path = entry?.path();

@@ -8,8 +8,7 @@ use rusqlite::{Connection, params};
 use crate::draft::KeyHasher;
 use crate::row::Text;
 
-/// Counts are kept by the hour.
-pub const HOUR_MS: i64 = 3600 * 1000;
+pub use tidemill_search::HOUR_MS;
 /// Stands for the instances of a definition where the id of an element is expected.
 const INSTANCES: &str = "";
 

@@ -1,47 +1,20 @@
-//! The history of a broker: opens its stores for the sinks, and answers what is asked of it.
+//! The history of a broker: opens its stores for the sinks and serves searches.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use thiserror::Error;
 use tidemill_core::time::Clock;
+use tidemill_search::{Part, Query, SearchError, Statistic, Visibility, rfc3339};
 use tidemill_sinks::{Failure, OpenSink, Sink};
 
-use crate::entity::ENTITIES;
 use crate::files::Files;
+use crate::lookup::first_row;
 use crate::masks::Masks;
-use crate::question::{Entity, QuestionError, Sql, parse, rfc3339};
 use crate::search::{self, Reader, Scope};
-use crate::seen::Seen;
 use crate::settings::Settings;
+use crate::sql::Sql;
 use crate::store::{Gate, Store};
-
-/// Why there is no answer.
-#[derive(Clone, Debug, Error, PartialEq, Eq)]
-pub enum SearchError {
-    /// The question cannot be read or answered.
-    #[error(transparent)]
-    Question(#[from] QuestionError),
-    /// There is nothing with that key.
-    #[error("{0}")]
-    NotFound(String),
-    /// It takes too long.
-    #[error("The search took longer than 2 s and was ended; narrow its filter")]
-    TooLong,
-    /// A file is not what was written.
-    #[error("The history is damaged and is being built anew from the log: {0}")]
-    Damaged(String),
-    /// The disk or the database fails.
-    #[error("The history cannot be read: {0}")]
-    Failed(String),
-}
-
-impl From<std::io::Error> for SearchError {
-    fn from(error: std::io::Error) -> Self {
-        Self::Failed(error.to_string())
-    }
-}
 
 /// When an instance ran, epoch ms; 0 for what is not known or has not happened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -58,29 +31,29 @@ pub struct History {
     pub(crate) settings: Settings,
     clock: Clock,
     partitions: Arc<Mutex<BTreeMap<u32, Arc<Gate>>>>,
-    /// The partitions that questions are about; `None`: all.
-    asked: Option<Arc<[u32]>>,
+    /// The partitions that queries are about; `None`: all.
+    selected: Option<Arc<[u32]>>,
     /// Steps of the database that searches have taken.
     steps: Arc<AtomicU64>,
-    /// What questions may see there; `None`: everything.
-    seen: Option<Seen>,
+    /// What queries may see there; `None`: everything.
+    visibility: Option<Visibility>,
 }
 
 impl History {
     /// Of a broker that has opened no partition yet.
     pub fn new(settings: Settings, clock: Clock) -> Self {
-        let (asked, seen, steps) = (None, None, Arc::default());
-        Self { settings, clock, partitions: Arc::default(), asked, seen, steps }
+        let (selected, visibility, steps) = (None, None, Arc::default());
+        Self { settings, clock, partitions: Arc::default(), selected, visibility, steps }
     }
 
     /// The same, with nothing but what is in these partitions.
     pub fn only(&self, partitions: &[u32]) -> Self {
-        Self { asked: Some(partitions.into()), ..self.clone() }
+        Self { selected: Some(partitions.into()), ..self.clone() }
     }
 
     /// The same, with nothing but what belongs to some processes or decisions.
-    pub fn showing(&self, seen: Seen) -> Self {
-        Self { seen: Some(seen), ..self.clone() }
+    pub fn limited_to(&self, visibility: Option<Visibility>) -> Self {
+        Self { visibility, ..self.clone() }
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u32, Arc<Gate>>> {
@@ -101,8 +74,8 @@ impl History {
     /// missing.
     pub fn known_since(&self) -> Option<String> {
         let partitions = self.lock();
-        let is_asked = |id: &u32| self.asked.as_ref().is_none_or(|asked| asked.contains(id));
-        let gates = partitions.iter().filter(|(id, _)| is_asked(id));
+        let is_selected = |id: &u32| self.selected.as_ref().is_none_or(|selected| selected.contains(id));
+        let gates = partitions.iter().filter(|(id, _)| is_selected(id));
         gates.filter_map(|(_, gate)| gate.known_since_ms()).max().map(rfc3339)
     }
 
@@ -111,36 +84,47 @@ impl History {
         self.lock().iter().filter(|(_, gate)| gate.is_incomplete()).map(|(id, _)| *id).collect()
     }
 
-    /// What may be searched for.
-    pub fn entity(name: &str) -> Option<&'static Entity> {
-        ENTITIES.into_iter().find(|entity| entity.name == name)
-    }
-
     /// The files of all partitions, each as of now.
     pub(crate) fn readers(&self, scope: Scope) -> Result<Vec<Reader>, SearchError> {
-        let is_asked = |id: &u32| self.asked.as_ref().is_none_or(|asked| asked.contains(id));
+        let is_selected = |id: &u32| self.selected.as_ref().is_none_or(|selected| selected.contains(id));
         let partitions: Vec<_> = self
             .lock()
             .iter()
-            .filter(|(id, _)| is_asked(id))
+            .filter(|(id, _)| is_selected(id))
             .map(|(id, gate)| (*id, Arc::clone(gate)))
             .collect();
         let mut readers = Vec::new();
         for (partition, gate) in partitions {
-            let files = Files::open(&self.settings.partition_folder(partition))?;
-            let seen = self.seen.as_ref();
-            readers.extend(Reader::open_all(&files, &gate, scope, seen, &self.clock, &self.steps)?);
+            let files =
+                Files::open(&self.settings.partition_folder(partition)).map_err(SearchError::storage)?;
+            let visibility = self.visibility.as_ref();
+            readers.extend(Reader::open_all(&files, &gate, scope, visibility, &self.clock, &self.steps)?);
         }
         Ok(readers)
     }
 
-    /// Answers a search in the JSON of Camunda's API.
+    /// Evaluates a list search or a statistic on the selected partitions.
     ///
     /// # Errors
-    /// The question is wrong, or takes too long, or the disk fails.
-    pub fn search(&self, entity: &'static Entity, body: &[u8]) -> Result<String, SearchError> {
-        let question = parse(entity, body)?;
-        search::search(&question, &self.readers(search::scope(&question))?)
+    /// The search timed out, or the disk failed.
+    pub fn part(&self, query: &Query, statistic: Option<&Statistic>) -> Result<Part, SearchError> {
+        self.check_corruption(match statistic {
+            None => self
+                .readers(search::scope(query))
+                .and_then(|readers| search::find(query, &readers))
+                .map(Part::Found),
+            Some(statistic) => {
+                self.aggregate(statistic, query).map(|sums| Part::Aggregates(sums.into_iter().collect()))
+            }
+        })
+    }
+
+    /// Makes the stores verify their files if a search has found corruption.
+    pub(crate) fn check_corruption<T>(&self, result: Result<T, SearchError>) -> Result<T, SearchError> {
+        if matches!(result, Err(SearchError::Corrupt(_))) {
+            self.lock().values().for_each(|gate| gate.suspect());
+        }
+        result
     }
 
     /// Variables that it does not show.
@@ -154,19 +138,9 @@ impl History {
     /// The disk fails.
     pub fn span_of(&self, instance: i64) -> Result<Option<Span>, SearchError> {
         let sql = Sql::new("SELECT started, ended FROM instance WHERE key = ?", [instance.into()]);
-        let mut span = None;
-        for reader in self.readers(Scope::ALL)? {
-            reader.rows(&sql, |row| {
-                span = Some(Span { started: row.get(0)?, ended: row.get(1)? });
-                Ok(false)
-            })?;
-        }
-        Ok(span)
-    }
-
-    /// A search has met a damaged file: the stores look at theirs.
-    pub(crate) fn suspect(&self) {
-        self.lock().values().for_each(|gate| gate.suspect());
+        first_row(&self.readers(Scope::ALL)?, &sql, |row| {
+            Ok(Span { started: row.get(0)?, ended: row.get(1)? })
+        })
     }
 }
 

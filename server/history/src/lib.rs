@@ -1,7 +1,7 @@
-//! Keeps what ran and what runs in SQLite, projected from the committed log, and answers searches.
+//! Keeps what ran and what runs in SQLite, projected from the committed log, and evaluates search queries.
 //!
 //! ```text
-//! log ─▶ sinks ─▶ Projector: rows that wait ─▶ Store: open.db, a file for each day ─▶ Search ◀─ Question ◀─ JSON
+//! log ─▶ sinks ─▶ Projector: rows that wait ─▶ Store: open.db, a file for each day ─▶ SQL ◀─ Query
 //! ```
 //!
 //! Invariants
@@ -14,38 +14,32 @@
 //!
 //! This crate knows nothing of HTTP and of the engine's tables.
 
-mod answer;
 pub mod audit;
 mod budget;
 mod connections;
 mod contents;
 mod counts;
 mod draft;
-mod entity;
 mod files;
 mod history;
 pub mod limits;
+mod lookup;
 mod masks;
-mod part;
 mod projector;
-mod question;
 mod render;
 mod row;
 mod search;
-mod seen;
 mod settings;
+mod sql;
 mod statistics;
 mod store;
 mod tables;
 mod usage;
+mod visibility;
 
-pub use answer::{Answer, Reach, Request};
 pub use contents::{ContentRow, Contents};
-pub use history::{History, SearchError, Span};
+pub use history::{History, Span};
 pub use masks::{MASKED_VALUE, Masks, Shown};
-pub use part::Part;
-pub use question::{Entity, QuestionError};
-pub use seen::Seen;
 pub use settings::Settings;
 pub use store::{Gate, Store};
 pub use usage::Usage;

@@ -1,6 +1,4 @@
-//! Bounds of the history and of its searches.
-
-use std::time::Duration;
+//! Limits of the history.
 
 /// Rows that wait in memory before they are written; a second is the usual bound.
 pub const HISTORY_ROWS_PENDING_MAX: usize = 100_000;
@@ -22,29 +20,5 @@ pub const AUDIT_ENTRIES_MAX: u64 = 1_000_000;
 /// Entries that wait to be written. Behind that they are missing there, and stand in the broker's own log alone.
 pub const AUDIT_WAITING_MAX: usize = 10_000;
 
-/// The time that a search may take.
-pub const SEARCH_TIME_MAX: Duration = Duration::from_secs(2);
-/// Connections of a partition that stay open between searches. Each search needs one for a day.
+/// Connections of a partition that stay open between searches. A search needs one per day.
 pub const SEARCH_CONNECTIONS_KEPT_MAX: usize = 128;
-/// How long a search waits for what is committed and not written yet.
-pub const SEARCH_WAIT_MAX: Duration = Duration::from_secs(1);
-/// Items of one page.
-pub const SEARCH_PAGE_MAX: usize = 10_000;
-/// Items of a page that says nothing.
-pub const SEARCH_PAGE_DEFAULT: usize = 100;
-/// Matches are counted up to here; beyond, an answer says that there are more.
-pub const SEARCH_COUNT_MAX: u64 = 10_000;
-/// Matches that a page by number may pass over.
-pub const SEARCH_OFFSET_MAX: usize = 10_000;
-/// Bytes after which a page ends early; the next one goes on by its cursor.
-pub const SEARCH_ANSWER_BYTES_MAX: usize = 4 << 20;
-/// Conditions of one filter.
-pub const SEARCH_CONDITIONS_MAX: usize = 1_000;
-/// Keys in the lists of one filter. They do not count as conditions.
-pub const SEARCH_KEYS_MAX: usize = 10_000;
-/// Characters of a pattern, and wildcards in it.
-pub const SEARCH_PATTERN_LENGTH_MAX: usize = 1_000;
-/// Filters within filters.
-pub const SEARCH_DEPTH_MAX: usize = 8;
-/// Fields that a search is sorted by.
-pub const SEARCH_SORTS_MAX: usize = 8;

@@ -28,17 +28,15 @@ use crate::draft::{Definitions, Draft, Stored};
 use crate::files::{Day, Files};
 use crate::limits::HISTORY_SLICES_WRITTEN_MAX;
 use crate::projector::{Fate, Projector};
-use crate::question::rfc3339;
 use crate::row::Row;
 use crate::settings::Settings;
 use crate::tables::*;
 use crate::with_instance_rows;
 use logs::{Logs, sync};
+use tidemill_search::rfc3339;
 
 /// Memory for pages of a file that is written, KiB.
 const CACHE_KIB: u32 = 16 << 10;
-/// Grows with what the files contain; [`upgrade`] brings earlier ones up to date.
-const FORM: i64 = 4;
 
 /// The mark of [`Gate::known_since_ms`].
 const KNOWN_SINCE: &str = "known_since";

@@ -7,6 +7,9 @@
 use crate::row::{Row, Text};
 use crate::rows;
 
+/// The version of the files. The store upgrades earlier ones, and creates missing tables when it opens them.
+pub const FORM: i64 = 4;
+
 rows! {
     /// A process instance.
     Instance "instance" of key [

@@ -2,13 +2,17 @@
 
 use std::path::PathBuf;
 
+use crate::streams::json_of;
 use serde_json::{Value, json};
+use std::sync::Arc;
+use tidemill_cluster::{BrokerId, ClusterView, Distribution, PartitionMap};
 use tidemill_core::time::Clock;
-use tidemill_history::audit::{AuditLog, broker_of, merge};
-use tidemill_history::{Part, Request, SearchError};
+use tidemill_history::audit::AuditLog;
 use tidemill_identity::audit::{
-    ActorType, Category, EntityType, Entry, OperationType, Outcome, Place, Trail,
+    ActorType, AuditWriter, Category, EntityType, Entry, Location, OperationType, Outcome,
 };
+use tidemill_search::scatter::{AuditSearch, LocalAuditLog, PeerClient};
+use tidemill_search::{Coverage, Part, Request, Response, Scope, Search, SearchError, Searcher};
 
 /// A folder that is gone with its test.
 struct Folder(PathBuf);
@@ -21,8 +25,10 @@ impl Folder {
         Self(path)
     }
 
-    fn log(&self, broker: u32) -> AuditLog {
-        AuditLog::start(&self.0.join(broker.to_string()), broker, Clock::system()).expect("a thread")
+    fn log(&self, broker: u32) -> Arc<AuditLog> {
+        Arc::new(
+            AuditLog::start(&self.0.join(broker.to_string()), broker, Clock::system()).expect("a thread"),
+        )
     }
 }
 
@@ -43,7 +49,7 @@ fn entry(time_ms: i64, actor: &str, instance: i64) -> Entry {
         category: Category::DeployedResources,
         batch: None,
         related: None,
-        place: Place { process_instance_key: instance, ..Place::default() },
+        location: Location { process_instance_key: instance, ..Location::default() },
         tenant: "<default>".to_owned(),
         outcome: Outcome::Success,
         request: format!("POST /v2/process-instances/{instance}/cancellation"),
@@ -51,16 +57,22 @@ fn entry(time_ms: i64, actor: &str, instance: i64) -> Entry {
     }
 }
 
-fn asked<'a>(method: &'a str, path: &'a str, body: &'a [u8]) -> Request<'a> {
-    Request { method, path, query: "", body }
+/// Serves a request as the standalone broker does.
+fn serve(log: &Arc<AuditLog>, request: &Request, tenants: Option<&[String]>) -> Result<Value, SearchError> {
+    let map = PartitionMap::new(Distribution::new(1, 1, 1).unwrap(), 0, 1);
+    let peers = PeerClient::new(Arc::new(ClusterView::new(1, String::new(), map)), Clock::system(), None);
+    let scope = Scope { tenants: tenants.map(<[String]>::to_vec), ..Scope::default() };
+    AuditSearch::start(log.clone(), Arc::new(peers)).unwrap().search(request, &scope).map(json_of)
 }
 
-fn search(logs: &[&AuditLog], body: &Value, tenants: Option<&[String]>) -> Value {
-    let body = body.to_string();
-    let request = asked("POST", "audit-logs/search", body.as_bytes());
-    let parts: Vec<Part> =
-        logs.iter().map(|log| log.part(&request, tenants, None).expect("a part")).collect();
-    serde_json::from_str(&merge(&request, parts).expect("an answer")).expect("JSON")
+fn search(logs: &[&Arc<AuditLog>], body: &Value, tenants: Option<&[String]>) -> Value {
+    let request = Request::parse("POST", "audit-logs/search", "", body.to_string().as_bytes()).unwrap();
+    if let [log] = logs {
+        return serve(log, &request, tenants).unwrap();
+    }
+    let Search::All(query, _) = &request.search else { panic!("{request:?} is a lookup") };
+    let parts = logs.iter().map(|log| Part::Found(log.find(query).unwrap())).collect();
+    json_of(Response::merge(query, None, parts, Coverage::default()).unwrap())
 }
 
 fn names(answer: &Value) -> Vec<&str> {
@@ -73,9 +85,9 @@ fn entries_of_all_brokers_are_in_the_order_of_their_times_page_after_page() {
     let folder = Folder::new("merged");
     let logs = [folder.log(0), folder.log(1), folder.log(2)];
     for time_ms in 1..=30 {
-        logs[time_ms as usize % 3].keep(entry(time_ms, &format!("p{time_ms:02}"), 7));
+        logs[time_ms as usize % 3].append(entry(time_ms, &format!("p{time_ms:02}"), 7));
     }
-    let all: Vec<&AuditLog> = logs.iter().collect();
+    let all: Vec<_> = logs.iter().collect();
     for (order, first) in [("ASC", "p01"), ("DESC", "p30")] {
         let (mut found, mut page) = (Vec::new(), json!({"limit": 7}));
         loop {
@@ -95,14 +107,14 @@ fn entries_of_all_brokers_are_in_the_order_of_their_times_page_after_page() {
     }
     let unsorted = search(&all, &json!({"page": {"limit": 3}}), None);
     assert_eq!(names(&unsorted), ["p01", "p02", "p03"], "keys begin with the time");
-    let item = &unsorted["items"][1];
-    let key = item["auditLogKey"].as_str().expect("a key");
-    assert_eq!((broker_of(key.parse().expect("a number")), &item["brokerId"]), (2, &json!(2)));
-    let path = format!("audit-logs/{key}");
-    let request = asked("GET", &path, b"");
-    let one = merge(&request, vec![all[2].part(&request, None, None).expect("a part")]).expect("it is there");
-    assert_eq!(&serde_json::from_str::<Value>(&one).expect("JSON"), item);
-    let gone = merge(&request, vec![all[0].part(&request, None, None).expect("a part")]);
+    let key = |index: usize| unsorted["items"][index]["auditLogKey"].as_str().expect("a key");
+    assert_eq!(
+        (logs[0].broker_of(key(1).parse().unwrap()), &unsorted["items"][1]["brokerId"]),
+        (BrokerId(2), &json!(2))
+    );
+    let request = Request::parse("GET", &format!("audit-logs/{}", key(2)), "", b"").unwrap();
+    assert_eq!(serve(&logs[0], &request, None).unwrap(), unsorted["items"][2]);
+    let gone = serve(&logs[1], &request, None);
     assert!(matches!(gone, Err(SearchError::NotFound(_))), "{gone:?}");
 }
 
@@ -110,15 +122,15 @@ fn entries_of_all_brokers_are_in_the_order_of_their_times_page_after_page() {
 fn filters_find_by_time_actor_operation_entity_and_result() {
     let folder = Folder::new("filters");
     let log = folder.log(0);
-    log.keep(entry(1_000, "ann", 7));
+    log.append(entry(1_000, "ann", 7));
     let refused = Entry { outcome: Outcome::Fail, reason: "404".to_owned(), ..entry(2_000, "b'ob\"", 8) };
-    log.keep(refused);
+    log.append(refused);
     let (entity, operation) = (EntityType::Role, OperationType::Assign);
     let related = Some((EntityType::User, "<b>eve</b>".to_owned()));
     let category = Category::Admin;
-    let (tenant, place) = (String::new(), Place::default());
-    log.keep(Entry { entity, operation, related, category, tenant, place, ..entry(3_000, "cleo", 9) });
-    log.keep(Entry { tenant: "acme".to_owned(), ..entry(4_000, "dan", 10) });
+    let (tenant, location) = (String::new(), Location::default());
+    log.append(Entry { entity, operation, related, category, tenant, location, ..entry(3_000, "cleo", 9) });
+    log.append(Entry { tenant: "acme".to_owned(), ..entry(4_000, "dan", 10) });
     let check = |filter: Value, expected: &[&str]| {
         assert_eq!(names(&search(&[&log], &json!({ "filter": filter }), None)), expected, "{filter}");
     };
@@ -140,8 +152,7 @@ fn filters_find_by_time_actor_operation_entity_and_result() {
     assert_eq!((&cleo["batchOperationType"], &cleo["relatedEntityType"]), (&Value::Null, &json!("USER")));
 
     let wrong = br#"{"filter": {"meow": 1}}"#;
-    let refused =
-        log.part(&asked("POST", "audit-logs/search", wrong), None, None).expect_err("no such field");
+    let refused = Request::parse("POST", "audit-logs/search", "", wrong).expect_err("no such field");
     assert!(refused.to_string().contains("filter.meow"), "{refused}");
 }
 
@@ -149,12 +160,12 @@ fn filters_find_by_time_actor_operation_entity_and_result() {
 fn entries_survive_a_start_and_a_damaged_file_is_put_aside() {
     let folder = Folder::new("restart");
     let log = folder.log(4);
-    log.keep(entry(9_000, "ann", 7));
+    log.append(entry(9_000, "ann", 7));
     assert!(log.flush());
     drop(log);
     let log = folder.log(4);
     // The clock was set back meanwhile.
-    log.keep(entry(1_000, "bob", 7));
+    log.append(entry(1_000, "bob", 7));
     assert_eq!(names(&search(&[&log], &json!({}), None)), ["ann", "bob"]);
     drop(log);
 
@@ -162,7 +173,7 @@ fn entries_survive_a_start_and_a_damaged_file_is_put_aside() {
     std::fs::remove_file(path.with_extension("db-wal")).unwrap_or_default();
     std::fs::write(&path, "this is no database, and it is long enough to be taken for one").expect("a file");
     let log = folder.log(4);
-    log.keep(entry(2_000, "cleo", 7));
+    log.append(entry(2_000, "cleo", 7));
     assert_eq!(names(&search(&[&log], &json!({}), None)), ["cleo"]);
     assert!(path.with_extension("db.damaged").exists(), "what was there is kept");
 }
@@ -176,7 +187,7 @@ fn a_file_of_the_first_form_is_read() {
     file.execute_batch(include_str!("audit_form_1.sql")).expect("the form of then");
     drop(file);
     let log = folder.log(0);
-    log.keep(entry(1_798_000_000_000, "bob", 7));
+    log.append(entry(1_798_000_000_000, "bob", 7));
     let answer = search(&[&log], &json!({}), None);
     assert_eq!(names(&answer), ["ann", "bob"]);
     let of_then = &answer["items"][0];

@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use rusqlite::Connection;
-use tidemill_history::{Request, SearchError};
+use tidemill_search::SearchError;
 use tidemill_sinks::{Gap, OpenSink};
 
 use crate::crowd::{Crowd, Size};
@@ -45,9 +45,8 @@ fn a_damaged_day_is_found_by_a_search_and_written_again() {
     let day = names.into_iter().find(|name| name.starts_with("20") && name.ends_with(".db")).unwrap();
     std::fs::write(folder.join(&day), vec![0x5a; 65_536]).unwrap();
     let mut store = history.open(1).unwrap();
-    let request = Request { method: "POST", path: "process-instances/search", query: "", body: b"" };
-    let answer = history.answer(&request).unwrap();
-    assert!(matches!(answer, Err(SearchError::Damaged(_))), "{answer:?}");
+    let answer = crate::streams::respond(&history, "POST", "process-instances/search", "");
+    assert!(matches!(answer, Err(SearchError::Corrupt(_))), "{answer:?}");
     assert!(store.flush().unwrap_err().to_string().contains("put aside"));
     drop(store);
     let mut store = history.open(1).unwrap();
@@ -192,8 +191,8 @@ fn files_of_an_earlier_form_are_brought_up_to_date() {
     drop(history.open(1).unwrap());
     assert_same(&earlier.0, &whole.0);
     let body = br#"{"sort": [{"field": "endDate", "order": "DESC"}]}"#;
-    let request = Request { method: "POST", path: "process-instances/search", query: "", body };
-    assert!(history.answer(&request).unwrap().is_ok());
+    crate::streams::respond(&history, "POST", "process-instances/search", str::from_utf8(body).unwrap())
+        .unwrap();
 }
 
 /// A history that begins later than its log.

@@ -1,10 +1,11 @@
-//! What several brokers have found makes the same answer as one broker that has it all.
+//! The merged parts of several brokers equal the response of one broker that has all partitions.
 
 use serde_json::{Value as Json, json};
-use tidemill_history::{Answer, History, Part, Reach, Request};
+use tidemill_history::History;
+use tidemill_search::{Coverage, Part, Request, Response, Search};
 use tidemill_sinks::OpenSink;
 
-use crate::streams::{Folder, Log, history};
+use crate::streams::{Folder, Log, history, json_of};
 
 const STREAMS: [&str; 7] = [
     "call",
@@ -30,25 +31,21 @@ fn three_partitions(folder: &Folder) -> History {
     history
 }
 
-fn json_of(answer: Answer) -> Json {
-    let Answer::Json(text) = answer else { panic!("{answer:?} is no JSON") };
-    serde_json::from_str(&text).expect("an answer is JSON")
+/// Merges the parts of brokers that have these partitions.
+fn merged(history: &History, request: &Request, brokers: &[&[u32]]) -> Json {
+    let Search::All(query, statistic) = &request.search else { panic!("{request:?} is a lookup") };
+    let parts = brokers.iter().map(|partitions| {
+        let part = history.only(partitions).part(query, statistic.as_ref()).expect("a part");
+        serde_json::from_slice::<Part>(&serde_json::to_vec(&part).unwrap()).expect("parts are sent as JSON")
+    });
+    json_of(Response::merge(query, statistic.as_ref(), parts.collect(), Coverage::default()).unwrap())
 }
 
-/// The answer of one broker with all partitions, which has to be that of two.
+/// The response of one broker with all partitions, which must equal that of two.
 fn ask(history: &History, (method, path, query): (&str, &str, &str), body: &Json) -> Json {
-    let body = body.to_string();
-    let request = Request { method, path, query, body: body.as_bytes() };
-    assert_eq!(request.reach(), Reach::All, "{path}");
-    let whole = history.answer(&request).expect("a route").unwrap_or_else(|error| panic!("{path}: {error}"));
-    let parts = [&[2][..], &[1, 3]].map(|partitions| {
-        let part = history.only(partitions).part(&request).expect("parts").expect("the same question");
-        let bytes = serde_json::to_vec(&part).expect("parts travel as JSON");
-        serde_json::from_slice::<Part>(&bytes).expect("they come back")
-    });
-    let merged = History::merge(&request, parts.into()).expect("the same question");
-    let (whole, merged) = (json_of(whole), json_of(merged));
-    assert_eq!(whole, merged, "{path} {body}");
+    let request = Request::parse(method, path, query, body.to_string().as_bytes()).unwrap();
+    let whole = merged(history, &request, &[&[1, 2, 3]]);
+    assert_eq!(whole, merged(history, &request, &[&[2], &[1, 3]]), "{path} {body}");
     whole
 }
 
@@ -95,13 +92,8 @@ fn what_every_broker_knows_is_found_once() {
     let history = three_partitions(&folder).only(&[1]);
     let body = json!({"sort": [{"field": "name"}], "page": {"limit": 3}}).to_string();
     for path in ["process-definitions/search", "decision-definitions/search"] {
-        let request = Request { method: "POST", path, query: "", body: body.as_bytes() };
-        let part = history.part(&request).expect("a search").expect("a question");
-        let merged = History::merge(&request, vec![part.clone(), part]).expect("the same question");
-        assert_eq!(
-            json_of(merged),
-            json_of(history.answer(&request).expect("a search").expect("a question"))
-        );
+        let request = Request::parse("POST", path, "", body.as_bytes()).unwrap();
+        assert_eq!(merged(&history, &request, &[&[1], &[1]]), merged(&history, &request, &[&[1]]));
     }
 }
 
@@ -133,11 +125,11 @@ fn numbers_of_all_partitions_are_added_up() {
 
 #[test]
 fn one_partition_knows_what_has_a_key() {
-    let reach = |method: &str, path: &str| Request { method, path, query: "", body: b"" }.reach();
-    let (second, third) = (2_i64 << 51, 3_i64 << 51);
-    assert_eq!(reach("GET", &format!("process-instances/{}", second + 7)), Reach::One(2));
-    assert_eq!(reach("GET", &format!("decision-instances/{}-1", third + 7)), Reach::One(3));
-    assert_eq!(reach("POST", &format!("user-tasks/{}/variables/search", third + 7)), Reach::One(3));
-    assert_eq!(reach("GET", "process-instances/abc"), Reach::Nowhere);
-    assert_eq!(reach("POST", "process-instances/search"), Reach::All);
+    let key =
+        |method: &str, path: &str| Request::parse(method, path, "", b"").map(|request| request.key).ok();
+    assert_eq!(key("GET", "process-instances/7"), Some(Some(7)));
+    assert_eq!(key("GET", "decision-instances/7-1"), Some(Some(7)));
+    assert_eq!(key("POST", "user-tasks/7/variables/search"), Some(Some(7)));
+    assert_eq!(key("GET", "process-instances/abc"), None);
+    assert_eq!(key("POST", "process-instances/search"), Some(None));
 }

@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use serde_json::json;
 use tidemill_core::time::{Clock, Timestamp};
-use tidemill_history::{Answer, History, Masks, Request, Settings};
+use tidemill_history::{History, Masks, Settings};
 use tidemill_sinks::{Batch, OpenSink};
 
 use crate::crowd::{Crowd, Size};
@@ -114,11 +114,9 @@ fn lists(history: &History) -> Vec<(&'static str, String, String)> {
 
 fn ask(history: &History, path: &str, body: &str) -> (u64, String) {
     let before = history.step_count();
-    let request = Request { method: "POST", path, query: "", body: body.as_bytes() };
-    match history.answer(&request) {
-        Some(Ok(Answer::Json(answer))) => (history.step_count() - before, answer),
-        other => panic!("{path} {body}: {other:?}"),
-    }
+    let response = crate::streams::respond(history, "POST", path, body)
+        .unwrap_or_else(|error| panic!("{path} {body}: {error}"));
+    (history.step_count() - before, crate::streams::json_of(response).to_string())
 }
 
 /// A history of this size, in the folder that the environment names or in this one.

@@ -1,12 +1,13 @@
-//! What is found, by whom it can be asked for, and what is said of bad questions.
+//! Search results, their visibility, and errors for invalid requests.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
-use tidemill_history::{Answer, History, Request, SearchError, Seen};
+use tidemill_history::History;
+use tidemill_search::{Request, Response, Search, SearchError, Visibility};
 
-use crate::streams::{Folder, history_of, search};
+use crate::streams::{Folder, history_of, json_of, respond, search};
 
 /// Values of a field of all items.
 fn all(answer: &Json, field: &str) -> Vec<Json> {
@@ -144,17 +145,15 @@ fn three_hundred_of_everything_are_found_over_all_pages() {
 }
 
 #[test]
-fn bad_questions_are_told_by_the_name_of_the_field() {
+fn errors_name_the_field() {
     let folder = Folder::new("faults");
     let (history, _) = history_of(&folder, &["call"]);
-    let refusal = |body: &str| {
-        let entity = History::entity("process-instances").unwrap();
-        history.search(entity, body.as_bytes()).expect_err(body).to_string()
-    };
+    let refusal =
+        |body: &str| respond(&history, "POST", "process-instances/search", body).expect_err(body).to_string();
     for (body, expected) in [
         (r#"{"filter": {"meow": 1}}"#, "[filter.meow]"),
         (r#"{"filter": {"state": "GONE"}}"#, "'GONE' for enum field 'state'"),
-        (r#"{"filter": {"processInstanceKey": 5}}"#, "[filter.processInstanceKey]"),
+        (r#"{"filter": {"processInstanceKey": true}}"#, "[filter.processInstanceKey]"),
         (r#"{"filter": {"processInstanceKey": "order"}}"#, "The provided processInstanceKey 'order'"),
         (r#"{"filter": {"startDate": {"$gt": "yesterday"}}}"#, "The provided startDate 'yesterday'"),
         (r#"{"filter": {"processDefinitionId": {"$gt": "a"}}}"#, "[filter.processDefinitionId.$gt]"),
@@ -186,14 +185,8 @@ fn bad_questions_are_told_by_the_name_of_the_field() {
 fn one_thing_its_file_and_its_surroundings_are_found_by_key() {
     let folder = Folder::new("keys");
     let (history, _) = history_of(&folder, &["call", "job_fail_incident", "user_task_people"]);
-    let answer = |method: &str, path: &str, body: &str| {
-        let request = Request { method, path, query: "", body: body.as_bytes() };
-        history.answer(&request).unwrap_or_else(|| panic!("no route for {path}"))
-    };
-    let json = |method: &str, path: &str, body: &str| match answer(method, path, body) {
-        Ok(Answer::Json(text)) => serde_json::from_str::<Json>(&text).unwrap(),
-        other => panic!("{path}: {other:?}"),
-    };
+    let answer = |method: &str, path: &str, body: &str| respond(&history, method, path, body);
+    let json = |method: &str, path: &str, body: &str| json_of(answer(method, path, body).expect(path));
     let instances = search(&history, "process-instances", json!({}));
     for item in instances["items"].as_array().unwrap() {
         let key = item["processInstanceKey"].as_str().unwrap();
@@ -225,7 +218,7 @@ fn one_thing_its_file_and_its_surroundings_are_found_by_key() {
     assert_eq!(hours[0]["totalDuration"], passed["items"][1]["totalDuration"]);
     assert_eq!(json("POST", &path, r#"{"since":"2099-01-01T00:00:00Z"}"#)["items"], json!([]));
     let error = answer("POST", &path, r#"{"since":"yesterday"}"#).unwrap_err();
-    assert!(error.to_string().contains("[since]"), "{error}");
+    assert!(error.to_string().contains("since 'yesterday'"), "{error}");
     let errors = json("POST", "incidents/statistics/process-instances-by-error", "");
     assert_eq!(all(&errors, "errorMessage"), ["again"]);
     let body = json!({"filter": {"errorHashCode": errors["items"][0]["errorHashCode"]}}).to_string();
@@ -239,18 +232,14 @@ fn one_thing_its_file_and_its_surroundings_are_found_by_key() {
         let seen = json("POST", &format!("user-tasks/{task}/{path}/search"), "");
         assert!(seen["items"].is_array());
     }
-    assert_eq!(answer("GET", &format!("user-tasks/{task}/form"), ""), Ok(Answer::Nothing));
+    assert!(matches!(answer("GET", &format!("user-tasks/{task}/form"), ""), Ok(Response::Empty)));
     assert!(matches!(
         answer("GET", &format!("process-definitions/{definition}/xml"), ""),
-        Ok(Answer::Xml(_))
+        Ok(Response::Xml(_))
     ));
     assert!(matches!(answer("GET", "process-instances/5", ""), Err(SearchError::NotFound(_))));
     assert!(answer("GET", "incidents/five", "").unwrap_err().to_string().contains("incidentKey 'five'"));
-    assert!(
-        history
-            .answer(&Request { method: "POST", path: "process-instances", query: "", body: b"" })
-            .is_none()
-    );
+    assert!(matches!(answer("POST", "process-instances", ""), Err(SearchError::NotFound(_))));
     let of_others = search(&history.only(&[]), "process-instances", json!({}));
     assert_eq!(of_others["page"]["totalItems"], 0, "nothing of partitions that were not asked for");
 }
@@ -260,7 +249,8 @@ fn who_may_see_some_processes_sees_no_others() {
     let folder = Folder::new("seen");
     let (history, _) =
         history_of(&folder, &["call", "job_fail_incident", "user_task_people", "business_rule_task"]);
-    let some = history.showing(Seen::Processes(Arc::from(["job_fail_*".to_owned(), "it's".to_owned()])));
+    let some = history
+        .limited_to(Some(Visibility::Processes(Arc::from(["job_fail_*".to_owned(), "it's".to_owned()]))));
     for name in
         ["process-definitions", "process-instances", "element-instances", "incidents", "jobs", "user-tasks"]
     {
@@ -274,9 +264,7 @@ fn who_may_see_some_processes_sees_no_others() {
         assert_eq!(ids(&some), expected, "{name}");
         assert!(ids(&history).len() > expected.len() || name == "incidents", "{name} shows others as well");
     }
-    let answer = |history: &History, method: &str, path: &str| {
-        history.answer(&Request { method, path, query: "", body: b"" }).unwrap()
-    };
+    let answer = |history: &History, method: &str, path: &str| respond(history, method, path, "");
     let others =
         search(&history, "process-instances", json!({"filter": {"processDefinitionId": "user_task_people"}}));
     let (instance, definition) =
@@ -288,10 +276,8 @@ fn who_may_see_some_processes_sees_no_others() {
         assert!(answer(&history, "GET", &path).is_ok(), "{path}");
         assert!(matches!(answer(&some, "GET", &path), Err(SearchError::NotFound(_))), "{path}");
     }
-    let Ok(Answer::Json(running)) = answer(&some, "POST", "process-definitions/statistics/process-instances")
-    else {
-        panic!()
-    };
+    let running = json_of(answer(&some, "POST", "process-definitions/statistics/process-instances").unwrap())
+        .to_string();
     assert!(running.contains("job_fail_incident") && !running.contains("user_task_people"), "{running}");
     // Numbers and lists that belong to others are empty, or there is nothing.
     let (instance, definition) = (instance.as_str().unwrap(), definition.as_str().unwrap());
@@ -313,10 +299,7 @@ fn who_may_see_some_processes_sees_no_others() {
     ] {
         match answer(&some, method, &path) {
             Err(SearchError::NotFound(_)) => {}
-            Ok(Answer::Json(text)) => {
-                let found: Json = serde_json::from_str(&text).unwrap();
-                assert_eq!(found["items"], json!([]), "{path}: {text}");
-            }
+            Ok(response) => assert_eq!(json_of(response)["items"], json!([]), "{path}"),
             other => panic!("{path}: {other:?}"),
         }
         shown += usize::from(answer(&history, method, &path).is_ok());
@@ -334,12 +317,10 @@ fn who_may_see_some_processes_sees_no_others() {
             r#"{"filter": {"from": "2000-01-01T00:00:00Z", "to": "2100-01-01T00:00:00Z"}}"#,
         ),
     ] {
-        let none = history.showing(Seen::Processes(Arc::from(["none".to_owned()])));
-        let found = none.answer(&Request { method: "POST", path, query: "", body: body.as_bytes() }).unwrap();
-        let Ok(Answer::Json(text)) = found else { panic!("{path}: {found:?}") };
-        assert!(text.starts_with(r#"{"items":[]"#), "{path}: {text}");
+        let none = history.limited_to(Some(Visibility::Processes(Arc::from(["none".to_owned()]))));
+        assert_eq!(json_of(respond(&none, "POST", path, body).expect(path))["items"], json!([]), "{path}");
     }
-    let none = history.showing(Seen::Decisions(Arc::from(["none".to_owned()])));
+    let none = history.limited_to(Some(Visibility::Decisions(Arc::from(["none".to_owned()]))));
     for name in ["decision-definitions", "decision-requirements", "decision-instances"] {
         assert_ne!(search(&history, name, json!({}))["page"]["totalItems"], 0, "{name}");
         assert_eq!(search(&none, name, json!({}))["page"]["totalItems"], 0, "{name}");
@@ -375,20 +356,24 @@ fn every_field_can_be_asked_for_and_sorted_by() {
         json!({"$like": "*"}),
     ];
     let mut count = 0;
-    for entity in names.map(|name| History::entity(name).expect("an entity")) {
-        for field in entity.fields.iter().filter(|field| field.is_asked && !field.name.is_empty()) {
+    for path in names.map(|name| format!("{name}/search")) {
+        let Search::All(query, _) = Request::parse("POST", &path, "", b"").unwrap().search else {
+            panic!("{path}")
+        };
+        let entity = query.entity;
+        for field in entity.fields.iter().filter(|field| field.is_filterable && !field.name.is_empty()) {
             let is_taken = values.iter().any(|value| {
                 let body = json!({"filter": {field.name: value, "$or": [{field.name: value}]}}).to_string();
-                match history.search(entity, body.as_bytes()) {
+                match respond(&history, "POST", &path, &body) {
                     Ok(_) => true,
-                    Err(SearchError::Question(_)) => false,
+                    Err(SearchError::Unreadable(_) | SearchError::Invalid(_)) => false,
                     Err(error) => panic!("{} {body}: {error}", entity.name),
                 }
             });
             assert!(is_taken, "{} takes no value for {}", entity.name, field.name);
             count += 1;
         }
-        for field in entity.fields.iter().filter(|field| field.is_sorted && !field.name.is_empty()) {
+        for field in entity.fields.iter().filter(|field| field.is_sortable && !field.name.is_empty()) {
             search(&history, entity.name, json!({"sort": [{"field": field.name, "order": "DESC"}]}));
         }
     }

@@ -10,6 +10,7 @@ use tidemill_record::{
     FLAG_PROCESSED, Intent, RecordHeader, RecordType, RejectionType, ValueType, compose_key, json_reader,
     put_record,
 };
+use tidemill_search::{Coverage, Request, Response, Search, SearchError};
 use tidemill_sinks::{Batch, OpenSink, Place, Sink};
 
 pub const START_MS: i64 = 1_798_700_000_000;
@@ -144,12 +145,29 @@ pub fn history_of(folder: &Folder, names: &[&str]) -> (History, Log) {
     (history, log)
 }
 
-/// Searches and gives the answer.
+/// Serves a request as a standalone broker does.
+pub fn respond(history: &History, method: &str, target: &str, body: &str) -> Result<Response, SearchError> {
+    let (path, query_string) = target.split_once('?').unwrap_or((target, ""));
+    match Request::parse(method, path, query_string, body.as_bytes())?.search {
+        Search::One(lookup) => history.lookup(&lookup),
+        Search::All(query, statistic) => {
+            let part = history.part(&query, statistic.as_ref())?;
+            Response::merge(&query, statistic.as_ref(), vec![part], Coverage::default())
+        }
+    }
+}
+
+pub fn json_of(response: Response) -> Json {
+    match response {
+        Response::Page(page) => serde_json::to_value(page).expect("plain data"),
+        Response::Json(json) => serde_json::from_str(json.get()).expect("JSON"),
+        other => panic!("{other:?} is not JSON"),
+    }
+}
+
 pub fn search(history: &History, entity: &str, body: Json) -> Json {
-    let entity = History::entity(entity).expect("an entity");
-    let answer = history.search(entity, body.to_string().as_bytes());
-    serde_json::from_str(&answer.unwrap_or_else(|error| panic!("{body}: {error}")))
-        .expect("an answer is JSON")
+    let response = respond(history, "POST", &format!("{entity}/search"), &body.to_string());
+    json_of(response.unwrap_or_else(|error| panic!("{entity} {body}: {error}")))
 }
 
 /// All names of golden streams.

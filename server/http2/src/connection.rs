@@ -8,7 +8,7 @@ use crate::frame::{FrameHead, PAYLOAD_BYTES_MAX, kind, setting};
 use crate::head::Head;
 use crate::hpack::{Decoder, Encoder, KnownBlocks};
 use crate::limits::Limits;
-use crate::output::{Output, Passenger};
+use crate::output::{OnWritten, Output};
 use crate::stream::{StreamId, Streams};
 
 /// What each side may send before it hears more, bytes: until it is agreed on otherwise.
@@ -121,7 +121,7 @@ pub struct Connection<H, P> {
     pub(crate) settings_count: u32,
 }
 
-impl<H, P: Passenger> Connection<H, P> {
+impl<H, P: OnWritten> Connection<H, P> {
     /// A new connection. `read_head` is called once for each head that differs from those before.
     pub fn new(limits: Limits, read_head: fn(Head) -> H) -> Self {
         assert!(

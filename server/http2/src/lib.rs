@@ -14,7 +14,7 @@
 //!
 //! Invariants
 //! - Whatever a client sends, memory is bounded: by [`Limits`], and because the owner reads no more while the output is full.
-//! - A passenger (see [`Passenger`]) arrives when the socket has taken its data, or is dropped.
+//! - A passenger (see [`OnWritten`]) arrives when the socket has taken its data, or is dropped.
 
 mod client;
 mod connection;
@@ -33,7 +33,7 @@ pub use connection::{Connection, Event, Received};
 pub use error::{ConnectionError, ErrorCode};
 pub use head::Head;
 pub use limits::Limits;
-pub use output::Passenger;
+pub use output::OnWritten;
 pub use stream::StreamId;
 
 #[cfg(test)]

@@ -6,12 +6,12 @@ use crate::connection::{WINDOW_BYTES, WINDOW_BYTES_MAX, WINDOW_STEP_BYTES};
 use crate::frame::{FrameHead, HEAD_BYTES, PAYLOAD_BYTES_MAX, flags, kind};
 
 /// Goes along with data, and hears that the socket has taken it. Dropped without that, the data did not arrive.
-pub trait Passenger {
+pub trait OnWritten {
     /// The socket has taken the data.
     fn arrived(self);
 }
 
-impl Passenger for () {
+impl OnWritten for () {
     fn arrived(self) {}
 }
 
@@ -31,7 +31,7 @@ pub(crate) struct Output<P> {
     received_bytes: u32,
 }
 
-impl<P: Passenger> Output<P> {
+impl<P: OnWritten> Output<P> {
     pub(crate) fn new() -> Self {
         Self { bytes: Vec::new(), taken: 0, before: 0, passengers: VecDeque::new(), received_bytes: 0 }
     }
@@ -136,7 +136,7 @@ mod tests {
 
     use super::*;
 
-    impl Passenger for &Cell<u32> {
+    impl OnWritten for &Cell<u32> {
         fn arrived(self) {
             self.set(self.get() + 1);
         }

@@ -8,7 +8,7 @@ use crate::connection::{
 use crate::error::{ConnectionError, ErrorCode};
 use crate::frame::{FrameHead, HEAD_BYTES, PREFACE, flags, kind, number, setting};
 use crate::head::{HeadBuilder, HeadError};
-use crate::output::Passenger;
+use crate::output::OnWritten;
 use crate::stream::{Ended, Stream, StreamId};
 use http::{HeaderMap, StatusCode};
 
@@ -22,7 +22,7 @@ type Outcome<T> = Result<T, ConnectionError>;
 type ReadHead<H> = Result<(Rc<H>, Option<u64>), HeadError>;
 type Next<'i, H> = Outcome<Option<Event<'i, H>>>;
 
-impl<H, P: Passenger> Connection<H, P> {
+impl<H, P: OnWritten> Connection<H, P> {
     /// Takes the next frame from the beginning of `input`.
     ///
     /// # Errors

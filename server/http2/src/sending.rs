@@ -6,10 +6,10 @@ use http::{HeaderMap, StatusCode};
 use crate::connection::Connection;
 use crate::error::ErrorCode;
 use crate::frame::{flags, kind};
-use crate::output::Passenger;
+use crate::output::OnWritten;
 use crate::stream::{Queued, StreamId};
 
-impl<H, P: Passenger> Connection<H, P> {
+impl<H, P: OnWritten> Connection<H, P> {
     /// Begins an answer; with `is_end` it has a head alone. Streams that are closed meanwhile are passed over here and below.
     pub fn respond(&mut self, stream: StreamId, status: StatusCode, headers: &HeaderMap, is_end: bool) {
         if self.streams.get(stream).is_none() {

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 
 use crate::frame::{FrameHead, HEAD_BYTES, PREFACE, flags, kind};
-use crate::{Connection, ErrorCode, Event, Head, Limits, Passenger, StreamId};
+use crate::{Connection, ErrorCode, Event, Head, Limits, OnWritten, StreamId};
 
 static REPEATED: [(HeaderName, HeaderValue); 1] =
     [(http::header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"))];
@@ -21,7 +21,7 @@ const LIMITS: Limits = Limits {
 /// Notes what became of its data.
 struct Letter(u32, Rc<RefCell<Vec<String>>>);
 
-impl Passenger for Letter {
+impl OnWritten for Letter {
     fn arrived(mut self) {
         self.1.borrow_mut().push(format!("{} arrived", self.0));
         self.0 = 0;

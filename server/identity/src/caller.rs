@@ -1,7 +1,6 @@
 //! A caller whose login was verified.
 
-use super::{Allowance, Permission, Refusal, TenantScope};
-use crate::table::Needs;
+use super::{Allowance, Permission, Refusal, Requirement, TenantScope};
 
 /// By what a caller is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,35 +31,35 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// Whether it may do what needs this.
+    /// Checks that the caller meets a requirement.
     ///
     /// # Errors
     /// [`Refusal::Forbidden`] or [`Refusal::Limited`].
-    pub fn check(&self, needs: Needs) -> Result<(), Refusal> {
-        match needs {
-            Needs::Nothing | Needs::Login => Ok(()),
-            Needs::Permission(permission) | Needs::PermissionById(permission)
+    pub fn check(&self, requirement: Requirement) -> Result<(), Refusal> {
+        match requirement {
+            Requirement::Public | Requirement::Authenticated => Ok(()),
+            Requirement::Full(permission) | Requirement::ById(permission)
                 if !self.allowance.contains(permission) =>
             {
                 Err(Refusal::Forbidden(permission))
             }
-            Needs::Permission(permission) if self.allowance.ids(permission).is_some() => {
+            Requirement::Full(permission) if self.allowance.ids(permission).is_some() => {
                 Err(Refusal::Limited(permission))
             }
-            Needs::Permission(_) | Needs::PermissionById(_) => Ok(()),
+            Requirement::Full(_) | Requirement::ById(_) => Ok(()),
         }
     }
 
-    /// Whether it may still do what needs this, for all whom it could act for when it began.
+    /// Checks that the caller still meets a requirement, and has all tenants and ids that it had `before`.
     ///
     /// # Errors
     /// [`Refusal::Forbidden`] or [`Refusal::Reduced`].
-    pub fn check_again(&self, needs: Needs, before: &Self) -> Result<(), Refusal> {
-        self.check(needs)?;
+    pub fn check_again(&self, requirement: Requirement, before: &Self) -> Result<(), Refusal> {
+        self.check(requirement)?;
         let has_all_tenants = self.allowance.contains(Permission::TenantAll);
         let had_all_tenants = before.allowance.contains(Permission::TenantAll);
         let has_tenants = has_all_tenants || (!had_all_tenants && self.tenants.covers(&before.tenants));
-        let has_ids = needs.permission().is_none_or(|it| self.allowance.covers(&before.allowance, it));
+        let has_ids = requirement.permission().is_none_or(|it| self.allowance.covers(&before.allowance, it));
         if has_tenants && has_ids { Ok(()) } else { Err(Refusal::Reduced) }
     }
 

@@ -11,7 +11,7 @@ use tidemill_core::time::Clock;
 use tokio::sync::oneshot;
 
 use crate::access::Directory;
-use crate::audit::Trail;
+use crate::audit::AuditWriter;
 use crate::credentials::Login;
 use crate::files::{Stamp, watch};
 use crate::guesses::{Guesser, Guesses};
@@ -91,7 +91,7 @@ pub enum IdentityError {
 pub struct Identity {
     shared: Arc<Shared>,
     work: SyncSender<Task>,
-    trail: OnceLock<Arc<dyn Trail>>,
+    audit_writer: OnceLock<Arc<dyn AuditWriter>>,
 }
 
 struct Shared {
@@ -172,17 +172,17 @@ impl Identity {
             let thread = std::thread::Builder::new().name(format!("identity-{number}"));
             thread.spawn(move || verify_all(&shared, &tasks))?;
         }
-        Ok(Self { shared, work, trail: OnceLock::new() })
+        Ok(Self { shared, work, audit_writer: OnceLock::new() })
     }
 
     /// From now on changes are kept there, so that they can be searched.
-    pub fn keep_changes(&self, trail: Arc<dyn Trail>) {
-        assert!(self.trail.set(trail).is_ok(), "a broker has one audit log");
+    pub fn set_audit_writer(&self, audit_writer: Arc<dyn AuditWriter>) {
+        assert!(self.audit_writer.set(audit_writer).is_ok(), "a broker has one audit log");
     }
 
     /// What keeps changes.
-    pub fn trail(&self) -> Option<&dyn Trail> {
-        self.trail.get().map(|trail| &**trail)
+    pub fn audit_writer(&self) -> Option<&dyn AuditWriter> {
+        self.audit_writer.get().map(|audit_writer| &**audit_writer)
     }
 
     /// How clients say who they are.

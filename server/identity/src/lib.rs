@@ -4,13 +4,12 @@
 //!   Authorization header ─┐                     ┌─ known already: no hash, no signature, no lock held for long
 //!   client certificate  ──┴─▶ Identity::look ───┤
 //!                                               └─ Identity::verify: argon2 or a token's signature, on threads of its own
-//!   method and path ─▶ table::route, table::rpc ─▶ what the caller needs ─▶ Caller::check
+//!   the operation's Requirement ─▶ Caller::check
 //! ```
 //!
 //! - [`access`]: the file with users, groups, roles and rules for claims, and how verbs change it.
 //! - [`identity`]: logins by password, token and certificate; what was verified is remembered for a while.
 //! - [`oidc`]: tokens of an OpenID Connect provider.
-//! - [`table`]: what each RPC and each route needs, in one place. What is not in it is refused.
 //! - [`tls`]: certificates of the endpoints for clients, read anew when their files change.
 //! - [`audit`]: who changed what: a line in the log, and an entry for what keeps them.
 //!
@@ -35,7 +34,6 @@ mod permission;
 mod recent;
 mod refusal;
 mod role;
-pub mod table;
 mod tenants;
 pub mod tls;
 
@@ -44,7 +42,7 @@ pub use allowance::{Allowance, IdPatterns};
 pub use caller::{Caller, CallerKind};
 pub use credentials::Credentials;
 pub use identity::{Identity, IdentityError, IdentitySettings, LoginMethod};
-pub use permission::{Permission, Permissions};
+pub use permission::{Permission, Permissions, Requirement};
 pub use refusal::{Refusal, RefusalKind};
 pub use role::{BuiltInRole, ROLES};
 pub use tenants::TenantScope;

@@ -82,7 +82,30 @@ impl FromStr for Permission {
     }
 }
 
-/// A set of them.
+/// The authorization that an operation requires.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Requirement {
+    /// No credentials, as for probes.
+    Public,
+    /// Any valid credentials.
+    Authenticated,
+    /// The permission, for all processes and decisions.
+    Full(Permission),
+    /// The permission, for at least some processes or decisions. The handler checks their ids.
+    ById(Permission),
+}
+
+impl Requirement {
+    /// The required permission, if there is one.
+    pub fn permission(self) -> Option<Permission> {
+        match self {
+            Self::Full(permission) | Self::ById(permission) => Some(permission),
+            Self::Public | Self::Authenticated => None,
+        }
+    }
+}
+
+/// A set of permissions.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub struct Permissions(u32);
 

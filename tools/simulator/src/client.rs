@@ -2,8 +2,9 @@
 
 use std::collections::VecDeque;
 
-use tidemill_gateway::proto::gateway as messages;
-use tidemill_gateway::simulated::{CallId, ClientCall};
+use tidemill_core::ids::PartitionId;
+use tidemill_dispatch::commands;
+use tidemill_dispatch::simulated::{CallId, ClientCall};
 
 use super::history::ClientRequest;
 use super::host::POISON;
@@ -112,13 +113,13 @@ impl Client {
 
     fn create(&self, swarm: &Swarm, common: &mut Common, rng: &mut Rng) -> (ClientCall, ClientRequest) {
         let (model, variables, operation) = instance(swarm, common, rng);
-        let request = messages::CreateProcessInstanceRequest {
+        let request = commands::CreateProcessInstance {
             bpmn_process_id: model.id().to_owned(),
             version: -1,
             variables,
             ..Default::default()
         };
-        (ClientCall::Create(request), ClientRequest::Create { operation })
+        (ClientCall::from(request), ClientRequest::Create { operation })
     }
 
     fn create_with_result(
@@ -128,24 +129,24 @@ impl Client {
         rng: &mut Rng,
     ) -> (ClientCall, ClientRequest) {
         let (model, variables, operation) = instance(swarm, common, rng);
-        let request = messages::CreateProcessInstanceRequest {
-            bpmn_process_id: model.id().to_owned(),
-            version: -1,
-            variables,
-            ..Default::default()
-        };
-        let request = messages::CreateProcessInstanceWithResultRequest {
-            request: Some(request),
+        let await_result = commands::AwaitResult {
             request_timeout: swarm.request_timeout_ms as i64,
             fetch_variables: vec!["op".to_owned()],
         };
-        (ClientCall::CreateWithResult(request), ClientRequest::CreateWithResult { operation })
+        let request = commands::CreateProcessInstance {
+            bpmn_process_id: model.id().to_owned(),
+            version: -1,
+            variables,
+            await_result: Some(await_result),
+            ..Default::default()
+        };
+        (ClientCall::from(request), ClientRequest::CreateWithResult { operation })
     }
 
     fn ask_for_jobs(&self, swarm: &Swarm, rng: &mut Rng, draining: bool) -> (ClientCall, ClientRequest) {
         let wait_ms = if draining { -1 } else { rng.pick(&[-1, -1, -1, 100, 500, 2_000]) };
-        let request = messages::ActivateJobsRequest {
-            r#type: rng.pick(&JOB_TYPES).to_owned(),
+        let request = commands::ActivateJobs {
+            job_type: rng.pick(&JOB_TYPES).to_owned(),
             worker: self.worker(),
             timeout: if draining { 10_000 } else { swarm.job_timeout_ms as i64 },
             max_jobs_to_activate: rng.between(1, 8) as i32,
@@ -159,8 +160,8 @@ impl Client {
         if self.stream.is_some() {
             return None;
         }
-        let request = messages::StreamActivatedJobsRequest {
-            r#type: rng.pick(&JOB_TYPES).to_owned(),
+        let request = commands::ActivateJobs {
+            job_type: rng.pick(&JOB_TYPES).to_owned(),
             worker: self.worker(),
             timeout: swarm.job_timeout_ms as i64,
             ..Default::default()
@@ -176,27 +177,27 @@ impl Client {
             return None;
         }
         if rng.permille(mix.fail_permille) {
-            let request = messages::FailJobRequest {
+            let request = commands::FailJob {
                 job_key: held.key,
                 retries: if rng.permille(700) { held.retries.max(1) } else { held.retries - 1 },
                 error_message: "it failed".to_owned(),
                 retry_back_off: if rng.permille(300) { rng.between(1, 3_000) as i64 } else { 0 },
                 ..Default::default()
             };
-            return Some((ClientCall::Fail(request), ClientRequest::Fail { job: held.key }));
+            return Some((ClientCall::from(request), ClientRequest::Fail { job: held.key }));
         }
         if held.job_type == RISKY && rng.permille(mix.throw_permille) {
-            let request = messages::ThrowErrorRequest {
+            let request = commands::ThrowError {
                 job_key: held.key,
                 error_code: ERROR_CODE.to_owned(),
                 ..Default::default()
             };
-            return Some((ClientCall::Throw(request), ClientRequest::Throw { job: held.key }));
+            return Some((ClientCall::from(request), ClientRequest::Throw { job: held.key }));
         }
         if rng.permille(mix.poison_permille) {
             let variables = format!("{{\"{POISON}\":1}}");
-            let request = messages::CompleteJobRequest { job_key: held.key, variables, ..Default::default() };
-            return Some((ClientCall::Complete(request), ClientRequest::Poison { job: held.key }));
+            let request = commands::CompleteJob { job_key: held.key, variables };
+            return Some((ClientCall::from(request), ClientRequest::Poison { job: held.key }));
         }
         Some(complete(held.key, rng))
     }
@@ -222,23 +223,26 @@ impl Client {
     fn cancel(&self, ledger: &Ledger, rng: &mut Rng) -> Option<(ClientCall, ClientRequest)> {
         let instance = pick(ledger.active.iter().copied(), ledger.active.len(), rng)?;
         let request =
-            messages::CancelProcessInstanceRequest { process_instance_key: instance, ..Default::default() };
-        Some((ClientCall::Cancel(request), ClientRequest::Cancel { instance }))
+            commands::CancelProcessInstance { process_instance_key: instance, ..Default::default() };
+        Some((ClientCall::from(request), ClientRequest::Cancel { instance }))
     }
 
     fn query(&self, swarm: &Swarm, ledger: &Ledger, rng: &mut Rng) -> (ClientCall, ClientRequest) {
         let partition = rng.between(1, u64::from(swarm.partition_count) + 1) as i64;
         if rng.permille(200) {
             let question = rng.pick(&["incidents", "digest"]);
-            return (ClientCall::Query(question, -1, partition), ClientRequest::Look);
+            return (ClientCall::Query(question, -1, partition_id(partition)), ClientRequest::Look);
         }
         let count = ledger.instances.len();
         let Some(instance) = pick(ledger.instances.keys().copied(), count, rng) else {
-            return (ClientCall::Query("incidents", -1, partition), ClientRequest::Look);
+            return (ClientCall::Query("incidents", -1, partition_id(partition)), ClientRequest::Look);
         };
         let had_ended = ledger.has_ended(instance);
         let partition = tidemill_record::partition_of_key(instance);
-        (ClientCall::Query("instance", instance, partition), ClientRequest::Query { instance, had_ended })
+        (
+            ClientCall::Query("instance", instance, partition_id(partition)),
+            ClientRequest::Query { instance, had_ended },
+        )
     }
 
     /// Resolves an incident: first the variables or retries, then the incident itself.
@@ -247,30 +251,21 @@ impl Client {
         let incident = ledger.incidents[&at];
         if rng.permille(500) {
             return Some((
-                ClientCall::Resolve(messages::ResolveIncidentRequest {
-                    incident_key: at,
-                    ..Default::default()
-                }),
+                ClientCall::from(commands::ResolveIncident { incident_key: at, ..Default::default() }),
                 ClientRequest::Resolve { incident: at },
             ));
         }
         if incident.job_key >= 0 {
-            let request = messages::UpdateJobRetriesRequest {
-                job_key: incident.job_key,
-                retries: 3,
-                ..Default::default()
-            };
-            return Some((
-                ClientCall::UpdateRetries(request),
-                ClientRequest::UpdateRetries { job: incident.job_key },
-            ));
+            let request =
+                commands::UpdateJobRetries { job_key: incident.job_key, retries: 3, ..Default::default() };
+            return Some((ClientCall::from(request), ClientRequest::UpdateRetries { job: incident.job_key }));
         }
-        let request = messages::SetVariablesRequest {
+        let request = commands::SetVariables {
             element_instance_key: incident.scope,
             variables: "{\"x\":7}".to_owned(),
             ..Default::default()
         };
-        Some((ClientCall::SetVariables(request), ClientRequest::SetVariables { instance: incident.instance }))
+        Some((ClientCall::from(request), ClientRequest::SetVariables { instance: incident.instance }))
     }
 
     /// Completes an open job, incident or message wait.
@@ -337,27 +332,22 @@ fn instance(swarm: &Swarm, common: &mut Common, rng: &mut Rng) -> (Model, String
 
 fn deploy(common: &mut Common, models: &[Model]) -> (ClientCall, ClientRequest) {
     common.version += 1;
-    let resource = |model: &Model| messages::Resource {
-        name: format!("{}.bpmn", model.id()),
-        content: model.xml(common.version).into_bytes(),
-    };
-    let request = messages::DeployResourceRequest {
-        resources: models.iter().map(resource).collect(),
-        ..Default::default()
-    };
-    (ClientCall::Deploy(request), ClientRequest::Deploy)
+    let resource = |model: &Model| (format!("{}.bpmn", model.id()), model.xml(common.version).into_bytes());
+    let request =
+        commands::DeployResource { resources: models.iter().map(resource).collect(), ..Default::default() };
+    (ClientCall::from(request), ClientRequest::Deploy)
 }
 
 fn complete(job: i64, rng: &mut Rng) -> (ClientCall, ClientRequest) {
     let variables = format!("{{\"result\":{}}}", rng.below(1000));
-    let request = messages::CompleteJobRequest { job_key: job, variables, ..Default::default() };
-    (ClientCall::Complete(request), ClientRequest::Complete { job })
+    let request = commands::CompleteJob { job_key: job, variables };
+    (ClientCall::from(request), ClientRequest::Complete { job })
 }
 
 fn publish(common: &mut Common, order: i64, model: Model, time_to_live: i64) -> (ClientCall, ClientRequest) {
     let operation = common.next_operation;
     common.next_operation += 1;
-    let request = messages::PublishMessageRequest {
+    let request = commands::PublishMessage {
         name: model.message().to_owned(),
         correlation_key: format!("order-{order}"),
         time_to_live,
@@ -365,7 +355,7 @@ fn publish(common: &mut Common, order: i64, model: Model, time_to_live: i64) -> 
         variables: format!("{{\"paid_by\":{operation}}}"),
         ..Default::default()
     };
-    (ClientCall::Publish(request), ClientRequest::Publish { operation })
+    (ClientCall::from(request), ClientRequest::Publish { operation })
 }
 
 /// Instances that may be waiting for a message.
@@ -384,4 +374,8 @@ pub fn is_open(ledger: &Ledger, job: i64) -> bool {
         !ledger.instances.get(&job.instance).is_some_and(|of| of.is_quarantined)
             && matches!(job.state, JobState::Activatable | JobState::Activated | JobState::Waiting)
     })
+}
+
+fn partition_id(number: i64) -> PartitionId {
+    u32::try_from(number).ok().and_then(PartitionId::new).expect("clients query valid partitions")
 }

@@ -3,8 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tidemill_gateway::rpc::Reply;
-use tonic::{Code, Status};
+use tidemill_dispatch::simulated::Reply;
+use tidemill_dispatch::{ApiError, ErrorCode, Event};
+use tidemill_record::value::{DeploymentValue, ProcessInstanceCreationValue, ProcessInstanceResultValue};
 
 use super::client::is_open;
 use super::ledger::{InstanceState, JobState, Ledger, number_in};
@@ -159,17 +160,19 @@ impl History {
         }
         let job = |key: &i64| ledger.jobs.get(key).map(|job| job.state);
         match (request, reply) {
-            (ClientRequest::Create { operation }, Reply::Create(response)) => {
-                self.created(request, *operation, response.process_instance_key, ledger);
+            (ClientRequest::Create { operation }, Reply::Event(event)) => {
+                self.created(request, *operation, created_instance(event), ledger);
             }
-            (ClientRequest::CreateWithResult { operation }, Reply::CreateWithResult(response)) => {
+            (ClientRequest::CreateWithResult { operation }, Reply::Event(event)) => {
+                let response: ProcessInstanceResultValue<'_> = event.value().expect("the response is valid");
                 let key = response.process_instance_key;
                 self.created(request, *operation, key, ledger);
                 let state = ledger.instances.get(&key).map(|instance| instance.state);
                 self.expect(state == Some(InstanceState::Completed), request, || {
                     format!("its result came, but it is {state:?}")
                 });
-                let told = number_in(&response.variables, "\"op\":");
+                let told =
+                    number_in(&tidemill_dispatch::variables::document_text(response.variables.0), "\"op\":");
                 self.expect(told == Some(*operation), request, || format!("its result is of {told:?}"));
             }
             (ClientRequest::Complete { job: key }, _) => {
@@ -197,23 +200,22 @@ impl History {
                     "it is open on the log".to_owned()
                 });
             }
-            (ClientRequest::SetVariables { .. }, Reply::SetVariables(response)) => {
+            (ClientRequest::SetVariables { .. }, Reply::Event(response)) => {
                 self.expect(ledger.documents.contains(&response.key), request, || {
                     "it is not on the log".to_owned()
                 });
             }
-            (ClientRequest::Publish { operation }, Reply::Publish(response)) => {
+            (ClientRequest::Publish { operation }, Reply::Event(response)) => {
                 let found = ledger.messages.get(&response.key).copied();
                 self.expect(found == Some(*operation), request, || format!("its key is that of {found:?}"));
             }
-            (ClientRequest::Deploy, Reply::DeployResource(response)) => {
+            (ClientRequest::Deploy, Reply::Event(event)) => {
+                let deployment: DeploymentValue<'_> = event.value().expect("the response is valid");
                 let process = |key| ledger.processes.iter().any(|(_, other)| *other == key);
-                let all = response.deployments.iter().all(|one| match &one.metadata {
-                    Some(tidemill_gateway::proto::gateway::deployment::Metadata::Process(made)) => {
-                        process(made.process_definition_key)
-                    }
-                    _ => false,
-                });
+                let all = deployment
+                    .processes_metadata
+                    .iter()
+                    .all(|deployed| process(deployed.process_definition_key));
                 self.expect(all, request, || "a process is not on the log".to_owned());
             }
             (ClientRequest::Query { instance, had_ended }, Reply::Query(reply)) => {
@@ -235,7 +237,7 @@ impl History {
     pub fn note(
         &mut self,
         request: &ClientRequest,
-        heard: Option<Result<&Reply, &Status>>,
+        heard: Option<Result<&Reply, &ApiError>>,
         called_ns: u64,
         returned_ns: Option<u64>,
     ) {
@@ -246,16 +248,16 @@ impl History {
         let saw = match heard {
             None => Observed::Unknown,
             Some(Ok(reply)) => found(reply),
-            Some(Err(status)) => match status.code() {
-                Code::NotFound => Observed::Absent,
-                Code::DeadlineExceeded | Code::Aborted | Code::Internal => Observed::Unknown,
+            Some(Err(error)) => match error.code {
+                ErrorCode::NotFound => Observed::Absent,
+                ErrorCode::DeadlineExceeded | ErrorCode::Aborted | ErrorCode::Internal => Observed::Unknown,
                 // The operation was refused, or rejected for a reason outside the model: it had no effect.
                 _ => return,
             },
         };
         let (of, did, key) = match (request, heard) {
-            (ClientRequest::Create { .. }, Some(Ok(Reply::Create(made)))) => {
-                (EntityKind::Instance, Action::Create, made.process_instance_key)
+            (ClientRequest::Create { .. }, Some(Ok(Reply::Event(event)))) => {
+                (EntityKind::Instance, Action::Create, created_instance(event))
             }
             (ClientRequest::Cancel { .. }, _) if self.ends_in_steps && saw != Observed::Present => return,
             (ClientRequest::Cancel { instance }, _) if self.ends_in_steps => {
@@ -267,8 +269,8 @@ impl History {
             (ClientRequest::Fail { job }, _) => (EntityKind::Job, Action::Fail, *job),
             _ => return,
         };
-        let is_question = did == Action::Look && saw == Observed::Unknown;
-        if !is_question {
+        let is_failed_read = did == Action::Look && saw == Observed::Unknown;
+        if !is_failed_read {
             self.operations.push(Operation { key, of, did, saw, called_ns, returned_ns });
         }
     }
@@ -281,9 +283,9 @@ impl History {
     }
 
     /// Checks an error that a client received.
-    pub fn failed(&mut self, request: &ClientRequest, status: &Status, ledger: &Ledger) {
-        match status.code() {
-            Code::ResourceExhausted | Code::Unavailable => {
+    pub fn failed(&mut self, request: &ClientRequest, error: &ApiError, ledger: &Ledger) {
+        match error.code {
+            ErrorCode::ResourceExhausted | ErrorCode::Unavailable => {
                 self.refused_count += 1;
                 if let ClientRequest::Create { operation }
                 | ClientRequest::CreateWithResult { operation }
@@ -292,8 +294,8 @@ impl History {
                     self.refused.insert(*operation);
                 }
             }
-            Code::DeadlineExceeded | Code::Aborted => self.unknown_count += 1,
-            Code::NotFound => {
+            ErrorCode::DeadlineExceeded | ErrorCode::Aborted => self.unknown_count += 1,
+            ErrorCode::NotFound => {
                 self.rejected_count += 1;
                 let wrong = match request {
                     ClientRequest::Complete { job }
@@ -304,15 +306,17 @@ impl History {
                     ClientRequest::Cancel { instance } => !self.ends_in_steps && !ledger.has_ended(*instance),
                     // The answer is the same for a job without retries.
                     ClientRequest::Resolve { incident } => {
-                        ledger.incidents.contains_key(incident) && !status.message().contains("retries left")
+                        ledger.incidents.contains_key(incident) && !error.message.contains("retries left")
                     }
                     _ => false,
                 };
-                self.expect(!wrong, request, || format!("it is there, but: {}", status.message()));
+                self.expect(!wrong, request, || format!("it is there, but: {}", error.message));
             }
-            Code::FailedPrecondition | Code::AlreadyExists => self.rejected_count += 1,
-            Code::Internal if matches!(request, ClientRequest::Poison { .. }) => self.poisoned_count += 1,
-            code => self.expect(false, request, || format!("{code:?}: {}", status.message())),
+            ErrorCode::FailedPrecondition | ErrorCode::AlreadyExists => self.rejected_count += 1,
+            ErrorCode::Internal if matches!(request, ClientRequest::Poison { .. }) => {
+                self.poisoned_count += 1
+            }
+            code => self.expect(false, request, || format!("{code:?}: {}", error.message)),
         }
     }
 
@@ -324,4 +328,8 @@ impl History {
             "handed out, but not so on the log".to_owned()
         });
     }
+}
+
+fn created_instance(event: &Event) -> i64 {
+    event.value::<ProcessInstanceCreationValue<'_>>().expect("the response is valid").process_instance_key
 }

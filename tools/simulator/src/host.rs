@@ -16,9 +16,9 @@ use tidemill_core::shard::{Shard, ShardConfig};
 use tidemill_core::stages::StageHistograms;
 use tidemill_core::time::{Clock, Timestamp};
 use tidemill_core::wake::waker_for_io;
+use tidemill_dispatch::ShardLink;
+use tidemill_dispatch::simulated::{SimulatedConfig, SimulatedGateway};
 use tidemill_engine::EngineConfig;
-use tidemill_gateway::ShardLink;
-use tidemill_gateway::simulated::{SimulatedConfig, SimulatedGateway};
 use tidemill_journal::{FlushPolicy, Identity, Options};
 use tidemill_net::gossip::Member;
 

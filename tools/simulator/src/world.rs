@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::io::sim::{SimDisk, SimIo, SimNetwork, SimTime};
-use tidemill_gateway::simulated::{CallId, CallResult, ClientCall};
+use tidemill_dispatch::simulated::{CallId, CallResult, ClientCall};
 
 use super::client::{Client, Common, HeldJob};
 use super::faults::FaultPlan;

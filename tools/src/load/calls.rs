@@ -2,8 +2,8 @@
 
 use http::uri::PathAndQuery;
 use prost::Message;
-use tidemill_gateway::InTopic;
-use tidemill_gateway::call_options::TOPIC_METADATA;
+use tidemill_grpc::InTopic;
+use tidemill_grpc::metadata::TOPIC_METADATA;
 use tonic::client::Grpc;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;

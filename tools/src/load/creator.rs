@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use tidemill_gateway::proto::gateway::{
+use tidemill_grpc::proto::gateway::{
     CreateProcessInstanceRequest, CreateProcessInstanceResponse, CreateProcessInstanceWithResultRequest,
     CreateProcessInstanceWithResultResponse,
 };

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use tidemill_gateway::proto::GatewayClient;
-use tidemill_gateway::proto::gateway::{DeployResourceRequest, Resource, deployment::Metadata};
+use tidemill_grpc::proto::GatewayClient;
+use tidemill_grpc::proto::gateway::{DeployResourceRequest, Resource, deployment::Metadata};
 use tonic::{Code, Status};
 
 use super::LoadError;

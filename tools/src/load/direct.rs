@@ -16,7 +16,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use prost::Message;
-use tidemill_gateway::{MESSAGE_HEAD_BYTES, encoded_message};
+use tidemill_grpc::{GRPC_PREFIX_BYTES, encoded_message};
 use tidemill_http2::{Answer, ClientConnection, Ending};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
@@ -51,7 +51,7 @@ impl Inbox {
 
     fn next<M: Message + Default>(&mut self) -> Result<Option<M>, Status> {
         let unread = &self.bytes[self.read_count..];
-        let Some(([compressed, length @ ..], rest)) = unread.split_first_chunk::<MESSAGE_HEAD_BYTES>() else {
+        let Some(([compressed, length @ ..], rest)) = unread.split_first_chunk::<GRPC_PREFIX_BYTES>() else {
             return Ok(None);
         };
         let length = u32::from_be_bytes(*length) as usize;
@@ -60,7 +60,7 @@ impl Inbox {
         }
         let Some(message) = rest.get(..length) else { return Ok(None) };
         let message = M::decode(message).map_err(|error| Status::internal(error.to_string()))?;
-        self.read_count += MESSAGE_HEAD_BYTES + length;
+        self.read_count += GRPC_PREFIX_BYTES + length;
         if self.read_count == self.bytes.len() {
             self.bytes.clear();
             self.read_count = 0;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use tidemill_core::address::BrokerAddress;
-use tidemill_gateway::InTopic;
+use tidemill_grpc::InTopic;
 use tonic::transport::Endpoint;
 
 /// Supplies TLS settings and credentials for the connections of a run. Errors are messages for the user.

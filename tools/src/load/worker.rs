@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use prost::Message;
-use tidemill_gateway::proto::gateway::{
+use tidemill_grpc::proto::gateway::{
     ActivateJobsRequest, ActivateJobsResponse, ActivatedJob, CompleteJobRequest, CompleteJobResponse,
     StreamActivatedJobsRequest,
 };

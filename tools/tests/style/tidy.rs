@@ -118,8 +118,11 @@ fn clocks_and_leftovers_stay_out() {
         "bench/",
         "tools/",
         "cli/",
-        "server/gateway/src/server",
-        "server/gateway/src/requests/thread_local.rs",
+        "server/api/dispatch/src/pump.rs",
+        "server/api/dispatch/src/requests/thread_local.rs",
+        "server/api/grpc/src/request_body.rs",
+        "server/api/grpc/src/session.rs",
+        "server/gateway/src/thread.rs",
         "journal/src/calibrate/",
         "journal/src/doctor.rs",
     ];

@@ -138,11 +138,6 @@ impl JobStreams {
         true
     }
 
-    /// The number of open streams.
-    pub fn len(&self) -> usize {
-        self.types.len()
-    }
-
     /// Whether there are no open streams.
     pub fn is_empty(&self) -> bool {
         self.types.is_empty()
@@ -288,7 +283,11 @@ mod tests {
         streams.add_credit(1, -1);
         assert!(streams.select("t", "p").is_none() && streams.type_to_push().is_none());
         open(&mut streams, 1, 2);
-        assert_eq!((streams.type_to_push(), streams.len()), (Some("t"), 1), "a job waits for the stream");
+        assert_eq!(
+            (streams.type_to_push(), streams.types.len()),
+            (Some("t"), 1),
+            "a job waits for the stream"
+        );
         assert!(
             streams.select("t", "p").is_some()
                 && streams.select("t", "p").is_some()
@@ -327,6 +326,6 @@ mod tests {
         streams.no_jobs_left("t");
         assert_eq!(streams.type_to_push(), None);
         assert!(streams.close(1) && !streams.close(1));
-        assert_eq!(streams.len(), 1);
+        assert_eq!(streams.types.len(), 1);
     }
 }

@@ -181,14 +181,6 @@ macro_rules! with_value {
 }
 pub(crate) use with_value;
 
-/// Appends the JSON of an encoded value; `{}` for value types that this broker does not use.
-///
-/// # Errors
-/// [`Malformed`] when the bytes do not encode such a value.
-pub fn print_value(value_type: ValueType, body: &[u8], out: &mut String) -> Result<(), Malformed> {
-    print_value_keys(value_type, body, KeyForm::Numbers, out)
-}
-
 fn print_value_keys(
     value_type: ValueType,
     body: &[u8],

@@ -7,7 +7,7 @@ use tidemill_backup::Cut;
 use tidemill_cluster::ClusterView;
 
 use super::Maker;
-use super::messages::{Ask, Reply};
+use super::messages::{BackupRequest, BackupResponse};
 use crate::shard::{CutStep, Standing};
 
 /// Tries of a cut: an election, a move of a partition or a new topic spoils one.
@@ -43,8 +43,8 @@ impl Brokers for &Maker {
 
     fn step(&mut self, step: CutStep) -> Vec<(u32, Standing)> {
         let mut all = Vec::new();
-        for (node, reply) in self.ask_all(&self.nodes(), &Ask::Step(step)) {
-            let Some(Reply::Standings(standings)) = reply else { continue };
+        for (node, reply) in self.call_all(&self.nodes(), &BackupRequest::Step(step)) {
+            let Some(BackupResponse::Standings(standings)) = reply else { continue };
             all.extend(standings.into_iter().map(|standing| (node, standing)));
         }
         all

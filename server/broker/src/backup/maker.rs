@@ -5,16 +5,16 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tidemill_backup::{BackupError, BackupId, Begun, Creation, Cut, Overview};
-use tidemill_cluster::{ClusterView, Topic};
+use tidemill_cluster::peer_rpc::PeerRpc;
+use tidemill_cluster::{BrokerId, ClusterView, Topic};
 
 use super::BrokerPart;
 use super::cut::{Cuts, cut};
-use super::messages::{Ask, Reply};
-use crate::questions::QuestionLink;
+use super::messages::{BackupRequest, BackupResponse};
 use crate::start::kept_topic;
 
-/// Another broker answers within this time.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
+/// The timeout of requests to other brokers.
+const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time between two looks at how far the others are.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 /// A broker that is silent for so long is gone.
@@ -57,8 +57,8 @@ impl From<BackupError> for Refused {
 pub(crate) struct Maker {
     pub(super) part: Arc<BrokerPart>,
     pub(super) view: Arc<ClusterView>,
-    /// The way to other brokers; `None` for a broker alone.
-    link: Option<Arc<QuestionLink>>,
+    /// `None` for a standalone broker.
+    rpc: Option<Arc<PeerRpc>>,
     /// What this broker does to the store. A lock that names this broker is left over from an earlier life then.
     busy: Mutex<Option<String>>,
 }
@@ -73,12 +73,8 @@ impl Drop for Turn {
 }
 
 impl Maker {
-    pub(crate) fn new(
-        part: Arc<BrokerPart>,
-        view: Arc<ClusterView>,
-        link: Option<Arc<QuestionLink>>,
-    ) -> Arc<Self> {
-        Arc::new(Self { part, view, link, busy: Mutex::default() })
+    pub(crate) fn new(part: Arc<BrokerPart>, view: Arc<ClusterView>, rpc: Option<Arc<PeerRpc>>) -> Arc<Self> {
+        Arc::new(Self { part, view, rpc, busy: Mutex::default() })
     }
 
     fn turn(self: &Arc<Self>, purpose: String) -> Result<Turn, Refused> {
@@ -104,21 +100,23 @@ impl Maker {
         std::iter::once(own).chain(others).collect()
     }
 
-    /// Asks several brokers at the same time.
-    pub(super) fn ask_all(&self, nodes: &[u32], ask: &Ask) -> Vec<(u32, Option<Reply>)> {
+    /// Sends a request to several brokers at the same time.
+    pub(super) fn call_all(
+        &self,
+        nodes: &[u32],
+        request: &BackupRequest,
+    ) -> Vec<(u32, Option<BackupResponse>)> {
         let own = self.view.node();
-        let question = ask.encode();
         let others = nodes.iter().copied().filter(|node| *node != own);
-        let tickets: Vec<_> = others
-            .map(|node| (node, self.link.as_ref().and_then(|link| link.ask(node, &question))))
+        let calls: Vec<_> = others
+            .map(|node| (node, self.rpc.as_ref().map(|rpc| rpc.call(BrokerId::of_node(node), request))))
             .collect();
         let mut replies = Vec::new();
         if nodes.contains(&own) {
-            replies.push((own, Some(self.part.reply(ask.clone()))));
+            replies.push((own, Some(self.part.reply(request.clone()))));
         }
-        for (node, ticket) in tickets {
-            let answer = ticket.and_then(|ticket| ticket.wait(ANSWER_TIME_MAX).ok());
-            replies.push((node, answer.and_then(|answer| serde_json::from_slice(&answer).ok())));
+        for (node, call) in calls {
+            replies.push((node, call.and_then(|call| call.wait(PEER_TIMEOUT).ok())));
         }
         replies
     }
@@ -196,7 +194,7 @@ impl Maker {
                 Ok(())
             }
             Err(error) => {
-                self.ask_all(&nodes, &Ask::Cancel { nonce: creation.nonce });
+                self.call_all(&nodes, &BackupRequest::Cancel { nonce: creation.nonce });
                 creation.fail(&error.to_string());
                 Err(error)
             }
@@ -214,10 +212,10 @@ impl Maker {
         for node in nodes {
             let own: Vec<Cut> =
                 cuts.iter().filter(|(leader, _)| leader == node).map(|(_, cut)| *cut).collect();
-            let ask = Ask::Take { id, nonce: creation.nonce, cuts: own };
-            match self.ask_all(&[*node], &ask).pop() {
-                Some((_, Some(Reply::Working))) => {}
-                Some((_, Some(Reply::Failed(reason)))) => return Err(of_broker(*node, &reason)),
+            let request = BackupRequest::Take { id, nonce: creation.nonce, cuts: own };
+            match self.call_all(&[*node], &request).pop() {
+                Some((_, Some(BackupResponse::Working))) => {}
+                Some((_, Some(BackupResponse::Failed(reason)))) => return Err(of_broker(*node, &reason)),
                 _ => return Err(of_broker(*node, "it does not answer")),
             }
         }
@@ -230,12 +228,12 @@ impl Maker {
         while !left.is_empty() {
             std::thread::sleep(LOOK_AGAIN);
             let asked: Vec<u32> = left.iter().map(|(node, _)| *node).collect();
-            for (node, reply) in self.ask_all(&asked, &Ask::Look { nonce }) {
+            for (node, reply) in self.call_all(&asked, &BackupRequest::Look { nonce }) {
                 let now_ns = clock.monotonic_ns();
                 let at = left.iter().position(|(other, _)| *other == node).expect("only these were asked");
                 match reply {
-                    Some(Reply::Done) => drop(left.swap_remove(at)),
-                    Some(Reply::Failed(reason)) => return Err(of_broker(node, &reason)),
+                    Some(BackupResponse::Done) => drop(left.swap_remove(at)),
+                    Some(BackupResponse::Failed(reason)) => return Err(of_broker(node, &reason)),
                     Some(_) => left[at].1 = now_ns,
                     None if now_ns - left[at].1 >= SILENT_NS_MAX => {
                         return Err(of_broker(node, "it does not answer any more"));

@@ -1,30 +1,29 @@
-//! What the maker of a backup asks other brokers, and what they answer: JSON behind a byte that searches never begin
-//! with.
+//! The requests that a backup's coordinator sends to other brokers, and their responses.
 
 use serde::{Deserialize, Serialize};
 use tidemill_backup::{BackupId, Cut};
+use tidemill_cluster::peer_rpc::{PeerRequest, ServiceId};
 
-use crate::questions::BACKUP_MARK;
 use crate::shard::{CutStep, Standing};
 
-/// A question.
+/// A request. The variant names are part of the wire format.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) enum Ask {
+pub(super) enum BackupRequest {
     /// Take a step of the cut.
     Step(CutStep),
     /// Send these partitions to the store, for the backup that was begun with this number.
     Take { id: BackupId, nonce: u64, cuts: Vec<Cut> },
-    /// How far is that?
+    /// Report the progress of the upload.
     Look { nonce: u64 },
-    /// The backup was given up.
+    /// The backup was cancelled.
     Cancel { nonce: u64 },
 }
 
-/// An answer.
+/// A response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) enum Reply {
+pub(super) enum BackupResponse {
     /// The partitions that are led there.
     Standings(Vec<Standing>),
     /// It is being done.
@@ -35,14 +34,7 @@ pub(super) enum Reply {
     Failed(String),
 }
 
-impl Ask {
-    pub(super) fn encode(&self) -> Vec<u8> {
-        let mut bytes = vec![BACKUP_MARK];
-        serde_json::to_writer(&mut bytes, self).expect("plain data");
-        bytes
-    }
-
-    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
-        serde_json::from_slice(bytes.strip_prefix(&[BACKUP_MARK])?).ok()
-    }
+impl PeerRequest for BackupRequest {
+    const SERVICE: ServiceId = ServiceId::Backup;
+    type Response = BackupResponse;
 }

@@ -9,14 +9,14 @@ use std::time::Duration;
 use tidemill_backup::{
     BackupError, BackupId, Cut, Progress, Source, Store, begun, earlier_manifest, keep_partition,
 };
+use tidemill_cluster::peer_rpc::PeerRpc;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::io::{BackendChoice, Files, open_io};
 use tidemill_core::time::Clock;
 
 use super::StoreSettings;
-use super::messages::{Ask, Reply};
+use super::messages::{BackupRequest, BackupResponse};
 use crate::http::Records;
-use crate::questions::Questions;
 use crate::shard::{CutStep, ShardOrder, Standing};
 use crate::start::{DataDirectory, ShardWay};
 
@@ -71,30 +71,25 @@ impl BrokerPart {
         settings?.open()
     }
 
-    /// Answers other brokers, on a thread that ends with the shard which hands the questions over.
-    pub(crate) fn answer_others(self: &Arc<Self>, questions: Questions) -> std::io::Result<()> {
+    /// Starts to serve the requests of other brokers.
+    pub(crate) fn serve_peers(self: &Arc<Self>, rpc: &Arc<PeerRpc>) -> std::io::Result<()> {
         let part = Arc::clone(self);
-        let answer = move |question: &[u8]| {
-            let reply = Ask::decode(question).map(|ask| part.reply(ask));
-            reply.map_or(Vec::new(), |reply| serde_json::to_vec(&reply).expect("plain data"))
-        };
-        let thread = std::thread::Builder::new().name("backup-questions".to_owned());
-        thread.spawn(move || questions.answer_all(answer)).map(drop)
+        rpc.serve(1, move |request| Some(part.reply(request)))
     }
 
-    pub(super) fn reply(self: &Arc<Self>, ask: Ask) -> Reply {
-        match ask {
-            Ask::Step(step) => Reply::Standings(self.step(step)),
-            Ask::Take { id, nonce, cuts } => match self.take(id, nonce, &cuts) {
-                Ok(()) => Reply::Working,
-                Err(error) => Reply::Failed(error.to_string()),
+    pub(super) fn reply(self: &Arc<Self>, request: BackupRequest) -> BackupResponse {
+        match request {
+            BackupRequest::Step(step) => BackupResponse::Standings(self.step(step)),
+            BackupRequest::Take { id, nonce, cuts } => match self.take(id, nonce, &cuts) {
+                Ok(()) => BackupResponse::Working,
+                Err(error) => BackupResponse::Failed(error.to_string()),
             },
-            Ask::Look { nonce } => self.look(nonce),
-            Ask::Cancel { nonce } => {
+            BackupRequest::Look { nonce } => self.look(nonce),
+            BackupRequest::Cancel { nonce } => {
                 if let Some(upload) = self.upload(nonce) {
                     upload.progress.is_cancelled.store(true, Ordering::Relaxed);
                 }
-                Reply::Done
+                BackupResponse::Done
             }
         }
     }
@@ -118,15 +113,15 @@ impl BrokerPart {
         upload.clone().filter(|upload| upload.nonce == nonce)
     }
 
-    fn look(&self, nonce: u64) -> Reply {
+    fn look(&self, nonce: u64) -> BackupResponse {
         let Some(upload) = self.upload(nonce) else {
-            return Reply::Failed("the broker has started again since".to_owned());
+            return BackupResponse::Failed("the broker has started again since".to_owned());
         };
         let outcome = upload.outcome.lock().unwrap_or_else(PoisonError::into_inner);
         match &*outcome {
-            None => Reply::Working,
-            Some(Ok(())) => Reply::Done,
-            Some(Err(reason)) => Reply::Failed(reason.clone()),
+            None => BackupResponse::Working,
+            Some(Ok(())) => BackupResponse::Done,
+            Some(Err(reason)) => BackupResponse::Failed(reason.clone()),
         }
     }
 

@@ -1,46 +1,61 @@
-//! Backups over HTTP: as clients of Zeebe ask for them, and with all that is known of each.
-//!
-//! ```text
-//!   POST /actuator/backups {"backupId":N}    202 when it is begun; 409 when N is there
-//!   GET /actuator/backups, .../N             {"backupId":N,"state":"COMPLETED","details":[...]}; 404
-//!   DELETE /actuator/backups/N               204; also when there is none
-//!   GET /backups                             {"backups":[{"id":N,"state":"complete","logToMs":N,...}]}
-//! ```
-//!
-//! Later releases of Zeebe call the first three `/actuator/backupRuntime`.
+//! Backups over HTTP. `/actuator/backups` has the format of Zeebe, whose later releases call it `/actuator/backupRuntime`.
 
 use std::sync::Arc;
 
 use serde_json::{Value, json};
+use tidemill_auth::declare::*;
 use tidemill_backup::{BackupId, Overview, State};
 use tidemill_feel::temporal::LocalDateTime;
-use tidemill_gateway::http::{HttpAnswer, HttpRequest, HttpRoutes};
+use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
 
-use super::LoggerRoutes;
 use crate::backup::{Maker, Refused};
 
-/// These routes, and the others of the broker.
-pub(crate) struct BackupRoutes {
-    pub(crate) maker: Arc<Maker>,
-    pub(crate) others: LoggerRoutes,
-}
-
-impl From<Refused> for HttpAnswer {
-    fn from(refused: Refused) -> Self {
-        let (status, text) = match refused {
-            Refused::NoStore(text) => (400, text),
-            Refused::Conflict(text) | Refused::Busy(text) => (409, text),
-            Refused::Failed(text) => (502, text),
-        };
-        Self { status, ..Self::json(json!({ "message": text }).to_string()) }
+pub(crate) fn declare(routes: &mut Routes, maker: &Arc<Maker>) {
+    let with = |handler: fn(&Arc<Maker>, &AdminRequest) -> HttpResult| {
+        let maker = maker.clone();
+        move |request: &AdminRequest| handler(&maker, request)
+    };
+    let details = with(|maker, _| Ok(HttpResponse::json(&json!({ "backups": maker.list()? }))));
+    routes.add_blocking("GET /backups", Full(SystemRead), details, "All backups, with their details");
+    for root in ["/actuator/backups", "/actuator/backupRuntime"] {
+        let list =
+            with(|maker, _| Ok(HttpResponse::json(&Value::from_iter(maker.list()?.iter().map(described)))));
+        routes.add_blocking(&format!("GET {root}"), Full(SystemRead), list, "All backups");
+        routes.add_blocking(
+            &format!("GET {root}/{{id}}"),
+            Full(SystemRead),
+            with(find),
+            "The state of a backup",
+        );
+        routes
+            .add_blocking(&format!("POST {root}"), Full(SystemChange), with(create), "Start a backup")
+            .audit(AuditKind::admin(Create));
+        routes
+            .add_blocking(
+                &format!("DELETE {root}/{{id}}"),
+                Full(SystemChange),
+                with(delete),
+                "Delete a backup, if it exists",
+            )
+            .audit(AuditKind::admin(Delete));
     }
 }
 
-fn bad(text: &str) -> HttpAnswer {
-    HttpAnswer { status: 400, ..HttpAnswer::json(json!({ "message": text }).to_string()) }
+fn message(status: u16, text: String) -> HttpResponse {
+    HttpResponse::json(&json!({ "message": text })).with_status(status)
 }
 
-/// One backup as clients of Zeebe know it.
+impl From<Refused> for HttpResponse {
+    fn from(refused: Refused) -> Self {
+        match refused {
+            Refused::NoStore(text) => message(400, text),
+            Refused::Conflict(text) | Refused::Busy(text) => message(409, text),
+            Refused::Failed(text) => message(502, text),
+        }
+    }
+}
+
+/// A backup in Zeebe's format.
 fn described(backup: &Overview) -> Value {
     let (state, reason) = match &backup.state {
         State::Complete => ("COMPLETED", None),
@@ -58,15 +73,15 @@ fn described(backup: &Overview) -> Value {
             "lastUpdatedAt": date(backup.ended_ms.or(backup.began_ms)), "brokerVersion": backup.version,
         })
     });
-    let mut told = json!({"backupId": backup.id, "state": state, "details": details.collect::<Vec<_>>()});
+    let mut json = json!({"backupId": backup.id, "state": state, "details": details.collect::<Vec<_>>()});
     if let Some(reason) = reason {
-        told["failureReason"] = json!(reason);
+        json["failureReason"] = json!(reason);
     }
-    told
+    json
 }
 
-/// The number in the body of a request, as a number or as text.
-fn wanted(body: &[u8]) -> Result<BackupId, String> {
+/// The backup id in a request body, as a number or a string.
+fn requested_id(body: &[u8]) -> Result<BackupId, String> {
     let body: Value =
         serde_json::from_slice(body).map_err(|error| format!("the body is no JSON: {error}"))?;
     let id = match &body["backupId"] {
@@ -77,68 +92,24 @@ fn wanted(body: &[u8]) -> Result<BackupId, String> {
     id.parse()
 }
 
-impl BackupRoutes {
-    fn create(&self, body: &[u8]) -> HttpAnswer {
-        let id = match wanted(body) {
-            Ok(id) => id,
-            Err(text) => return bad(&text),
-        };
-        match self.maker.start(id) {
-            Ok(()) => {
-                let message = format!(
-                    "backup {id} is being made; GET /actuator/backups/{id} tells when it is complete"
-                );
-                HttpAnswer { status: 202, ..HttpAnswer::json(json!({ "message": message }).to_string()) }
-            }
-            Err(refused) => refused.into(),
-        }
-    }
-
-    fn find(&self, id: BackupId) -> HttpAnswer {
-        match self.maker.find(id) {
-            Ok(Some(backup)) => HttpAnswer::json(described(&backup).to_string()),
-            Ok(None) => {
-                let message = format!("there is no backup {id}");
-                HttpAnswer { status: 404, ..HttpAnswer::json(json!({ "message": message }).to_string()) }
-            }
-            Err(refused) => refused.into(),
-        }
-    }
-
-    fn list(&self, show: impl FnOnce(&[Overview]) -> Value) -> HttpAnswer {
-        match self.maker.list() {
-            Ok(backups) => HttpAnswer::json(show(&backups).to_string()),
-            Err(refused) => refused.into(),
-        }
-    }
-
-    fn delete(&self, id: BackupId) -> HttpAnswer {
-        match self.maker.delete(id) {
-            Ok(_) => HttpAnswer { status: 204, ..HttpAnswer::json(String::new()) },
-            Err(refused) => refused.into(),
-        }
-    }
+fn create(maker: &Arc<Maker>, request: &AdminRequest) -> HttpResult {
+    let id = requested_id(&request.body).map_err(|text| message(400, text))?;
+    maker.start(id)?;
+    Ok(message(
+        202,
+        format!("backup {id} is being made; GET /actuator/backups/{id} tells when it is complete"),
+    ))
 }
 
-impl HttpRoutes for BackupRoutes {
-    fn handle(&self, request: &HttpRequest<'_>) -> Option<HttpAnswer> {
-        if (request.method, request.path) == ("GET", "/backups") {
-            return Some(self.list(|backups| json!({ "backups": backups })));
-        }
-        let roots = ["/actuator/backups", "/actuator/backupRuntime"];
-        let Some(rest) = roots.iter().find_map(|root| request.path.strip_prefix(root)) else {
-            return self.others.handle(request);
-        };
-        let id = rest.strip_prefix('/').map(str::parse::<BackupId>);
-        Some(match (request.method, id) {
-            ("POST", None) if rest.is_empty() => self.create(request.body),
-            ("GET", None) if rest.is_empty() => self.list(|backups| backups.iter().map(described).collect()),
-            ("GET", Some(Ok(id))) => self.find(id),
-            ("DELETE", Some(Ok(id))) => self.delete(id),
-            (_, Some(Err(text))) => bad(&text),
-            _ => return None,
-        })
-    }
+fn find(maker: &Arc<Maker>, request: &AdminRequest) -> HttpResult {
+    let id = request.parameter.parse().map_err(|text| message(400, text))?;
+    let backup = maker.find(id)?.ok_or_else(|| message(404, format!("there is no backup {id}")))?;
+    Ok(HttpResponse::json(&described(&backup)))
+}
+
+fn delete(maker: &Arc<Maker>, request: &AdminRequest) -> HttpResult {
+    maker.delete(request.parameter.parse().map_err(|text| message(400, text))?)?;
+    Ok(HttpResponse::no_content())
 }
 
 #[cfg(test)]
@@ -147,7 +118,7 @@ mod tests {
 
     #[test]
     fn numbers_come_as_numbers_and_as_texts() {
-        let id = |body: &str| wanted(body.as_bytes()).map(BackupId::get);
+        let id = |body: &str| requested_id(body.as_bytes()).map(BackupId::get);
         assert_eq!(id(r#"{"backupId":100}"#), Ok(100));
         assert_eq!(id(r#"{"backupId":"100"}"#), Ok(100));
         for body in [

@@ -1,14 +1,4 @@
-//! `/cluster` of the HTTP endpoint: what the cluster looks like, and changes of it.
-//!
-//! ```text
-//!   GET  /cluster                              JSON: brokers, partitions, leaders
-//!   POST /cluster/transfer?partition=P&to=N    broker N takes partition P over; waits until it leads
-//!   POST /cluster/rebalance                    every partition to the broker that should lead it, one by one
-//!   POST /cluster/add-node?node=N              the cluster has broker N from now on; partitions move there one by one
-//!   POST /cluster/remove-node?node=N           it no longer has broker N; its partitions move away one by one
-//!   POST /cluster/upgrade                      all brokers use the newest formats; refused while one is of an earlier
-//!                                              release
-//! ```
+//! `/cluster`: the state of the cluster, leader transfers, membership changes and upgrades.
 
 use std::sync::mpsc::SyncSender;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,28 +7,29 @@ use std::time::Duration;
 use tidemill_core::time::Clock;
 
 use serde_json::{Value, json};
+use tidemill_auth::declare::*;
 use tidemill_cluster::topology::TopologySource;
 use tidemill_core::wake::Waker;
-use tidemill_gateway::http::{HttpAnswer, HttpRequest, HttpRoutes};
 use tidemill_net::gossip::MemberState;
+use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
 
 use tidemill_record::ClusterIntent;
 
-use super::members::Wished;
+use super::members::MemberChange;
 use tidemill_cluster::{ClusterView, ViewTopology};
 
-/// How long a broker has to take a partition over.
+/// Timeout of a leader transfer.
 const TRANSFER_TIME: Duration = Duration::from_secs(5);
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
-/// A broker that did not take over is asked again so often: it may not have had all entries.
-const ASK_AGAIN: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// Retry interval of a transfer. The target may have been missing entries.
+const RESEND_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The way of an operator's wishes to one shard.
+/// Channels for admin commands to one shard.
 pub struct ShardControl {
     /// Partition and broker, from 1.
     pub transfers: SyncSender<(u32, u32)>,
     /// Changes of the cluster, for the catalog.
-    pub wishes: SyncSender<(ClusterIntent, Vec<u8>)>,
+    pub changes: SyncSender<(ClusterIntent, Vec<u8>)>,
     /// Wakes the shard.
     pub waker: Waker,
 }
@@ -50,7 +41,7 @@ pub struct ClusterRoutes {
 }
 
 impl ClusterRoutes {
-    /// Over what is known, with a way to each shard; none where the broker is alone.
+    /// `shards` is empty for a standalone broker.
     pub fn new(view: Arc<ClusterView>, shards: Vec<ShardControl>) -> Self {
         Self { view, shards: Mutex::new(shards) }
     }
@@ -59,13 +50,13 @@ impl ClusterRoutes {
         &self.view
     }
 
-    /// Whether there can be no other brokers.
+    /// Whether the broker is standalone.
     pub(super) fn is_alone(&self) -> bool {
         self.shards.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
     }
 
-    /// Hands a change of the cluster to the shard that is in charge of the catalog here.
-    pub(super) fn send_wish(
+    /// Sends a cluster change to the local shard responsible for the catalog.
+    pub(super) fn send_change(
         &self,
         partition: u32,
         intent: ClusterIntent,
@@ -73,7 +64,7 @@ impl ClusterRoutes {
     ) -> Result<(), String> {
         let shards = self.shards.lock().unwrap_or_else(PoisonError::into_inner);
         let shard = shards.get(self.view.map().shard_of(partition)).ok_or("this broker is alone")?;
-        let sent = shard.wishes.try_send((intent, value));
+        let sent = shard.changes.try_send((intent, value));
         shard.waker.wake();
         sent.map_err(|_| "too many changes at the same time".to_owned())
     }
@@ -84,7 +75,7 @@ impl ClusterRoutes {
         let own = self.view.node() - 1;
         let (map, leaders) = (self.view.map(), self.view.live_leaders());
         let (placement, decided) = (map.placement().clone(), self.view.catalog().placement());
-        // Members, those that still hold something, and those that could be added.
+        // Members, brokers that still have replicas, and brokers that could be added.
         let mut node_ids = placement.brokers_in_use(map.factors());
         let there = peers.iter().filter(|peer| peer.member.state == MemberState::Alive);
         node_ids.extend(there.map(|peer| peer.member.node - 1).chain([own]));
@@ -148,7 +139,7 @@ impl ClusterRoutes {
         sent.map_err(|_| "too many transfers at the same time".to_owned())
     }
 
-    /// Broker `node_id` (from 0) takes a partition over.
+    /// Transfers leadership to broker `node_id` (from 0).
     fn transfer(&self, partition: u32, node_id: u32) -> Result<(), String> {
         let map = self.view.map();
         if !map.contains(partition) {
@@ -165,7 +156,7 @@ impl ClusterRoutes {
         let clock = Clock::system();
         let began_ns = clock.monotonic_ns();
         let passed = |since_ns: u64| Duration::from_nanos(clock.monotonic_ns() - since_ns);
-        let mut asked_ns: Option<u64> = None;
+        let mut sent_ns: Option<u64> = None;
         while !leads() {
             if passed(began_ns) >= TRANSFER_TIME {
                 let seconds = TRANSFER_TIME.as_secs();
@@ -173,16 +164,16 @@ impl ClusterRoutes {
                     "broker {node_id} did not take partition {partition} over in {seconds} s"
                 ));
             }
-            if asked_ns.is_none_or(|asked_ns| passed(asked_ns) >= ASK_AGAIN) {
+            if sent_ns.is_none_or(|sent_ns| passed(sent_ns) >= RESEND_INTERVAL) {
                 self.ask(partition, node)?;
-                asked_ns = Some(clock.monotonic_ns());
+                sent_ns = Some(clock.monotonic_ns());
             }
-            std::thread::sleep(LOOK_AGAIN);
+            std::thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
 
-    /// One partition after the other, so that few wait for a leader at any time.
+    /// Transfers one partition at a time, so that few are leaderless at once.
     fn rebalance(&self) -> Value {
         let map = self.view.map();
         let reachable =
@@ -212,47 +203,73 @@ impl ClusterRoutes {
     }
 }
 
-fn number(query: &str, name: &str) -> Result<u32, String> {
-    let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
-    let value = pairs.rev().find(|(key, _)| *key == name).map(|(_, value)| value);
-    let value = value.ok_or_else(|| format!("'{name}' is missing"))?;
-    value.parse().map_err(|_| format!("'{name}' should be a number"))
-}
-
-impl HttpRoutes for ClusterRoutes {
-    fn handle(&self, request: &HttpRequest<'_>) -> Option<HttpAnswer> {
-        let answer = match (request.method, request.path) {
-            ("GET", "/cluster") => HttpAnswer::json(self.describe().to_string()),
-            ("POST", "/cluster/transfer") => {
-                let wanted = number(request.query, "partition")
-                    .and_then(|partition| number(request.query, "to").map(|to| (partition, to)));
-                match wanted.map(|(partition, to)| (partition, to, self.transfer(partition, to))) {
-                    Err(text) => HttpAnswer::error(400, text),
-                    Ok((_, _, Err(text))) => HttpAnswer::error(409, text),
-                    Ok((partition, to, Ok(()))) => {
-                        HttpAnswer::json(json!({"partition": partition, "leader": to}).to_string())
-                    }
-                }
-            }
-            ("POST", "/cluster/rebalance") => HttpAnswer::json(self.rebalance().to_string()),
-            ("POST", "/cluster/upgrade") => match self.finish_upgrade() {
-                Ok(done) => HttpAnswer::json(done.to_string()),
-                Err(text) => HttpAnswer::error(409, text),
-            },
-            ("POST", path @ ("/cluster/add-node" | "/cluster/remove-node")) => {
-                let wished = if path.ends_with("add-node") { Wished::Added } else { Wished::Removed };
-                match number(request.query, "node").map(|node_id| self.change_members(node_id, wished)) {
-                    Err(text) => HttpAnswer::error(400, text),
-                    Ok(Err(text)) => HttpAnswer::error(409, text),
-                    Ok(Ok(done)) => HttpAnswer::json(done.to_string()),
-                }
-            }
-            (_, path) if path == "/cluster" || path.starts_with("/cluster/") => HttpAnswer::error(
-                405,
-                "see GET /cluster, and POST /cluster/transfer, rebalance, add-node, remove-node, upgrade",
-            ),
-            _ => return None,
+impl ClusterRoutes {
+    /// Declares the routes.
+    pub(crate) fn declare(self, routes: &mut Routes) {
+        type Handler = fn(&ClusterRoutes, &AdminRequest) -> HttpResult;
+        fn respond(result: Result<Value, String>) -> HttpResult {
+            result.map(|value| HttpResponse::json(&value)).map_err(|text| HttpResponse::error(409, text))
+        }
+        let cluster = Arc::new(self);
+        let mut add = |route, requirement, audit: Option<_>, handler: Handler, summary| {
+            let cluster = cluster.clone();
+            let route =
+                routes.add_blocking(route, requirement, move |request| handler(&cluster, request), summary);
+            audit.map(|operation| route.audit(AuditKind::admin(operation)));
         };
-        Some(answer)
+        add(
+            "GET /cluster",
+            Full(SystemRead),
+            None,
+            |cluster, _| respond(Ok(cluster.describe())),
+            "Brokers, partitions and leaders",
+        );
+        let transfer: Handler = |cluster, request| {
+            let (partition, to) = (request.query.required("partition")?, request.query.required("to")?);
+            respond(cluster.transfer(partition, to).map(|()| json!({"partition": partition, "leader": to})))
+        };
+        add(
+            "POST /cluster/transfer",
+            Full(SystemChange),
+            Some(Update),
+            transfer,
+            "Make a broker the leader of a partition",
+        );
+        let rebalance: Handler = |cluster, _| respond(Ok(cluster.rebalance()));
+        add(
+            "POST /cluster/rebalance",
+            Full(SystemChange),
+            Some(Update),
+            rebalance,
+            "Move partitions to their preferred leaders",
+        );
+        let upgrade: Handler = |cluster, _| respond(cluster.finish_upgrade());
+        add(
+            "POST /cluster/upgrade",
+            Full(SystemChange),
+            Some(Update),
+            upgrade,
+            "Switch all brokers to the newest formats",
+        );
+        let add_node: Handler = |cluster, request| {
+            respond(cluster.change_members(request.query.required("node")?, MemberChange::Add))
+        };
+        add(
+            "POST /cluster/add-node",
+            Full(SystemChange),
+            Some(Create),
+            add_node,
+            "Add a broker and move partitions to it",
+        );
+        let remove_node: Handler = |cluster, request| {
+            respond(cluster.change_members(request.query.required("node")?, MemberChange::Remove))
+        };
+        add(
+            "POST /cluster/remove-node",
+            Full(SystemChange),
+            Some(Delete),
+            remove_node,
+            "Remove a broker and move its partitions",
+        );
     }
 }

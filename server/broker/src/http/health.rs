@@ -1,5 +1,4 @@
-//! What `/health` says: whether the broker serves, partitions are led and all replicas follow, how it reaches the disk,
-//! what may be lost.
+//! `/health`: serving state, leadership, replica lag, disk access mode and durability.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,7 +6,7 @@ use std::sync::Arc;
 use serde_json::json;
 use tidemill_cluster::topology::TopologySource;
 use tidemill_core::metrics::Registry;
-use tidemill_gateway::http::{Fitness, TextSource};
+use tidemill_rest::{HealthStatus, TextSource};
 
 use crate::config::Config;
 use crate::disk_space::DiskGauges;
@@ -33,15 +32,20 @@ fn without_disk_space(view: &ClusterView, registry: &Registry) -> Vec<u32> {
     held.filter(|partition| plan::lacks_space(registry, *partition).get() != 0).collect()
 }
 
-/// What is wrong, in a word, and what follows from it. A restart does not help against a lack of leaders or of disk
-/// space, and could take the majority from partitions that still have one. So only readiness tells of these.
-fn judge(serves: bool, is_limited: bool, leaderless: usize, partitions: usize) -> (&'static str, Fitness) {
+/// A one-word status and the resulting health. A restart fixes neither missing leaders nor a full disk, and could cost other
+/// partitions their quorum, so these affect only readiness.
+fn assess(
+    serves: bool,
+    is_limited: bool,
+    leaderless: usize,
+    partitions: usize,
+) -> (&'static str, HealthStatus) {
     let status = match (serves, is_limited || leaderless > 0) {
         (false, _) => "DOWN",
         (true, true) => "DEGRADED",
         (true, false) => "UP",
     };
-    (status, Fitness { is_well: serves, is_ready: serves && leaderless < partitions })
+    (status, HealthStatus { is_live: serves, is_ready: serves && leaderless < partitions })
 }
 
 /// The source of `/health` and `/health/ready`.
@@ -50,7 +54,7 @@ pub(crate) fn health(
     topology: ViewTopology,
     registry: Registry,
     loading: Loading,
-) -> TextSource<Fitness> {
+) -> TextSource<HealthStatus> {
     let (disk, memory) = (DiskGauges::register(&registry), MemoryGauges::register(&registry));
     let io = machine.backend_name();
     let diagnosis = machine.io.probe.diagnosis.clone();
@@ -70,12 +74,12 @@ pub(crate) fn health(
         let lacks_memory = memory.is_full.get() != 0;
         let lacks_disk = refuses || !lacking.is_empty() || !full_brokers.is_empty();
         let is_limited = lacks_disk || lacks_memory || !not_following.is_empty();
-        let (status, fitness) = judge(topology.is_healthy(), is_limited, leaderless.len(), partition_count);
+        let (status, health) = assess(topology.is_healthy(), is_limited, leaderless.len(), partition_count);
         let loading = loading.percents().into_iter();
         let loading: Vec<_> =
             loading.map(|(partition, percent)| json!({"partition": partition, "percent": percent})).collect();
         let json = json!({
-            "status": status, "ready": fitness.is_ready, "version": env!("CARGO_PKG_VERSION"), "io": io,
+            "status": status, "ready": health.is_ready, "version": env!("CARGO_PKG_VERSION"), "io": io,
             "io_diagnosis": diagnosis, "durable_step": method,
             "time_zone": time_zone, "flush_may_lose_ms": may_lose.time_ms, "flush_may_lose_kib": may_lose.kib,
             "partitions_loading": loading, "partitions_without_leader": leaderless, "partitions_without_disk_space": lacking,
@@ -87,7 +91,7 @@ pub(crate) fn health(
             "auth": auth, "tls": has_tls, "open_to_network": open,
         });
         out.push_str(&json.to_string());
-        fitness
+        health
     })
 }
 
@@ -98,15 +102,15 @@ mod tests {
     use super::*;
     use tidemill_cluster::{Condition, Distribution, PartitionMap, Topic};
 
-    /// A broker that had lost all other ones was `UP` like any other.
+    /// A broker that has lost all its peers must not report `UP`.
     #[test]
-    fn a_broker_without_leaders_is_well_but_not_ready() {
-        let fit = |is_well, is_ready| Fitness { is_well, is_ready };
-        assert_eq!(judge(true, false, 0, 3), ("UP", fit(true, true)));
-        assert_eq!(judge(true, false, 1, 3), ("DEGRADED", fit(true, true)), "others can be served");
-        assert_eq!(judge(true, false, 3, 3), ("DEGRADED", fit(true, false)));
-        assert_eq!(judge(true, true, 0, 3), ("DEGRADED", fit(true, true)));
-        assert_eq!(judge(false, false, 0, 3), ("DOWN", fit(false, false)));
+    fn a_broker_without_leaders_is_live_but_not_ready() {
+        let fit = |is_live, is_ready| HealthStatus { is_live, is_ready };
+        assert_eq!(assess(true, false, 0, 3), ("UP", fit(true, true)));
+        assert_eq!(assess(true, false, 1, 3), ("DEGRADED", fit(true, true)), "others can be served");
+        assert_eq!(assess(true, false, 3, 3), ("DEGRADED", fit(true, false)));
+        assert_eq!(assess(true, true, 0, 3), ("DEGRADED", fit(true, true)));
+        assert_eq!(assess(false, false, 0, 3), ("DOWN", fit(false, false)));
     }
 
     #[test]
@@ -121,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn partitions_that_nobody_leads_are_named() {
+    fn leaderless_partitions_are_named() {
         let map = PartitionMap::new(Distribution::new(3, 3, 3).unwrap(), 0, 1);
         let view = ClusterView::new(1, "h0:26500".into(), map);
         view.leaders().note(2, 1, 3);

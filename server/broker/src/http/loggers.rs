@@ -1,4 +1,4 @@
-//! `/actuator/loggers` of the HTTP endpoint: what is logged, in the form of Spring Boot's actuator, as Zeebe has it.
+//! `/actuator/loggers`: log levels, in the Spring Boot actuator format that Zeebe uses.
 //!
 //! ```text
 //!   GET /actuator/loggers            {"levels":["OFF",...],"loggers":{"ROOT":{"configuredLevel":"INFO",...},...}}
@@ -9,17 +9,34 @@
 //! NAME is `ROOT` or a module such as `tidemill_raft`.
 
 use serde_json::{Map, Value, json};
-use tidemill_gateway::http::{HttpAnswer, HttpRequest, HttpRoutes};
+use tidemill_auth::declare::*;
+use tidemill_rest::{AdminRequest, HttpResponse, Routes};
 
-use super::SinkRoutes;
 use crate::config::{LEVELS, LogFilter};
 use crate::start::log_levels;
 
 const ROOT: &str = "ROOT";
 
-/// These routes, and the others of the broker.
-pub(crate) struct LoggerRoutes {
-    pub(crate) others: SinkRoutes,
+pub(crate) fn declare(routes: &mut Routes) {
+    let levels = || log_levels().ok_or_else(|| HttpResponse::error(404, "this process has no logger"));
+    let list = move |_: &AdminRequest| Ok(HttpResponse::json(&all(&levels()?.filter())));
+    routes.add_blocking("GET /actuator/loggers", Full(SystemRead), list, "All log levels");
+    let get = move |request: &AdminRequest| {
+        Ok(HttpResponse::json(&described(&levels()?.filter(), &request.parameter)))
+    };
+    routes.add_blocking("GET /actuator/loggers/{name}", Full(SystemRead), get, "The log level of a module");
+    let set = move |request: &AdminRequest| {
+        let result = levels()?.change(|filter| changed(filter, &request.parameter, &request.body));
+        result.map(|()| HttpResponse::no_content()).map_err(|error| HttpResponse::error(400, error))
+    };
+    routes
+        .add_blocking(
+            "POST /actuator/loggers/{name}",
+            Full(SystemChange),
+            set,
+            "Change the log level of a module",
+        )
+        .audit(AuditKind::admin(Update));
 }
 
 fn described(filter: &LogFilter, name: &str) -> Value {
@@ -38,7 +55,7 @@ fn all(filter: &LogFilter) -> Value {
     json!({ "levels": levels, "loggers": loggers })
 }
 
-/// Changes the level of a logger as the body says.
+/// Sets a logger's level from a request body.
 fn changed(filter: &LogFilter, name: &str, body: &[u8]) -> Result<LogFilter, String> {
     let body: Value =
         serde_json::from_slice(body).map_err(|error| format!("the body is no JSON: {error}"))?;
@@ -50,37 +67,16 @@ fn changed(filter: &LogFilter, name: &str, body: &[u8]) -> Result<LogFilter, Str
     filter.with_level((name != ROOT).then_some(name), level).map_err(|error| error.to_string())
 }
 
-impl HttpRoutes for LoggerRoutes {
-    fn handle(&self, request: &HttpRequest<'_>) -> Option<HttpAnswer> {
-        let Some(name) = request.path.strip_prefix("/actuator/loggers") else {
-            return self.others.handle(request);
-        };
-        let levels = log_levels()?;
-        match (request.method, name.strip_prefix('/')) {
-            ("GET", None) if name.is_empty() => Some(HttpAnswer::json(all(&levels.filter()).to_string())),
-            ("GET", Some(name)) => Some(HttpAnswer::json(described(&levels.filter(), name).to_string())),
-            ("POST", Some(name)) => {
-                let done = levels.change(|filter| changed(filter, name, request.body));
-                Some(match done {
-                    Ok(()) => HttpAnswer { status: 204, ..HttpAnswer::json(String::new()) },
-                    Err(error) => HttpAnswer::error(400, error),
-                })
-            }
-            _ => None,
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn levels_are_told_and_changed_as_springs_are() {
+    fn levels_are_listed_and_changed_as_in_spring() {
         let filter = LogFilter::parse("info,tidemill_raft=debug").unwrap();
-        let told = all(&filter);
-        assert_eq!(told["loggers"]["ROOT"], json!({"configuredLevel": "INFO", "effectiveLevel": "INFO"}));
-        assert_eq!(told["loggers"]["tidemill_raft"]["effectiveLevel"], "DEBUG");
+        let listed = all(&filter);
+        assert_eq!(listed["loggers"]["ROOT"], json!({"configuredLevel": "INFO", "effectiveLevel": "INFO"}));
+        assert_eq!(listed["loggers"]["tidemill_raft"]["effectiveLevel"], "DEBUG");
         assert_eq!(described(&filter, "hyper"), json!({"configuredLevel": null, "effectiveLevel": "INFO"}));
         assert_eq!(described(&filter, "tidemill_raft::log")["effectiveLevel"], "DEBUG");
 

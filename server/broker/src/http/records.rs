@@ -1,66 +1,65 @@
-//! The committed stream for readers outside: exporter JSON from the journal, read on helper threads.
+//! Committed records for external readers: exporter JSON from the journal, read on helper threads.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use tidemill_core::metrics::{Counter, Registry};
-use tidemill_gateway::http::{RecordRequest, RecordSource, TailRequest};
 use tidemill_journal::{DamagedRange, JournalHandle, ReadError};
 use tidemill_record::KeyForm;
 use tidemill_record::print::print_record_keys;
+use tidemill_rest::{RecordRequest, RecordSource, TailRequest};
 
 use super::tail::Tail;
 use tidemill_cluster::{ClusterView, Peer};
 
-/// A batch of lines ends when it is longer than this, bytes.
+/// A batch of lines ends above this size.
 const BATCH_BYTES: usize = 1 << 20;
 
-/// Damaged places that are told, each once; of a disk that falls apart the log need not name all.
-const DAMAGED_PLACES_MAX: usize = 256;
+/// Limit for reported corrupt ranges, so that a failing disk cannot flood the log.
+const CORRUPT_RANGES_MAX: usize = 256;
 
 /// Readers of all partitions' journals.
 #[derive(Clone)]
 pub struct Records {
     view: Arc<ClusterView>,
     journals: Arc<RwLock<Vec<(u32, JournalHandle)>>>,
-    damage: Arc<DamageLog>,
+    corruption: Arc<CorruptionLog>,
 }
 
-/// Damage that readers met since the start, by file and offset.
-struct DamageLog {
-    places: Mutex<Vec<(PathBuf, u64)>>,
+/// Corruption found by readers since startup, by file and offset.
+struct CorruptionLog {
+    ranges: Mutex<Vec<(PathBuf, u64)>>,
     count: Counter,
 }
 
-impl DamageLog {
-    /// Tells the operator, once for each place: readers try again and again.
+impl CorruptionLog {
+    /// Logs each range only once, because readers retry.
     fn note(&self, partition: u32, range: &DamagedRange) {
-        let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_known = places.iter().any(|(path, offset)| *path == range.segment && *offset == range.offset);
-        if is_known || places.len() == DAMAGED_PLACES_MAX {
+        let mut ranges = self.ranges.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_known = ranges.iter().any(|(path, offset)| *path == range.segment && *offset == range.offset);
+        if is_known || ranges.len() == CORRUPT_RANGES_MAX {
             return;
         }
-        places.push((range.segment.clone(), range.offset));
-        drop(places);
+        ranges.push((range.segment.clone(), range.offset));
+        drop(ranges);
         self.count.add(1);
         tracing::error!(partition, "a reader of records met damage in the journal: {range}");
     }
 }
 
 impl Records {
-    /// Over the journals by partition; `view` tells who has the others, and damage that readers meet is counted in
-    /// `registry`.
+    /// `view` locates the partitions without a local journal. Corruption is counted in `registry`.
     pub fn new(journals: Vec<(u32, JournalHandle)>, view: Arc<ClusterView>, registry: &Registry) -> Self {
         let count = registry.counter(
             "tidemill_journal_damage_met_total",
             "Damaged places in journals that readers of records met since the start, each counted once.",
             &[],
         );
-        let damage = Arc::new(DamageLog { places: Mutex::default(), count });
-        Self { view, journals: Arc::new(RwLock::new(journals)), damage }
+        let corruption = Arc::new(CorruptionLog { ranges: Mutex::default(), count });
+        Self { view, journals: Arc::new(RwLock::new(journals)), corruption }
     }
 
-    /// Why there is no journal here, and where one is: with the leader, else with any of its brokers that is there.
+    /// Explains why there is no local journal and where to find one: on the leader, else on any reachable replica.
     pub(super) fn elsewhere(&self, partition: u32) -> String {
         let (map, peers) = (self.view.map(), self.view.peers());
         if !map.contains(partition) {
@@ -88,17 +87,17 @@ impl Records {
         journals.iter().find(|(id, _)| *id == partition).map(|(_, journal)| journal.clone())
     }
 
-    /// The journals that are here, by partition.
+    /// The local journals, by partition.
     pub(crate) fn journals(&self) -> Vec<(u32, JournalHandle)> {
         self.journals.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Partitions more.
+    /// Adds partitions.
     pub fn add(&self, journals: Vec<(u32, JournalHandle)>) {
         self.journals.write().unwrap_or_else(PoisonError::into_inner).extend(journals);
     }
 
-    /// A partition that has moved away.
+    /// Removes a partition that has moved away.
     pub fn remove(&self, partition: u32) {
         let mut journals = self.journals.write().unwrap_or_else(PoisonError::into_inner);
         journals.retain(|(id, _)| *id != partition);
@@ -111,12 +110,12 @@ impl RecordSource for Records {
         let journal = self.journal(partition_id).ok_or_else(|| self.elsewhere(partition_id))?;
         let told = |error: ReadError| {
             if let ReadError::Damaged(range) = &error {
-                self.damage.note(partition_id, range);
+                self.corruption.note(partition_id, range);
             }
             format!("partition {partition_id}: {error}")
         };
         let mut reader = journal.reader();
-        // Without a position: from the first one there is; log that snapshots cover is cut off by and by.
+        // Without a position, start at the first retained one. Compaction removes what snapshots cover.
         let start = if from > 0 { from } else { journal.first_position() };
         reader.seek_position(start).map_err(told)?;
         while lines.len() < BATCH_BYTES {
@@ -159,7 +158,6 @@ fn print_entry(
 #[cfg(test)]
 mod tests {
     use std::path::Path;
-    use std::time::Duration;
 
     use tidemill_core::ids::Term;
     use tidemill_core::io::sim::SimDisk;
@@ -170,7 +168,7 @@ mod tests {
     use super::*;
     use tidemill_cluster::{Distribution, PartitionMap};
 
-    /// Of the first of three brokers, which hold two copies of each of three partitions.
+    /// The view of the first of three brokers, with three partitions of two replicas each.
     fn view() -> Arc<ClusterView> {
         let map = PartitionMap::new(Distribution::new(3, 3, 2).unwrap(), 0, 1);
         Arc::new(ClusterView::new(1, "h0:26500".into(), map))
@@ -189,8 +187,8 @@ mod tests {
         Peer { member, status: None, addresses: Vec::new() }
     }
 
-    /// A journal whose first entry was damaged after it was written.
-    fn damaged_journal() -> JournalHandle {
+    /// A journal whose first entry was corrupted after it was written.
+    fn corrupt_journal() -> JournalHandle {
         let (disk, path) = (SimDisk::new(1), Path::new("/log"));
         let options = Options::new(Identity { cluster: 1, partition: 1 }, Token::new(1, 0));
         let mut io = disk.io(16);
@@ -213,11 +211,10 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_counted_once_a_place() {
+    fn corruption_is_counted_once_per_range() {
         let registry = Registry::new();
-        let records = Records::new(vec![(1, damaged_journal())], view(), &registry);
-        let request =
-            RecordRequest { partition_id: 1, from: 1, wait: Duration::ZERO, keys: KeyForm::Numbers };
+        let records = Records::new(vec![(1, corrupt_journal())], view(), &registry);
+        let request = RecordRequest { partition_id: 1, from: 1, keys: KeyForm::Numbers };
         for _ in 0..3 {
             let error = records.read(&request, &mut String::new()).expect_err("it is damaged");
             assert!(error.contains("entries 1..=1"), "{error}");
@@ -227,13 +224,12 @@ mod tests {
         assert!(text.contains("tidemill_journal_damage_met_total 1\n"), "{text}");
     }
 
-    /// Partition 2 of three was said not to be.
+    /// A partition on other brokers must not be reported as nonexistent.
     #[test]
-    fn a_partition_that_others_hold_is_looked_for_there() {
+    fn a_remote_partition_names_its_broker() {
         let records = Records::new(Vec::new(), view(), &Registry::new());
         let told = |partition_id| {
-            let request =
-                RecordRequest { partition_id, from: 0, wait: Duration::ZERO, keys: KeyForm::Numbers };
+            let request = RecordRequest { partition_id, from: 0, keys: KeyForm::Numbers };
             records.read(&request, &mut String::new()).unwrap_err()
         };
         let none = "this broker holds no copy of partition 2: ";

@@ -1,55 +1,53 @@
-//! `/stages` of the HTTP endpoint: where the time of commands goes, finer than the buckets of `/metrics`.
+//! `/stages`: command latency by stage, in finer buckets than `/metrics`.
 //!
 //! ```text
 //!   GET /stages     {"partitions":[{"partition":1,"stages":{"durable":[[upToNs,count],...],...}}]}
 //! ```
 //!
-//! Counts are those of a bucket since the start, from the bucket before; empty buckets are left out.
+//! Counts are per bucket, not cumulative, since startup. Empty buckets are omitted.
 
 use std::sync::Arc;
 
 use serde_json::{Map, Value, json};
+use tidemill_auth::declare::*;
 use tidemill_core::histogram::HistogramSnapshot;
 use tidemill_core::metrics::Registry;
 use tidemill_core::stages::{Stage, StageHistograms};
-use tidemill_gateway::http::{HttpAnswer, HttpRequest, HttpRoutes};
+use tidemill_rest::{HttpResponse, Routes};
 
 use tidemill_cluster::ClusterView;
 
-use super::ClusterRoutes;
-
-/// The finest bucket ends there.
+/// Upper bound of the first bucket.
 const FIRST_NS: u64 = 1_000;
-/// Later ones are wider than the one before by this part of it.
+/// Growth factor between buckets.
 const GROWTH: f64 = 1.02;
-/// The last one ends behind it.
+/// The last bucket ends above this.
 const LAST_NS: u64 = 60_000_000_000;
 
-/// This route, and those of the cluster.
-pub(crate) struct StageRoutes {
-    pub(crate) cluster: ClusterRoutes,
-    pub(crate) view: Arc<ClusterView>,
-    pub(crate) registry: Registry,
+pub(crate) fn declare(routes: &mut Routes, view: Arc<ClusterView>, registry: Registry) {
+    let handler = move |_: &_| Ok(HttpResponse::json(&describe(&view, &registry)));
+    routes.add_blocking(
+        "GET /stages",
+        Full(SystemRead),
+        handler,
+        "Latency histograms of the stages of commands",
+    );
 }
 
-impl StageRoutes {
-    fn describe(&self) -> Value {
-        let map = self.view.map();
-        let held = map.partitions().filter(|partition| map.is_held(*partition));
-        let partitions = held.map(|partition| {
-            let labels = crate::start::plan::labels(&self.view, partition);
-            let labels: Vec<(&str, &str)> =
-                labels.iter().map(|(name, value)| (*name, value.as_str())).collect();
-            // The same histograms that the partition counts in.
-            let stages = StageHistograms::register(&self.registry, &labels);
-            let one = |(name, snapshot): (&str, HistogramSnapshot)| (name.to_owned(), buckets(&snapshot));
-            let all = Stage::ALL.into_iter().map(|stage| (stage.name(), stages.of(stage).snapshot()));
-            let all: Map<String, Value> =
-                all.chain([("whole", stages.whole().snapshot())]).map(one).collect();
-            json!({"partition": partition, "stages": all})
-        });
-        json!({ "partitions": partitions.collect::<Vec<_>>() })
-    }
+fn describe(view: &ClusterView, registry: &Registry) -> Value {
+    let map = view.map();
+    let held = map.partitions().filter(|partition| map.is_held(*partition));
+    let partitions = held.map(|partition| {
+        let labels = crate::start::plan::labels(view, partition);
+        let labels: Vec<(&str, &str)> = labels.iter().map(|(name, value)| (*name, value.as_str())).collect();
+        // The same histograms that the partition updates.
+        let stages = StageHistograms::register(registry, &labels);
+        let one = |(name, snapshot): (&str, HistogramSnapshot)| (name.to_owned(), buckets(&snapshot));
+        let all = Stage::ALL.into_iter().map(|stage| (stage.name(), stages.of(stage).snapshot()));
+        let all: Map<String, Value> = all.chain([("whole", stages.whole().snapshot())]).map(one).collect();
+        json!({"partition": partition, "stages": all})
+    });
+    json!({ "partitions": partitions.collect::<Vec<_>>() })
 }
 
 fn buckets(snapshot: &HistogramSnapshot) -> Value {
@@ -65,22 +63,13 @@ fn buckets(snapshot: &HistogramSnapshot) -> Value {
     Value::from(found)
 }
 
-impl HttpRoutes for StageRoutes {
-    fn handle(&self, request: &HttpRequest<'_>) -> Option<HttpAnswer> {
-        match (request.method, request.path) {
-            ("GET", "/stages") => Some(HttpAnswer::json(self.describe().to_string())),
-            _ => self.cluster.handle(request),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use tidemill_core::histogram::Histogram;
 
     #[test]
-    fn buckets_hold_everything_once_and_near_its_value() {
+    fn buckets_count_each_sample_once_near_its_value() {
         let histogram = Histogram::new();
         for ns in [10, 250_000, 250_000, 71_000_000] {
             histogram.record(ns);

@@ -1,35 +1,34 @@
-//! The newest records for people who watch: a few of many, and how many more there were.
+//! The log tail: a sample of the newest records, and the number skipped.
 //!
-//! Each look reads a bounded end of the log, whatever was written since the last one, so that watching costs the same at
-//! any load.
+//! Each poll reads a bounded suffix of the log, so its cost does not depend on the load.
 
 use std::collections::VecDeque;
 use std::fmt::Write;
 
-use tidemill_gateway::http::{TailPlace, TailRequest};
 use tidemill_journal::{JournalHandle, ReadError};
 use tidemill_record::print::print_record_keys;
 use tidemill_record::{KeyForm, RecordView};
+use tidemill_rest::{TailPosition, TailRequest};
 
-/// Records in an answer.
+/// Records per response.
 const RECORD_COUNT_MAX: usize = 50;
-/// Entries of a partition that one look reads.
+/// Entries read per partition and poll.
 const ENTRY_COUNT_MAX: u64 = 512;
-/// Entries that somebody sees who has just begun to watch.
+/// Entries read by the first poll.
 const FIRST_ENTRY_COUNT: u64 = 64;
 
-/// What a look has found.
+/// The result of one poll.
 pub(super) struct Tail<'a> {
     request: &'a TailRequest,
-    /// Parts of the JSON that a record has when it belongs to the wanted process and instance.
+    /// JSON fragments that identify the requested process and instance.
     wanted: Vec<String>,
     /// The newest records that match: time, partition and bytes.
     records: VecDeque<(i64, u32, Vec<u8>)>,
-    /// For the JSON of a record that is looked at.
+    /// Buffer for the current record's JSON.
     scratch: String,
     left_out: u64,
     unread: i64,
-    places: Vec<TailPlace>,
+    positions: Vec<TailPosition>,
 }
 
 impl<'a> Tail<'a> {
@@ -44,14 +43,14 @@ impl<'a> Tail<'a> {
             scratch: String::new(),
             left_out: 0,
             unread: 0,
-            places: Vec::new(),
+            positions: Vec::new(),
         }
     }
 
-    /// Looks at the end of a partition's log.
+    /// Scans the end of a partition's log.
     pub(super) fn read(&mut self, partition: u32, journal: &JournalHandle) -> Result<(), ReadError> {
         let end = journal.readable_index() + 1;
-        let place = self.request.places.iter().find(|place| place.partition == partition);
+        let place = self.request.positions.iter().find(|place| place.partition == partition);
         let wanted = place.map_or(end.saturating_sub(FIRST_ENTRY_COUNT), |place| place.next_index.min(end));
         let first = wanted.max(end.saturating_sub(ENTRY_COUNT_MAX)).max(journal.first_index());
         let mut next_position = place.map(|place| place.next_position);
@@ -68,7 +67,7 @@ impl<'a> Tail<'a> {
             }
         }
         let next_position = next_position.unwrap_or(0);
-        self.places.push(TailPlace { partition, next_index: reader.next_index(), next_position });
+        self.positions.push(TailPosition { partition, next_index: reader.next_index(), next_position });
         Ok(())
     }
 
@@ -87,7 +86,7 @@ impl<'a> Tail<'a> {
                 return;
             }
         }
-        // Partitions are looked at one after the other; the newest of all are shown.
+        // Partitions are scanned sequentially; keep the newest records overall.
         let place = self.records.partition_point(|(time, ..)| *time <= header.timestamp);
         self.records.insert(place, (header.timestamp, partition, bytes.to_vec()));
         if self.records.len() > RECORD_COUNT_MAX {
@@ -106,7 +105,7 @@ impl<'a> Tail<'a> {
                 json.truncate(before);
             }
         }
-        let cursor: Vec<String> = self.places.iter().map(ToString::to_string).collect();
+        let cursor: Vec<String> = self.positions.iter().map(ToString::to_string).collect();
         let (left_out, unread) = (self.left_out, self.unread);
         write!(json, "],\"leftOut\":{left_out},\"unread\":{unread},\"cursor\":\"{}\"}}", cursor.join(","))
             .expect("memory takes all");
@@ -114,7 +113,7 @@ impl<'a> Tail<'a> {
     }
 }
 
-/// Appends a record's JSON; `false` where its value cannot be read.
+/// Appends a record's JSON. Returns `false` if its value cannot be decoded.
 fn print(partition: u32, record: &RecordView<'_>, json: &mut String) -> bool {
     print_record_keys(partition, record, KeyForm::NumbersAndTexts, json).is_ok()
 }
@@ -181,12 +180,12 @@ mod tests {
     }
 
     fn place(next_index: u64, next_position: i64) -> TailRequest {
-        let places = vec![TailPlace { partition: 1, next_index, next_position }];
-        TailRequest { places, ..TailRequest::default() }
+        let positions = vec![TailPosition { partition: 1, next_index, next_position }];
+        TailRequest { positions, ..TailRequest::default() }
     }
 
     #[test]
-    fn a_look_is_bounded_and_tells_what_it_leaves_out() {
+    fn a_poll_is_bounded_and_counts_skipped_records() {
         let journal = log(2_000);
         let all = look(&journal, &place(1, 1));
         assert_eq!(all["records"].as_array().map(Vec::len), Some(RECORD_COUNT_MAX));

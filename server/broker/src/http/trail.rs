@@ -1,4 +1,4 @@
-//! The trail of one process instance: its records in their order, read from the log, so that nothing is written for it.
+//! The records of one process instance, in order. They are read from the log, so they need no extra writes.
 //!
 //! ```text
 //! GET /v2/process-instances/KEY/records?after=CURSOR&limit=N&valueType=VARIABLE,INCIDENT
@@ -6,150 +6,96 @@
 //!    "page":{"endCursor":"..","hasMore":false,"isComplete":true}}
 //! ```
 //!
-//! Items are what `/records` prints with `key_text=true`. The log is searched by time for the instance's beginning. From
-//! there on only entries that contain its key are looked at. Each question has a bounded time; the next one goes on.
+//! Items have the format of `/records` with `key_text=true`. The log is searched by time for the instance's start. From
+//! there, only entries that contain its key are decoded. Each request has a time limit; the next one continues.
 
 use std::collections::HashSet;
 
 use memchr::memmem::Finder;
 use serde_json::{Map, Value as Json, json};
 use tidemill_core::time::Clock;
-use tidemill_history::limits::{
-    SEARCH_ANSWER_BYTES_MAX, SEARCH_PAGE_DEFAULT, SEARCH_PAGE_MAX, SEARCH_TIME_MAX,
-};
-use tidemill_history::{Masks, QuestionError, SearchError, Shown, Span};
+use tidemill_history::{Masks, Shown, Span};
 use tidemill_journal::{JournalHandle, ReadError, Reader};
 use tidemill_record::pattern::matches;
 use tidemill_record::print::print_record_keys;
 use tidemill_record::{KeyForm, Out, ValueType, records};
+use tidemill_search::RecordsQuery;
+use tidemill_search::limits::{SEARCH_RESPONSE_BYTES_MAX, SEARCH_TIME_MAX};
 
-/// Clocks of two leaders may differ: the log is read from so much earlier on, and until so much later.
+/// Margin at both ends of the scan, for clock skew between leaders.
 const CLOCK_SLACK_MS: i64 = 1_000;
-/// Entries between two looks at the clock.
-const ENTRIES_BETWEEN_LOOKS: u32 = 256;
+/// Entries between two deadline checks.
+const ENTRIES_BETWEEN_CHECKS: u32 = 256;
 
-/// What is asked.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Question {
-    instance: i64,
-    /// Position of the last record that was read.
-    after: Option<i64>,
-    limit: usize,
-    /// Only records of these types; all where it is empty.
-    value_types: Vec<ValueType>,
-}
-
-fn invalid<T>(detail: String) -> Result<T, SearchError> {
-    Err(QuestionError::Invalid(detail).into())
-}
-
-impl Question {
-    /// Reads the query of a request for the records of an instance.
-    pub(super) fn parse(instance: i64, query: &str) -> Result<Self, SearchError> {
-        let mut question =
-            Self { instance, after: None, limit: SEARCH_PAGE_DEFAULT, value_types: Vec::new() };
-        for (name, value) in form_urlencoded::parse(query.as_bytes()) {
-            let value: String = value.chars().take(1_000).collect();
-            match &*name {
-                "after" => match value.parse() {
-                    Ok(position) if position >= 0 => question.after = Some(position),
-                    _ => {
-                        return invalid(format!("The value for after is '{value}' but must be an endCursor"));
-                    }
-                },
-                "limit" => match value.parse() {
-                    Ok(limit) if (1..=SEARCH_PAGE_MAX).contains(&limit) => question.limit = limit,
-                    _ => {
-                        return invalid(format!(
-                            "The value for limit is '{value}' but must be between 1 and {SEARCH_PAGE_MAX}"
-                        ));
-                    }
-                },
-                "valueType" => {
-                    for name in value.split(',').filter(|name| !name.is_empty()) {
-                        match ValueType::from_name(&name.to_ascii_uppercase()) {
-                            Some(value_type) => question.value_types.push(value_type),
-                            None => return invalid(format!("'{name}' is no value type of records")),
-                        }
-                    }
-                }
-                _ => return invalid(format!("Request parameter [{name}] is not known")),
-            }
-        }
-        Ok(question)
-    }
-}
-
-/// What is known beside the log.
-pub(super) struct Known<'a> {
+/// The instance whose records are read, and what the caller may see of them.
+pub(super) struct Instance<'a> {
     pub(super) partition: u32,
-    /// When the instance began and ended.
+    /// When the instance started and ended.
     pub(super) span: Span,
-    /// Variables that nobody may see.
+    /// Variables that are hidden from all callers.
     pub(super) masks: &'a Masks,
     /// Patterns of the processes that the caller is limited to.
     pub(super) processes: Option<&'a [String]>,
     pub(super) clock: &'a Clock,
 }
 
-/// Reads a page of the trail.
+/// Reads a page of records.
 ///
 /// # Errors
 /// The log cannot be read.
 pub(super) fn read(
     journal: &JournalHandle,
-    question: &Question,
-    known: &Known<'_>,
-) -> Result<String, ReadError> {
-    let end_ns = known.clock.monotonic_ns() + SEARCH_TIME_MAX.as_nanos() as u64;
+    query: &RecordsQuery,
+    context: &Instance<'_>,
+) -> Result<Json, ReadError> {
+    let end_ns = context.clock.monotonic_ns() + SEARCH_TIME_MAX.as_nanos() as u64;
     let mut reader = journal.reader();
-    let is_complete = seek(journal, &mut reader, question.after, known.span.started)?;
+    let is_complete = seek(journal, &mut reader, query.after, context.span.started)?;
     let (mut items, mut bytes, mut has_more) = (Vec::new(), 0, false);
-    let mut end = question.after.unwrap_or(0);
-    let needles = needles(question.instance);
+    let mut end = query.after.unwrap_or(0);
+    let needles = needles(query.instance);
     for entry_count in 1_u32.. {
         let Some(entry) = reader.next()? else { break };
         let Some(next_position) = entry.header.next_position() else { continue };
         let of_entry = match needles.iter().any(|needle| needle.find(entry.records()).is_some()) {
-            true => read_entry(entry.records(), question, known),
+            true => read_entry(entry.records(), query, context),
             false => Vec::new(),
         };
-        let has_ended = of_entry.iter().any(|item| is_end(item, question.instance));
+        let has_ended = of_entry.iter().any(|item| is_end(item, query.instance));
         let wanted = |item: &Json| {
             let name = item["valueType"].as_str();
-            question.value_types.is_empty() || question.value_types.iter().any(|it| name == Some(it.name()))
+            query.value_types.is_empty() || query.value_types.iter().any(|it| name == Some(it.name()))
         };
         for item in of_entry.into_iter().filter(wanted) {
-            let text = item.to_string();
-            bytes += text.len();
-            items.push(text);
+            bytes += item.to_string().len();
+            items.push(item);
         }
         end = next_position - 1;
-        let is_late = known.span.ended > 0
-            && entry_count.is_multiple_of(ENTRIES_BETWEEN_LOOKS)
-            && time_of(entry.records()).is_some_and(|time| time > known.span.ended + CLOCK_SLACK_MS);
+        let is_late = context.span.ended > 0
+            && entry_count.is_multiple_of(ENTRIES_BETWEEN_CHECKS)
+            && time_of(entry.records()).is_some_and(|time| time > context.span.ended + CLOCK_SLACK_MS);
         if has_ended || is_late {
             break;
         }
         let is_out_of_time =
-            entry_count.is_multiple_of(ENTRIES_BETWEEN_LOOKS) && known.clock.monotonic_ns() > end_ns;
-        if items.len() >= question.limit || bytes > SEARCH_ANSWER_BYTES_MAX || is_out_of_time {
+            entry_count.is_multiple_of(ENTRIES_BETWEEN_CHECKS) && context.clock.monotonic_ns() > end_ns;
+        if items.len() >= query.limit || bytes > SEARCH_RESPONSE_BYTES_MAX || is_out_of_time {
             has_more = true;
             break;
         }
     }
     let page = json!({ "endCursor": end.to_string(), "hasMore": has_more, "isComplete": is_complete });
-    Ok(format!("{{\"items\":[{}],\"page\":{page}}}", items.join(",")))
+    Ok(json!({ "items": items, "page": page }))
 }
 
-/// What stands in an entry that speaks of an instance: its key as values have it, and as headers do.
+/// The byte patterns of an instance's key, as encoded in values and in headers.
 fn needles(instance: i64) -> [Finder<'static>; 2] {
     let mut in_value = Vec::new();
     in_value.put_signed(instance);
     [Finder::new(&in_value).into_owned(), Finder::new(&instance.to_le_bytes()).into_owned()]
 }
 
-/// Goes to the first entry that may be wanted; `false` when the log in front of it is gone.
+/// Seeks to the first candidate entry. Returns `false` if the log before it was compacted.
 fn seek(
     journal: &JournalHandle,
     reader: &mut Reader,
@@ -174,13 +120,13 @@ fn seek(
     }
 }
 
-/// The first entry whose records are as late as this time; the first one of all where the time is not known.
+/// The first entry at or after this time; the first of all if the time is unknown.
 fn index_at(journal: &JournalHandle, reader: &mut Reader, time_ms: i64) -> Result<u64, ReadError> {
     let (mut low, mut high) = (journal.first_index(), journal.readable_index() + 1);
     while low < high && time_ms > 0 {
         let middle = low + (high - low) / 2;
         let time = match time_from(reader, middle) {
-            // Cut off meanwhile.
+            // Compacted in the meantime.
             Err(ReadError::Compacted { first_index, .. }) => {
                 low = first_index.max(middle + 1);
                 continue;
@@ -196,7 +142,7 @@ fn index_at(journal: &JournalHandle, reader: &mut Reader, time_ms: i64) -> Resul
     Ok(low.min(high).max(journal.first_index()))
 }
 
-/// The time of the first record from an entry on.
+/// The time of the first record at or after an entry.
 fn time_from(reader: &mut Reader, index: u64) -> Result<Option<i64>, ReadError> {
     reader.seek_index(index)?;
     while let Some(entry) = reader.next()? {
@@ -211,26 +157,26 @@ fn time_of(bytes: &[u8]) -> Option<i64> {
     records(bytes).next()?.ok().map(|record| record.header.timestamp)
 }
 
-/// All records of an entry that concern an instance, with the commands and events around them that name no other one.
-fn read_entry(bytes: &[u8], question: &Question, known: &Known<'_>) -> Vec<Json> {
+/// An entry's records of one instance, with the surrounding commands and events that name no other instance.
+fn read_entry(bytes: &[u8], query: &RecordsQuery, context: &Instance<'_>) -> Vec<Json> {
     let (mut items, mut names_it) = (Vec::new(), false);
     for record in records(bytes).map_while(Result::ok) {
         let mut text = String::new();
-        if print_record_keys(known.partition, &record, KeyForm::NumbersAndTexts, &mut text).is_err() {
+        if print_record_keys(context.partition, &record, KeyForm::NumbersAndTexts, &mut text).is_err() {
             continue;
         }
         let mut item: Json = serde_json::from_str(&text).expect("records are printed as JSON");
-        let whose = whose(&mut item, question.instance);
+        let whose = whose(&mut item, query.instance);
         names_it |= whose == Whose::Its;
-        if whose != Whose::Others && mask(&mut item, known.masks) {
+        if whose != Whose::Others && mask(&mut item, context.masks) {
             items.push((whose, item));
         }
     }
-    // The key may also be a part of other bytes.
+    // The byte match may be a false positive.
     if !names_it {
         return Vec::new();
     }
-    if let Some(patterns) = known.processes {
+    if let Some(patterns) = context.processes {
         restrict(&mut items, patterns);
     }
     items.into_iter().map(|(_, item)| item).collect()
@@ -260,7 +206,7 @@ enum Whose {
     Others,
 }
 
-/// Whom a record concerns. Of a batch of jobs only those of the instance stay.
+/// The owner of a record. In a job batch, only the instance's jobs are kept.
 fn whose(item: &mut Json, instance: i64) -> Whose {
     if item["valueType"] == ValueType::JobBatch.name() {
         return keep_jobs(&mut item["value"], instance);
@@ -294,7 +240,7 @@ fn is_end(item: &Json, instance: i64) -> bool {
         && (item["intent"] == "ELEMENT_COMPLETED" || item["intent"] == "ELEMENT_TERMINATED")
 }
 
-/// Hides what the history hides; `false` when nothing of the record may be seen.
+/// Applies the history's masks. Returns `false` if the whole record is hidden.
 fn mask(item: &mut Json, masks: &Masks) -> bool {
     if masks.is_empty() {
         return true;
@@ -312,7 +258,7 @@ fn mask(item: &mut Json, masks: &Masks) -> bool {
     true
 }
 
-/// Masks variables wherever a value has a document of them.
+/// Masks every variable document in a value.
 fn mask_documents(json: &mut Json, masks: &Masks) {
     match json {
         Json::Object(members) => {
@@ -372,7 +318,7 @@ mod tests {
         }
     }
 
-    /// A log in which instances begin one after the other, get two variables and end; each step is an entry.
+    /// A log in which instances sequentially start, get two variables and complete; one entry per step.
     fn journal(instance_count: u64) -> JournalHandle {
         let (disk, path) = (SimDisk::new(1), Path::new("/log"));
         let options = Options::new(Identity { cluster: 1, partition: 1 }, Token::new(1, 0));
@@ -421,24 +367,23 @@ mod tests {
     }
 
     #[test]
-    fn a_trail_has_all_records_of_its_instance_page_after_page() {
+    fn pages_cover_all_records_of_an_instance() {
         let (journal, masks, clock) =
             (journal(2_000), Masks { masked: vec!["iban".into()], left_out: vec![] }, Clock::system());
         for number in [0_u64, 700, 1_999] {
             let instance = compose_key(1, number + 1);
             for started in [0, 1_000_000 + number as i64 * 4_000 - 5_000] {
                 let span = Span { started, ended: 0 };
-                let known = Known { partition: 1, span, masks: &masks, processes: None, clock: &clock };
-                let (mut items, mut query) = (Vec::new(), "limit=1".to_owned());
+                let context = Instance { partition: 1, span, masks: &masks, processes: None, clock: &clock };
+                let (mut items, mut text) = (Vec::new(), "limit=1".to_owned());
                 loop {
-                    let question = Question::parse(instance, &query).unwrap();
-                    let page: Json =
-                        serde_json::from_str(&read(&journal, &question, &known).unwrap()).unwrap();
+                    let query = RecordsQuery::parse(instance, &text).unwrap();
+                    let page = read(&journal, &query, &context).unwrap();
                     items.extend(page["items"].as_array().unwrap().clone());
                     if page["page"]["hasMore"] == false {
                         break;
                     }
-                    query = format!("limit=1&after={}", page["page"]["endCursor"].as_str().unwrap());
+                    text = format!("limit=1&after={}", page["page"]["endCursor"].as_str().unwrap());
                 }
                 let intents: Vec<_> = items.iter().map(|item| item["intent"].as_str().unwrap()).collect();
                 assert_eq!(intents, ["ELEMENT_ACTIVATING", "CREATED", "CREATED", "ELEMENT_COMPLETED"]);
@@ -450,14 +395,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
-        let question = Question::parse(1, "valueType=VARIABLE%2Cincident&limit=5&after=7").unwrap();
-        assert_eq!(question.value_types, [ValueType::Variable, ValueType::Incident]);
-        for (query, told) in
+    fn errors_name_the_parameter() {
+        let query = RecordsQuery::parse(1, "valueType=VARIABLE%2Cincident&limit=5&after=7").unwrap();
+        assert_eq!(query.value_types, [ValueType::Variable, ValueType::Incident]);
+        for (text, expected) in
             [("after=x", "after"), ("limit=0", "limit"), ("valueType=X", "'X'"), ("a=1", "[a]")]
         {
-            let error = Question::parse(1, query).unwrap_err().to_string();
-            assert!(error.contains(told), "{error}");
+            let error = RecordsQuery::parse(1, text).unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
         }
     }
 }

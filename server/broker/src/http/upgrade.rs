@@ -1,5 +1,5 @@
-//! `/cluster/upgrade`: has the cluster use the newest formats, once no broker runs an earlier release. `/cluster` tells
-//! which broker runs what.
+//! `/cluster/upgrade`: switches to the newest formats once no broker runs an earlier release. `/cluster` lists each broker's
+//! release.
 
 use std::time::Duration;
 
@@ -11,12 +11,12 @@ use tidemill_net::gossip::MemberState;
 
 use super::ClusterRoutes;
 
-/// How long the brokers have to write down what they agree on.
+/// Timeout for the brokers to persist the new feature level.
 const AGREEMENT_TIME: Duration = Duration::from_secs(20);
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl ClusterRoutes {
-    /// What a broker (from 0) runs; `None` for one that was never seen.
+    /// The release of a broker (from 0); `None` if it was never seen.
     pub(super) fn release(&self, node_id: u32) -> Option<Release> {
         let view = self.view();
         if node_id + 1 == view.node() {
@@ -27,14 +27,14 @@ impl ClusterRoutes {
         peers.iter().find(|peer| peer.member.node == node_id + 1).map(|peer| Release::of(&peer.member))
     }
 
-    /// The formats in use, the newest ones, and why the cluster cannot go on to them.
+    /// The current and newest formats, and what blocks the upgrade.
     pub(super) fn formats(&self) -> Value {
         let agreed = self.view().level().get();
         let obstacles = if agreed < Level::LATEST { self.obstacles() } else { Vec::new() };
         json!({"inUse": agreed.release(), "newest": Level::LATEST.release(), "obstacles": obstacles})
     }
 
-    /// Every broker has to be there and to know the newest formats, or it could never come back.
+    /// Every broker must be reachable and support the newest formats, or it could never rejoin.
     fn obstacles(&self) -> Vec<String> {
         let view = self.view();
         let peers = view.peers();
@@ -54,7 +54,7 @@ impl ClusterRoutes {
         brokers.into_iter().filter_map(obstacle).collect()
     }
 
-    /// Has all brokers use the newest formats, and waits until they do.
+    /// Switches all brokers to the newest formats, and waits until they have.
     pub(super) fn finish_upgrade(&self) -> Result<Value, String> {
         let (view, newest) = (self.view(), Level::LATEST);
         let clock = Clock::system();
@@ -85,7 +85,7 @@ impl ClusterRoutes {
                     behind.join(", ")
                 ));
             }
-            std::thread::sleep(LOOK_AGAIN);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 }
@@ -112,9 +112,9 @@ mod tests {
         Peer { member, status: None, addresses: Vec::new() }
     }
 
-    /// A broker of an earlier release could never come back.
+    /// A broker of an earlier release could never rejoin.
     #[test]
-    fn an_upgrade_is_finished_when_all_brokers_are_there_and_new() {
+    fn an_upgrade_needs_all_brokers_reachable_and_upgraded() {
         let map = PartitionMap::new(Distribution::new(3, 3, 3).unwrap(), 0, 1);
         let view = Arc::new(ClusterView::new(1, "h0:26500".into(), map));
         let routes = ClusterRoutes::new(view.clone(), Vec::new());

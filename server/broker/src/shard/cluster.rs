@@ -16,8 +16,8 @@ use super::overflow_queue::OverflowQueue;
 use super::peer_inbox::PeerInbox;
 use super::{BrokerShard, Workload};
 use crate::memory::MemoryWatch;
-use crate::questions::QuestionPort;
 use tidemill_cluster::peer_frames::PeerFrameKind;
+use tidemill_cluster::peer_rpc::PeerRpcPort;
 use tidemill_cluster::{Condition, GossipDriver, GossipSettings, HostNames, HubMetrics, LaggingReplica};
 
 /// How long connections have to close when the broker stops.
@@ -46,8 +46,8 @@ pub struct ShardClusterState {
     peers_version: u64,
     lost: Vec<(u8, i64)>,
     closing_since_ns: Option<u64>,
-    /// On the first shard: questions to the histories of other brokers.
-    pub(super) questions: Option<QuestionPort>,
+    /// Only the first shard has one.
+    pub(super) rpc_port: Option<PeerRpcPort>,
 }
 
 impl ShardClusterState {
@@ -70,13 +70,13 @@ impl ShardClusterState {
             peers_version: 0,
             lost: Vec::new(),
             closing_since_ns: None,
-            questions: None,
+            rpc_port: None,
         }
     }
 
-    /// The same for the shard that sends and takes questions between histories.
-    pub(crate) fn with_questions(mut self, port: QuestionPort) -> Self {
-        self.questions = Some(port);
+    /// Makes this the shard that carries peer requests.
+    pub(crate) fn with_rpc_port(mut self, port: PeerRpcPort) -> Self {
+        self.rpc_port = Some(port);
         self
     }
 }
@@ -152,13 +152,15 @@ impl BrokerShard {
         {
             gossip.on_turn(&mut remote.hub, now_ns / 1_000_000);
         }
-        if let Some(port) = &part.questions {
-            for frame in port.leaving() {
+        if let Some(port) = &part.rpc_port {
+            for frame in port.outbound() {
                 // Release 0.1 has no history.
-                let is_known = remote.view.known_level(frame.node) >= Level::RELEASE_0_2;
-                let send = |hub: &mut PeerHub| hub.send(frame.node, 0, frame.kind.number(), &[&frame.bytes]);
+                let is_known = remote.view.known_level(frame.broker.node()) >= Level::RELEASE_0_2;
+                let send = |hub: &mut PeerHub| {
+                    hub.send(frame.broker.node(), 0, frame.kind.number(), &[&frame.bytes])
+                };
                 if !is_known || send(&mut remote.hub).is_err() {
-                    port.was_lost(&frame);
+                    port.on_send_failure(&frame);
                 }
             }
         }

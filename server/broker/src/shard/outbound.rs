@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use tidemill_core::limits;
 use tidemill_core::ring::{ClaimError, Outbox, Producer};
-use tidemill_gateway::rpc::job_keys_of;
+use tidemill_dispatch::activated_job_keys;
 use tidemill_record::frame::{AnswerFrame, FrameKind, PushFrame, RefusalFrame, encoded};
 use tidemill_record::value::Value;
 use tidemill_record::{Input, Out};
@@ -216,7 +216,9 @@ impl Outbound {
     fn note_undelivered(&mut self, partition_id: u32, tag: u32, bytes: &[u8]) {
         let job_keys = match FrameKind::from_tag(tag) {
             Some(FrameKind::Push) => PushFrame::take(bytes).map(|push| vec![push.job_key]),
-            Some(FrameKind::Answer) => AnswerFrame::take(bytes).map(|answer| job_keys_of(&answer)),
+            Some(FrameKind::Answer) => {
+                AnswerFrame::take(bytes).map(|answer| activated_job_keys(answer.value_type, answer.value))
+            }
             _ => return,
         };
         let job_keys = job_keys.expect("partitions encode frames");

@@ -151,11 +151,13 @@ impl BrokerShard {
             PeerFrameKind::ClusterChange => self.on_cluster_change(context, from, body),
             PeerFrameKind::Question | PeerFrameKind::Reply => {
                 let part = self.cluster.as_ref();
-                // Other shards and simulated brokers answer none.
-                let Some(port) = part.and_then(|part| part.questions.as_ref()) else { return };
+                // Other shards and simulated brokers have no port.
+                let Some(port) = part.and_then(|part| part.rpc_port.as_ref()) else { return };
                 match kind {
-                    PeerFrameKind::Question => port.on_question(from, body),
-                    _ => port.on_reply(body),
+                    PeerFrameKind::Question => {
+                        port.on_request(tidemill_cluster::BrokerId::of_node(from), body)
+                    }
+                    _ => port.on_response(body),
                 }
             }
             PeerFrameKind::Heartbeats

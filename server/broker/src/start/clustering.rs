@@ -16,8 +16,8 @@ use super::data_directory::{DataDirectory, Identity};
 use super::wiring::ShardSide;
 use crate::config::Config;
 use crate::http::ShardControl;
-use crate::questions::{self, QuestionLink, Subjects};
 use crate::shard::{PeerRouting, ShardClusterState};
+use tidemill_cluster::peer_rpc::PeerRpc;
 use tidemill_cluster::{
     ClusterView, GossipSettings, HostNames, HubMetrics, PartitionMap, Release, cluster_id_of, members_file,
 };
@@ -34,7 +34,7 @@ const _: () = {
 /// Transfers that wait for one shard.
 const TRANSFER_COUNT_MAX: usize = 64;
 
-/// What one shard gets: its way to others, its part in the cluster, and what operators wish for.
+/// What one shard gets: its way to others, its part in the cluster, and its queue of cluster changes.
 pub type Part = (PeerRouting, ShardClusterState, Receiver<(ClusterIntent, Vec<u8>)>);
 
 /// What the shards and endpoints of one broker get.
@@ -48,8 +48,8 @@ pub struct Clustering {
     handoffs: Vec<Handoff>,
     to_shards: Vec<ShardControl>,
     tls: Option<PeerTls>,
-    /// The way of questions to other brokers, and of theirs.
-    questions: Option<(Arc<QuestionLink>, Subjects)>,
+    /// `None` for a standalone broker.
+    pub rpc: Option<Arc<PeerRpc>>,
 }
 
 /// Brokers that disagree on the shape of the cluster must not find each other.
@@ -80,7 +80,7 @@ impl Clustering {
         let (parts, handoffs, to_shards) = (Vec::new(), Vec::new(), Vec::new());
         let tls = config.cluster.peer_tls.as_ref().map(|files| files.load(node)).transpose()?;
         let discovery = Discovery::new(with_shape(cluster_id_of(&identity.cluster_name), identity));
-        let mut clustering = Self { view, discovery, parts, handoffs, to_shards, tls, questions: None };
+        let mut clustering = Self { view, discovery, parts, handoffs, to_shards, tls, rpc: None };
         if identity.cluster_size == 1 {
             return Ok(clustering);
         }
@@ -124,16 +124,16 @@ impl Clustering {
                 HubMetrics::register(registry, shard),
             );
             let part = if shard == 0 {
-                let (link, port, questions) = questions::link(waker.clone());
-                clustering.questions = Some((link, questions));
-                part.with_questions(port)
+                let (rpc, port) = PeerRpc::new(waker.clone());
+                clustering.rpc = Some(rpc);
+                part.with_rpc_port(port)
             } else {
                 part
             };
-            let (wishes, wished) = sync_channel(TRANSFER_COUNT_MAX);
-            clustering.parts.push(Some((remote, part, wished)));
+            let (changes, change_queue) = sync_channel(TRANSFER_COUNT_MAX);
+            clustering.parts.push(Some((remote, part, change_queue)));
             clustering.handoffs.push(handoff);
-            clustering.to_shards.push(ShardControl { transfers, wishes, waker });
+            clustering.to_shards.push(ShardControl { transfers, changes, waker });
         }
         Ok(clustering)
     }
@@ -143,13 +143,8 @@ impl Clustering {
         self.parts.get_mut(shard)?.take()
     }
 
-    /// The way of questions between brokers, once; `None` for a broker alone.
-    pub(crate) fn take_questions(&mut self) -> Option<(Arc<QuestionLink>, Subjects)> {
-        self.questions.take()
-    }
-
-    /// The way of operators' wishes to the shards, once.
-    pub fn take_ways(&mut self) -> Vec<ShardControl> {
+    /// Takes the channels for admin commands.
+    pub fn take_controls(&mut self) -> Vec<ShardControl> {
         std::mem::take(&mut self.to_shards)
     }
 

@@ -3,13 +3,16 @@
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 
+use tidemill_cluster::peer_rpc::PeerRpc;
 use tidemill_core::descriptors;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::metrics::Registry;
 use tidemill_core::time::Clock;
-use tidemill_gateway::http::{HttpParts, SearchSource};
-use tidemill_gateway::{Gateway, GatewayConfig, GatewayHandle, GatewayThread, RestAddress, ShardLink};
-use tidemill_history::audit::AuditLog;
+use tidemill_gateway::{
+    Gateway, GatewayConfig, GatewayHandle, GatewayThread, HttpParts, RestAddress, ShardLink,
+};
+use tidemill_rest::{Backends, Routes};
+use tidemill_search::scatter::{AuditSearch, HistorySearch, PeerClient};
 
 use super::loading::Loading;
 use super::machine::Machine;
@@ -18,12 +21,7 @@ use super::sinks::Following;
 use super::wiring::GatewaySide;
 use crate::backup::{BrokerPart, Maker};
 use crate::config::Config;
-use crate::http::Records;
-use crate::http::health;
-use crate::http::{
-    AuditSearches, BackupRoutes, ClusterRoutes, LoggerRoutes, Others, Searches, SinkRoutes, StageRoutes,
-};
-use crate::questions::{QuestionLink, Questions, Subjects};
+use crate::http::{BrokerHistory, ClusterRoutes, Records, backups, health, loggers, sinks, stages};
 use tidemill_cluster::{ClusterView, ViewTopology};
 
 /// Makes sure that no other process listens at the addresses, before anything is replayed. The
@@ -81,8 +79,8 @@ fn wanted_addresses(config: &Config) -> Vec<(&'static str, SocketAddr)> {
     wanted
 }
 
-/// What routes and searches ask.
-type Parts = (Records, Following, Option<(Arc<QuestionLink>, Subjects)>, Arc<BrokerPart>);
+/// What routes and searches read from.
+type Parts = (Records, Following, Option<Arc<PeerRpc>>, Arc<BrokerPart>);
 
 /// Opens the endpoints.
 ///
@@ -93,9 +91,9 @@ pub fn open(
     machine: &Machine,
     gateways: Vec<GatewaySide>,
     view: &Arc<ClusterView>,
-    (routes, loading): (ClusterRoutes, &Loading),
+    (cluster, loading): (ClusterRoutes, &Loading),
     (clock, registry): (&Clock, &Registry),
-    (records, following, questions, backup): Parts,
+    (records, following, rpc, backup): Parts,
 ) -> Result<GatewayHandle, Fatal> {
     let map = view.map();
     let partition_count = map.distribution().partition_count();
@@ -106,10 +104,11 @@ pub fn open(
     setup.rest_address = config.rest_addr;
     setup.metrics_address = config.metrics_addr;
     setup.handed_sockets = config.handed_sockets.clone();
+    setup.memory_bytes = config.memory_bytes;
     setup.zone = config.time_zone.zone;
     setup.security = config.security.open(clock)?;
     if let (Some(identity), Some(audit)) = (&setup.security.identity, &following.audit) {
-        identity.keep_changes(audit.clone());
+        identity.set_audit_writer(audit.clone());
     }
     setup.trusted_proxies = config.security.trusted_proxies.clone();
     setup.console_hosts = config.console_hosts.clone();
@@ -129,64 +128,40 @@ pub fn open(
     let threads = gateways.into_iter().map(|side| thread(side, &partitions)).collect();
     let topology = ViewTopology(view.clone());
     let metrics = registry.clone();
-    let others = LoggerRoutes {
-        others: SinkRoutes {
-            sinks: following.sinks.clone(),
-            history: following.history.clone(),
-            others: StageRoutes { cluster: routes, view: view.clone(), registry: registry.clone() },
-        },
-    };
-    let (link, subjects) = questions.unzip();
-    let (mut of_history, mut of_audit) = (None, None);
-    if let Some(Subjects { history, backups, audit }) = subjects {
-        backup.answer_others(backups).map_err(|error| no_thread("backup-questions", &error))?;
-        (of_history, of_audit) = (Some(history), Some(audit));
+    if let Some(rpc) = &rpc {
+        backup.serve_peers(rpc).map_err(|error| no_thread("rpc-backup", &error))?;
     }
-    let other_brokers = Arc::new(Others::new(view.clone(), clock.clone(), link.clone()));
-    let maker = Maker::new(backup, view.clone(), link);
+    let maker = Maker::new(backup, view.clone(), rpc.clone());
     if config.sends_log {
         maker.ensure_base_backup().map_err(|error| no_thread("backup-base", &error))?;
     }
-    let parts = HttpParts {
+    let mut routes = Routes::default();
+    cluster.declare(&mut routes);
+    backups::declare(&mut routes, &maker);
+    loggers::declare(&mut routes);
+    sinks::declare(&mut routes, &following.sinks, &following.history);
+    stages::declare(&mut routes, view.clone(), registry.clone());
+
+    let (Following { sinks, history, audit, .. }, peers) =
+        (following, Arc::new(PeerClient::new(view.clone(), clock.clone(), rpc)));
+    let history = history.map(|history| BrokerHistory {
+        sinks,
+        history,
+        records: records.clone(),
+        clock: clock.clone(),
+    });
+    let history = history.map(|local| HistorySearch::start(local, peers.clone())).transpose();
+    let audit = audit.map(|local| AuditSearch::start(local, peers)).transpose();
+    let backends = Backends {
         metrics: Arc::new(move |out| metrics.render(out)),
         health: health((config, machine), topology.clone(), registry.clone(), loading.clone()),
-        records: Arc::new(records.clone()),
-        routes: Some(Arc::new(BackupRoutes { maker, others })),
-        audit: audit(following.audit.clone(), &other_brokers, of_audit)?,
-        search: search(following, records, &other_brokers, of_history)?,
+        records: Arc::new(records),
+        history: history.map_err(|error| no_thread("rpc-history", &error))?.map(|search| search as _),
+        audit: audit.map_err(|error| no_thread("rpc-audit", &error))?.map(|search| search as _),
     };
+    let parts = HttpParts { backends, routes };
     let opened = Gateway::start(setup, threads, Arc::new(topology), Some(parts), registry);
     opened.map_err(|error| Fatal::new(ExitCode::Port, format!("cannot open the endpoints: {error}")))
-}
-
-/// Searches in the histories of all brokers, where this one keeps one. Without it, others hear that there is none.
-fn search(
-    following: Following,
-    records: Records,
-    others: &Arc<Others>,
-    questions: Option<Questions>,
-) -> Result<Option<Arc<dyn SearchSource>>, Fatal> {
-    let Following { sinks, history, .. } = following;
-    let Some(history) = history else { return Ok(None) };
-    let searches = Arc::new(Searches { sinks, history, records, others: others.clone() });
-    if let Some(questions) = questions {
-        searches.answer_others(&questions).map_err(|error| no_thread("questions", &error))?;
-    }
-    Ok(Some(searches))
-}
-
-/// The same in their audit logs.
-fn audit(
-    log: Option<Arc<AuditLog>>,
-    others: &Arc<Others>,
-    questions: Option<Questions>,
-) -> Result<Option<Arc<dyn SearchSource>>, Fatal> {
-    let Some(log) = log else { return Ok(None) };
-    let searches = Arc::new(AuditSearches { log, others: others.clone() });
-    if let Some(questions) = questions {
-        searches.answer_others(questions).map_err(|error| no_thread("audit-questions", &error))?;
-    }
-    Ok(Some(searches))
 }
 
 fn thread(side: GatewaySide, partitions: &[Vec<u32>]) -> GatewayThread {

@@ -27,7 +27,7 @@ use super::supervisor::Pulse;
 use super::topics::{ShardWay, TopicStarter};
 use super::wiring::{GatewaySide, ShardSide, wire};
 use crate::http::{ClusterRoutes, Records};
-use crate::questions::{QuestionLink, Subjects};
+use tidemill_cluster::peer_rpc::PeerRpc;
 
 use crate::backup::{Archiver, BrokerPart};
 use crate::config::{Config, core_count};
@@ -68,7 +68,7 @@ pub(super) struct Inside {
     registry: Registry,
     records: Records,
     following: Following,
-    questions: Option<(Arc<QuestionLink>, Subjects)>,
+    rpc: Option<Arc<PeerRpc>>,
     loading: Loading,
     backup: Arc<BrokerPart>,
 }
@@ -106,8 +106,7 @@ impl Running {
         machine: &Arc<Machine>,
     ) -> Result<Self, Fatal> {
         let (mut running, inside) = Self::start_inside(config, directory, machine)?;
-        let Inside { gateways, routes, clock, registry, records, following, questions, loading, backup } =
-            inside;
+        let Inside { gateways, routes, clock, registry, records, following, rpc, loading, backup } = inside;
         let common = (&clock, &registry);
         running.endpoints = Some(listeners::open(
             config,
@@ -116,7 +115,7 @@ impl Running {
             &running.view,
             (routes, &loading),
             common,
-            (records, following, questions, backup),
+            (records, following, rpc, backup),
         )?);
         running.view.set_ready(true);
         loading.wait_for_first(running.view.map().held_count())?;
@@ -178,11 +177,10 @@ impl Running {
             .map_err(|error| no_thread("backup-log", &error))?;
         let topics = TopicStarter::start(plan, orders, (records.clone(), following.clone()))?;
         let peer_port = clustering.open_peer_port(config, directory.identity())?;
-        let routes = ClusterRoutes::new(view.clone(), clustering.take_ways());
-        let questions = clustering.take_questions();
+        let routes = ClusterRoutes::new(view.clone(), clustering.take_controls());
+        let rpc = clustering.rpc.take();
         let following_too = following.clone();
-        let inside =
-            Inside { gateways, routes, clock, registry, records, following, questions, loading, backup };
+        let inside = Inside { gateways, routes, clock, registry, records, following, rpc, loading, backup };
         let running = Self {
             registry: inside.registry.clone(),
             shards,

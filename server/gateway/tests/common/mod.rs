@@ -1,5 +1,5 @@
-//! A gateway with a shard that is not one: a thread at the other end of the rings, with jobs in lists and
-//! answers by rule. Tests look at what it got and tell it what to do.
+//! A gateway with fake shards: threads at the other end of the rings, with job lists and scripted responses. Tests inspect
+//! and control them.
 
 mod shard;
 
@@ -7,6 +7,8 @@ pub use shard::FakeShard;
 
 use std::sync::Arc;
 
+use serde_json::json;
+use tidemill_auth::declare::*;
 use tidemill_cluster::Topic;
 use tidemill_cluster::topology::TopologySource;
 use tidemill_cluster::topology::{Broker, Health, Replica, Role, Topology};
@@ -15,17 +17,17 @@ use tidemill_core::metrics::Registry;
 use tidemill_core::ring::ring;
 use tidemill_core::time::Clock;
 use tidemill_core::wake::waker;
-use tidemill_gateway::http::{
-    Fitness, HttpAnswer, HttpParts, HttpRequest, HttpRoutes, RecordRequest, RecordSource, SearchAnswer,
-    SearchRequest, SearchSource, TailRequest,
-};
-use tidemill_gateway::proto::GatewayClient;
 use tidemill_gateway::{
-    Gateway, GatewayConfig, GatewayHandle, GatewayThread, RestAddress, Security, ShardLink,
+    Gateway, GatewayConfig, GatewayHandle, GatewayThread, HttpParts, RestAddress, Security, ShardLink,
 };
+use tidemill_grpc::proto::GatewayClient;
+use tidemill_rest::{
+    AdminRequest, Backends, HealthStatus, HttpResponse, RecordRequest, RecordSource, Routes, TailRequest,
+};
+use tidemill_search::{Lookup, Request, Response, Scope, Search, SearchError, Searcher};
 use tonic::transport::Channel;
 
-/// How a test world is built.
+/// Configuration of a [`World`].
 pub struct Setup {
     pub threads: usize,
     /// The partitions of each shard.
@@ -36,7 +38,7 @@ pub struct Setup {
     pub http_connection_count_max: usize,
     pub client_count_max: usize,
     pub security: Security,
-    /// Beside the default one.
+    /// In addition to the default topic.
     pub topics: Vec<Topic>,
 }
 
@@ -95,10 +97,10 @@ impl World {
         config.http_connection_count_max = setup.http_connection_count_max;
         config.client_count_max = setup.client_count_max;
         config.security = setup.security;
-        // What tests put into the header `host`.
+        // The `Host` header that tests send.
         config.console_hosts = vec!["x".to_owned()];
         setup.topics.into_iter().for_each(|topic| assert!(config.topics.put(topic)));
-        // Notices have to do without help, and a machine that stands still for a while changes nothing.
+        // Disable probes, so that tests rely on notifications even if the machine stalls.
         config.probe_ms = 600_000;
         config.drain_ms = 60_000;
         let registry = Registry::new();
@@ -122,7 +124,7 @@ impl World {
     }
 }
 
-/// Waits until something holds; a minute is for busy machines, not for the product.
+/// Waits for a condition. The one-minute timeout allows for busy machines.
 pub async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     for _ in 0..12_000 {
         if holds() {
@@ -157,35 +159,41 @@ impl TopologySource for OneBroker {
 }
 
 fn http_parts(registry: Registry) -> HttpParts {
-    HttpParts {
+    let mut routes = Routes::default();
+    let echo = |request: &AdminRequest| {
+        Ok(HttpResponse::raw_json(format!("POST {}", str::from_utf8(&request.body).unwrap())))
+    };
+    routes
+        .add_blocking("POST /test/echo", Full(SystemChange), echo, "Returns the body")
+        .audit(AuditKind::admin(Update));
+    routes.add_blocking("GET /test/broken", Full(SystemRead), |_| panic!("told to fail"), "Panics");
+    let backends = Backends {
         metrics: Arc::new(move |text: &mut String| registry.render(text)),
         health: Arc::new(|json: &mut String| {
             json.push_str("{\"status\":\"DEGRADED\"}");
-            Fitness { is_well: true, is_ready: false }
+            HealthStatus { is_live: true, is_ready: false }
         }),
         records: Arc::new(Lines),
-        routes: Some(Arc::new(Echo)),
-        search: Some(Arc::new(EchoSearch)),
+        history: Some(Arc::new(EchoSearch)),
         audit: Some(Arc::new(EchoSearch)),
-    }
+    };
+    HttpParts { backends, routes }
 }
 
-/// Tells what it was asked.
+/// Responds with the request's key and scope.
 struct EchoSearch;
 
-impl SearchSource for EchoSearch {
-    fn answer(&self, request: &SearchRequest<'_>) -> SearchAnswer {
-        let SearchRequest { method, path, body, partitions, only, tenants, .. } = *request;
-        match (method, path) {
-            ("POST", "audit-logs/search") => SearchAnswer::Json(format!("{tenants:?}")),
-            ("GET", "incidents/5") => SearchAnswer::Problem(404, "NOT_FOUND", "no incident".into()),
-            ("GET", path) if path.ends_with("/xml") => SearchAnswer::Xml("<a/>".into()),
-            ("GET", path) if path.ends_with("/form") => SearchAnswer::Nothing,
-            _ if only.is_some() => {
-                SearchAnswer::Json(format!("{:?} {only:?}", partitions.unwrap_or_default()))
-            }
-            _ if partitions.is_some() => SearchAnswer::Json(format!("{:?}", partitions.unwrap_or_default())),
-            _ => SearchAnswer::Json(format!("{{\"path\":\"{method} {path}\",\"length\":{}}}", body.len())),
+impl Searcher for EchoSearch {
+    fn search(&self, request: &Request, scope: &Scope) -> Result<Response, SearchError> {
+        match &request.search {
+            Search::One(_) if request.key == Some(5) => Err(SearchError::NotFound("no incident".into())),
+            Search::One(Lookup::Resource(..)) => Ok(Response::Xml("<a/>".into())),
+            Search::One(Lookup::TaskForm(_)) => Ok(Response::Empty),
+            _ => Ok(Response::json(&json!({
+                "key": request.key, "tenants": scope.tenants,
+                "partitions": Vec::from_iter(scope.partitions.iter().map(|partition| partition.get())),
+                "patterns": scope.visibility.as_ref().map(|visibility| visibility.patterns()),
+            }))),
         }
     }
 }
@@ -210,15 +218,5 @@ impl RecordSource for Lines {
     fn mark(&self, partition_id: u32) -> u64 {
         assert_ne!(partition_id, 2, "told to fail");
         0
-    }
-}
-
-struct Echo;
-
-impl HttpRoutes for Echo {
-    fn handle(&self, request: &HttpRequest<'_>) -> Option<HttpAnswer> {
-        assert_ne!(request.path, "/test/broken", "told to fail");
-        let body = std::str::from_utf8(request.body).unwrap();
-        (request.path == "/test/echo").then(|| HttpAnswer::json(format!("{} {body}", request.method)))
     }
 }

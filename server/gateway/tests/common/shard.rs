@@ -11,24 +11,24 @@ use tidemill_record::frame::*;
 use tidemill_record::value::*;
 use tidemill_record::*;
 
-/// What a shard knows and was told.
+/// The state of a fake shard.
 #[derive(Default)]
 pub struct State {
     /// Activatable jobs by type: keys.
     pub jobs: BTreeMap<String, VecDeque<i64>>,
-    /// Everything that came, as `KIND VALUE_TYPE INTENT key partition`.
+    /// All received frames, as `KIND VALUE_TYPE INTENT key partition`.
     pub seen: Vec<String>,
     /// The request id of the last command.
     pub last_request_id: i64,
     /// Partitions that refuse creations, and how.
     pub refuse: BTreeMap<i32, i32>,
-    /// Whether what they say transient.
+    /// Whether their refusals are transient.
     pub transient: bool,
-    /// Commands are kept and not answered.
+    /// Commands get no response.
     pub silent: bool,
     /// Nothing is read from the rings.
     pub paused: bool,
-    /// Jobs of one answer; more are left for the next one.
+    /// Limit for jobs per response.
     pub jobs_in_answer_max: Option<usize>,
     /// Bytes of the variables of each job.
     pub variables_bytes: usize,
@@ -44,7 +44,7 @@ pub struct State {
 }
 
 impl State {
-    /// A job becomes activatable: all gateway threads get a notice.
+    /// Makes a job activatable and notifies all gateway threads.
     pub fn add_job(&mut self, job_type: &str, key: i64) {
         self.jobs.entry(job_type.to_owned()).or_default().push_back(key);
         for thread in 0..self.thread_count {
@@ -62,7 +62,7 @@ impl State {
         self.outgoing.push((*thread, FrameKind::Push, encoded(&frame)));
     }
 
-    /// How often something came.
+    /// Counts matching received frames.
     pub fn count(&self, what: &str) -> usize {
         self.seen.iter().filter(|seen| seen.starts_with(what)).count()
     }
@@ -100,7 +100,7 @@ impl FakeShard {
         self.rings.push((consumer, producer));
     }
 
-    /// What it knows, to read and change.
+    /// Locks the state.
     pub fn state(&self) -> MutexGuard<'_, State> {
         self.waker.wake();
         self.state.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
@@ -192,7 +192,7 @@ fn take(state: &mut State, thread: usize, kind: FrameKind, bytes: &[u8]) -> Opti
                 json = r#"{"processDefinitionId":"order-new","processInstanceKey":99}"#.to_owned();
             }
             if frame.question == "takers" {
-                // One process takes every message and every signal.
+                // One process receives every message and every signal.
                 let is_theirs = frame.texts.iter().skip(2).any(|id| pattern::matches(id, "order-new"));
                 json = format!("{{\"isTaken\":true,\"hasOthers\":{}}}", !is_theirs);
             }

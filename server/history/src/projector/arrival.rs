@@ -111,6 +111,26 @@ fn element_change(intent: tidemill_record::Intent) -> Option<Intent> {
 }
 
 impl Projector {
+    /// Makes rows of an event.
+    pub(super) fn project(&mut self, record: &RecordView<'_>, stored: &Stored<'_>) -> Projected {
+        match record.header.value_type {
+            ValueType::ProcessInstance => self.element(record, stored),
+            ValueType::Variable => self.variable(record, stored),
+            ValueType::VariableItem => self.variable_item(record, stored),
+            ValueType::Job => self.job(record, stored),
+            ValueType::Incident => self.incident(record, stored),
+            ValueType::UserTask => self.user_task(record, stored),
+            ValueType::ProcessMessageSubscription => self.message_subscription(record, stored),
+            ValueType::MessageStartEventSubscription => self.start_subscription(record),
+            ValueType::DecisionEvaluation => self.decision_evaluation(record),
+            ValueType::Process => self.process(record),
+            ValueType::Decision => self.decision(record),
+            ValueType::DecisionRequirements => self.requirements(record),
+            ValueType::Form => self.form(record),
+            _ => Ok(()),
+        }
+    }
+
     /// Whether a record changes anything. Commands do not, nor do the steps of an element between beginning and end.
     pub fn wants(record: RawRecord<'_>) -> bool {
         record.is_event()

@@ -24,10 +24,10 @@ use std::collections::HashMap;
 use std::hash::BuildHasherDefault;
 
 use thiserror::Error;
-use tidemill_record::{Malformed, RecordHeader, RecordView, ValueType};
+use tidemill_record::{Malformed, RecordHeader};
 
 use crate::budget::{Budget, Level};
-use crate::draft::{Draft, KeyHasher, Stored};
+use crate::draft::{Draft, KeyHasher};
 use crate::limits::{HISTORY_FRESH_BYTES_MAX, HISTORY_ROWS_PENDING_MAX, HISTORY_TEXT_BYTES_MAX};
 use crate::masks::Masks;
 use crate::row::Text;
@@ -100,26 +100,6 @@ impl Projector {
         self.draft = Draft::default();
         self.fates.clear();
         self.fresh = FreshInstances::default();
-    }
-
-    /// Makes rows of an event.
-    fn project(&mut self, record: &RecordView<'_>, stored: &Stored<'_>) -> Projected {
-        match record.header.value_type {
-            ValueType::ProcessInstance => self.element(record, stored),
-            ValueType::Variable => self.variable(record, stored),
-            ValueType::VariableItem => self.variable_item(record, stored),
-            ValueType::Job => self.job(record, stored),
-            ValueType::Incident => self.incident(record, stored),
-            ValueType::UserTask => self.user_task(record, stored),
-            ValueType::ProcessMessageSubscription => self.message_subscription(record, stored),
-            ValueType::MessageStartEventSubscription => self.start_subscription(record),
-            ValueType::DecisionEvaluation => self.decision_evaluation(record),
-            ValueType::Process => self.process(record),
-            ValueType::Decision => self.decision(record),
-            ValueType::DecisionRequirements => self.requirements(record),
-            ValueType::Form => self.form(record),
-            _ => Ok(()),
-        }
     }
 
     /// A key for a row that has none of its own: from the record's position, so that it is the same each time.

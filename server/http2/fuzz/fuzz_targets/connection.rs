@@ -7,14 +7,14 @@ use std::rc::Rc;
 
 use http::{HeaderMap, StatusCode};
 use libfuzzer_sys::fuzz_target;
-use tidemill_http2::{Connection, ErrorCode, Event, Limits, Passenger, StreamId};
+use tidemill_http2::{Connection, ErrorCode, Event, Limits, OnWritten, StreamId};
 
 const LIMITS: Limits =
     Limits { stream_count_max: 5, stream_window_bytes: 500, header_bytes_max: 300, repeated_fields: &[] };
 
 struct Counted(Rc<Cell<u32>>);
 
-impl Passenger for Counted {
+impl OnWritten for Counted {
     fn arrived(self) {}
 }
 

@@ -2,15 +2,15 @@
 
 use serde::Deserialize;
 
-use super::operation::{ActorType, BatchType, Category, EntityType, OperationType, Outcome, of_members};
-use super::{Change, Operation};
+use super::operation::{ActorType, BatchType, Category, EntityType, OperationType, Outcome};
+use super::{AuditKind, Change};
 use crate::CallerKind;
 use crate::limits::{AUDIT_NAME_CHARS_MAX, AUDIT_REQUEST_CHARS_MAX};
 
 /// Where a thing is, as its partition says before it is changed. 0 and empty text stand for "none".
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Place {
+pub struct Location {
     /// The process.
     pub process_definition_id: String,
     /// Its version.
@@ -45,7 +45,7 @@ pub struct Entry {
     /// What was given to it or taken from it.
     pub related: Option<(EntityType, String)>,
     /// Where it is.
-    pub place: Place,
+    pub location: Location,
     /// Whose it is; empty for what belongs to no tenant.
     pub tenant: String,
     /// What became of it.
@@ -57,29 +57,25 @@ pub struct Entry {
 }
 
 impl Entry {
-    pub(super) fn of(change: &Change<'_>, time_ms: i64) -> Self {
-        let Change { caller, rule, what, name, key, tenant, outcome, .. } = *change;
-        let Operation { entity, operation, category, batch } = Operation::of(rule);
-        let parameters = parameters(rule.path, what);
-        let mut place = change.place.clone();
+    pub(super) fn of(change: &Change<'_>, kind: AuditKind, time_ms: i64) -> Self {
+        let Change { caller, path, request, name, key, tenant, outcome, .. } = *change;
+        let AuditKind { entity, operation, category, batch, member } = kind;
+        let parameters = parameters(path, request);
+        let mut location = change.location.clone();
         let of_path = parameters.first().filter(|_| batch.is_none());
         let entity_key = match (of_path, key) {
             (Some(key), _) => key.clone(),
             (None, 0) => name.unwrap_or_default().to_owned(),
             (None, key) => key.to_string(),
         };
-        if place.process_instance_key == 0 {
+        if location.process_instance_key == 0 {
             let is_instance = entity == EntityType::ProcessInstance || batch.is_some();
             let named = if batch.is_some() { parameters.first() } else { Some(&entity_key) };
-            place.process_instance_key =
+            location.process_instance_key =
                 named.filter(|_| is_instance).and_then(|key| key.parse().ok()).unwrap_or(0);
         }
-        // `/v2/roles/{id}/{members}/{member}`
-        let related = match &parameters[..] {
-            [_, members, member] => of_members(members).map(|kind| (kind, cut(member, AUDIT_NAME_CHARS_MAX))),
-            _ => None,
-        };
-        let what = name.map_or_else(|| what.to_owned(), |name| format!("{what} {name}"));
+        let related = member.zip(parameters.get(1)).map(|(kind, id)| (kind, cut(id, AUDIT_NAME_CHARS_MAX)));
+        let request = name.map_or_else(|| request.to_owned(), |name| format!("{request} {name}"));
         let is_client = caller.kind == CallerKind::TokenClient;
         Self {
             time_ms,
@@ -91,10 +87,10 @@ impl Entry {
             category,
             batch,
             related,
-            place,
+            location,
             tenant: tenant.to_owned(),
             outcome: if is_done(outcome) { Outcome::Success } else { Outcome::Fail },
-            request: cut(&what, AUDIT_REQUEST_CHARS_MAX),
+            request: cut(&request, AUDIT_REQUEST_CHARS_MAX),
             reason: cut(outcome, AUDIT_REQUEST_CHARS_MAX),
         }
     }
@@ -109,7 +105,7 @@ fn cut(text: &str, characters_max: usize) -> String {
     text.chars().take(characters_max).collect()
 }
 
-/// What stands in a request, which is a method and an address, where the path of its rule has gaps.
+/// The decoded path parameters of a request, which is a method and a URI.
 fn parameters(template: &str, request: &str) -> Vec<String> {
     let address = request.split_once(' ').map_or("", |(_, address)| address);
     let path = address.split('?').next().unwrap_or_default();
@@ -122,7 +118,6 @@ fn parameters(template: &str, request: &str) -> Vec<String> {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::table::{Rule, of_route, of_rpc};
     use crate::{Allowance, Caller, TenantScope};
 
     pub fn caller() -> Caller {
@@ -136,44 +131,41 @@ pub(super) mod tests {
         }
     }
 
-    fn entry(rule: Option<&'static Rule>, what: &str, key: i64, name: Option<&str>, outcome: &str) -> Entry {
-        let (caller, place) = (caller(), Place::default());
-        let rule = rule.expect("a rule");
-        let change =
-            Change { caller: &caller, rule, what, name, key, tenant: "acme", place: &place, outcome };
-        Entry::of(&change, 7)
+    pub fn change<'a>(caller: &'a Caller, location: &'a Location, request: &'a str) -> Change<'a> {
+        let (permission, kind) = (Some(crate::Permission::ProcessChange), None);
+        let (path, name, tenant) = ("", None, "acme");
+        Change { caller, permission, kind, path, request, name, key: 0, tenant, location, outcome: "done" }
     }
 
     #[test]
-    fn an_entry_names_what_was_changed() {
-        let path = "/v2/process-instances/42/cancellation";
-        let cancel = entry(of_route("POST", path), &format!("POST {path}?x=1"), 0, None, "404");
-        assert_eq!((cancel.entity_key.as_str(), cancel.place.process_instance_key), ("42", 42));
+    fn an_entry_names_the_changed_entity() {
+        let (caller, location) = (caller(), Location::default());
+        let entry = |kind, path, request, key, outcome| {
+            Entry::of(&Change { path, key, outcome, ..change(&caller, &location, request) }, kind, 7)
+        };
+        let kind = AuditKind::new(EntityType::ProcessInstance, OperationType::Cancel);
+        let cancel =
+            entry(kind, "/instances/{key}/cancellation", "POST /instances/42/cancellation?x=1", 0, "404");
+        assert_eq!((cancel.entity_key.as_str(), cancel.location.process_instance_key), ("42", 42));
         assert_eq!((cancel.outcome, cancel.reason.as_str()), (Outcome::Fail, "404"));
         assert_eq!((cancel.actor.as_str(), cancel.tenant.as_str(), cancel.time_ms), ("ann", "acme", 7));
-
-        let path = "/gateway_protocol.Gateway/CancelProcessInstance";
-        let cancel = entry(of_rpc(path), path, 42, None, "done");
-        assert_eq!((cancel.entity_key.as_str(), cancel.place.process_instance_key), ("42", 42));
+        let cancel = entry(kind, "/Gateway/Cancel", "/Gateway/Cancel", 42, "done");
+        assert_eq!((cancel.entity_key.as_str(), cancel.location.process_instance_key), ("42", 42));
         assert_eq!(cancel.outcome, Outcome::Success);
 
-        let path = "/v2/process-instances/42/incident-resolution";
-        let batch = entry(of_route("POST", path), &format!("POST {path}"), 99, None, "200");
-        assert_eq!((batch.entity_key.as_str(), batch.place.process_instance_key), ("99", 42));
-        let path = "/v2/process-instances/cancellation";
-        let batch = entry(of_route("POST", path), &format!("POST {path}"), 99, None, "200");
-        assert_eq!((batch.entity_key.as_str(), batch.place.process_instance_key), ("99", 0));
-    }
+        let kind = AuditKind::batch(BatchType::ResolveIncident);
+        let batch = entry(kind, "/instances/{key}/resolution", "POST /instances/42/resolution", 99, "200");
+        assert_eq!((batch.entity_key.as_str(), batch.location.process_instance_key), ("99", 42));
+        let batch = entry(kind, "/instances/resolution", "POST /instances/resolution", 99, "200");
+        assert_eq!((batch.entity_key.as_str(), batch.location.process_instance_key), ("99", 0));
 
-    #[test]
-    fn names_are_those_of_people_and_not_of_addresses() {
-        let path = "/v2/roles/night%20shift/users/j%C3%B6rg";
-        let assigned = entry(of_route("PUT", path), &format!("PUT {path}"), 0, None, "204");
+        let kind = AuditKind::new(EntityType::Role, OperationType::Assign).with_member(EntityType::User);
+        let assigned =
+            entry(kind, "/roles/{id}/users/{name}", "PUT /roles/night%20shift/users/j%C3%B6rg", 0, "204");
         assert_eq!(assigned.entity_key, "night shift");
         assert_eq!(assigned.related, Some((EntityType::User, "jörg".to_owned())));
-        let created = entry(of_route("POST", "/v2/users"), "POST /v2/users", 0, Some("bob"), "201");
-        assert_eq!((created.entity_key.as_str(), created.request.as_str()), ("bob", "POST /v2/users bob"));
-        let refused = entry(of_route("POST", "/v2/users"), "POST /v2/users", 0, None, "403");
-        assert_eq!(refused.entity_key, "");
+        let created =
+            Entry::of(&Change { name: Some("bob"), ..change(&caller, &location, "POST /users") }, kind, 7);
+        assert_eq!((created.entity_key.as_str(), created.request.as_str()), ("bob", "POST /users bob"));
     }
 }

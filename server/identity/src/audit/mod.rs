@@ -1,13 +1,13 @@
-//! The audit log: each change and each refused one, with who, what, the key and the outcome.
+//! The audit log: every change and every denied change, with its caller, target and outcome.
 //!
 //! ```text
-//! request ─▶ Change ─┬─▶ a line of the broker's log, under the name `tidemill_audit`
-//!                    ├─▶ the latest ones, in memory
-//!                    └─▶ Entry ─▶ Trail: what keeps them, so that they can be searched
+//! request ─▶ Change ─┬─▶ a line in the broker's log, with the target `tidemill_audit`
+//!                    ├─▶ the most recent changes, in memory
+//!                    └─▶ Entry ─▶ AuditWriter: searchable storage
 //! ```
 //!
-//! What people and administrators change is told always. What applications do all the time (starting instances, working
-//! jobs) stands in the records already, and is told with `--log info,tidemill_audit=debug`.
+//! Changes by people and administrators are always logged. Routine requests of applications, such as starting instances
+//! and completing jobs, already appear in the records and are logged only with `--log info,tidemill_audit=debug`.
 
 mod entry;
 mod operation;
@@ -19,11 +19,10 @@ use serde_json::{Value, json};
 use tidemill_core::time::Clock;
 
 use crate::limits::RECENT_CHANGE_COUNT_MAX;
-use crate::table::Rule;
 use crate::{Caller, CallerKind, Permission};
 
-pub use entry::{Entry, Place};
-pub use operation::{ActorType, BatchType, Category, EntityType, Operation, OperationType, Outcome, is_kept};
+pub use entry::{Entry, Location};
+pub use operation::{ActorType, AuditKind, BatchType, Category, EntityType, OperationType, Outcome};
 
 /// The latest changes by people and administrators since the broker started, the oldest first.
 static RECENT: Mutex<VecDeque<Recent>> = Mutex::new(VecDeque::new());
@@ -31,24 +30,28 @@ static RECENT: Mutex<VecDeque<Recent>> = Mutex::new(VecDeque::new());
 struct Recent {
     tenant: String,
     process: String,
-    told: Value,
+    json: Value,
 }
 
-/// Keeps entries. Called on threads that serve clients, so it does not block.
-pub trait Trail: Send + Sync {
-    /// Keeps an entry.
-    fn keep(&self, entry: Entry);
+/// Stores audit entries. It is called on gateway threads and must not block.
+pub trait AuditWriter: Send + Sync {
+    /// Stores an entry.
+    fn append(&self, entry: Entry);
 }
 
-/// A change that was done or refused.
+/// A change that was made or denied.
 #[derive(Clone, Copy, Debug)]
 pub struct Change<'a> {
-    /// Who.
+    /// The caller.
     pub caller: &'a Caller,
-    /// By which rule.
-    pub rule: &'static Rule,
-    /// What: an RPC, or method and path.
-    pub what: &'a str,
+    /// The permission that the operation requires.
+    pub permission: Option<Permission>,
+    /// `None` for a change that is logged but not stored.
+    pub kind: Option<AuditKind>,
+    /// The operation's path template.
+    pub path: &'a str,
+    /// The RPC, or the method and URI.
+    pub request: &'a str,
     /// The name of what was made, where it has no key.
     pub name: Option<&'a str>,
     /// The key of what was changed or made; 0 for none.
@@ -56,13 +59,13 @@ pub struct Change<'a> {
     /// Whose it is; empty for what belongs to no tenant.
     pub tenant: &'a str,
     /// Where it is.
-    pub place: &'a Place,
+    pub location: &'a Location,
     /// `done`, or why not.
     pub outcome: &'a str,
 }
 
-/// Whether the log takes lines about what needs this permission.
-pub fn is_told(permission: Permission) -> bool {
+/// Whether requests that need this permission are logged.
+pub fn is_logged(permission: Permission) -> bool {
     if permission.is_read() {
         return false;
     }
@@ -73,19 +76,18 @@ pub fn is_told(permission: Permission) -> bool {
     }
 }
 
-/// Writes the line, and keeps the change where it is one to keep.
-pub fn tell(change: &Change<'_>, trail: Option<&dyn Trail>) {
-    let Change { caller: Caller { name: who, kind, .. }, what, key, outcome, .. } = change;
-    let is_everyday = change.rule.needs.permission().is_some_and(Permission::is_everyday);
-    let what = change.name.map_or_else(|| (*what).to_owned(), |name| format!("{what} {name}"));
-    if is_everyday {
+/// Logs a change, and stores it if it has an audit kind.
+pub fn record(change: &Change<'_>, writer: Option<&dyn AuditWriter>) {
+    let Change { caller: Caller { name: who, kind, .. }, request, key, outcome, .. } = change;
+    let what = change.name.map_or_else(|| (*request).to_owned(), |name| format!("{request} {name}"));
+    if change.permission.is_some_and(Permission::is_everyday) {
         tracing::debug!(target: "tidemill_audit", %who, ?kind, what, key, outcome, "change");
     } else {
         tracing::info!(target: "tidemill_audit", %who, ?kind, what, key, outcome, "change");
         remember(change, &what);
     }
-    if let Some(trail) = trail.filter(|_| is_kept(change.rule)) {
-        trail.keep(Entry::of(change, Clock::system().wall().ms()));
+    if let Some((writer, kind)) = writer.zip(change.kind) {
+        writer.append(Entry::of(change, kind, Clock::system().wall().ms()));
     }
 }
 
@@ -93,14 +95,14 @@ fn remember(change: &Change<'_>, what: &str) {
     let Change { caller: Caller { name, kind, .. }, key, outcome, tenant, .. } = change;
     let kind = if *kind == CallerKind::TokenClient { "CLIENT" } else { "USER" };
     let time_ms = Clock::system().wall().ms();
-    let told = json!({"timestamp": time_ms, "who": name, "kind": kind, "what": what, "key": key.to_string(),
+    let json = json!({"timestamp": time_ms, "who": name, "kind": kind, "what": what, "key": key.to_string(),
                       "outcome": outcome});
-    let process = change.place.process_definition_id.clone();
+    let process = change.location.process_definition_id.clone();
     let mut recent = RECENT.lock().unwrap_or_else(PoisonError::into_inner);
     if recent.len() == RECENT_CHANGE_COUNT_MAX {
         recent.pop_front();
     }
-    recent.push_back(Recent { tenant: (*tenant).to_owned(), process, told });
+    recent.push_back(Recent { tenant: (*tenant).to_owned(), process, json });
 }
 
 /// The latest changes that are not everyday ones, newest first. `is_visible` gets the tenant and the process id of
@@ -108,40 +110,28 @@ fn remember(change: &Change<'_>, what: &str) {
 pub fn recent(is_visible: impl Fn(&str, &str) -> bool) -> Vec<Value> {
     let recent = RECENT.lock().unwrap_or_else(PoisonError::into_inner);
     let seen = recent.iter().rev().filter(|change| is_visible(&change.tenant, &change.process));
-    seen.map(|change| change.told.clone()).collect()
+    seen.map(|change| change.json.clone()).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::table::of_rpc;
 
     #[test]
-    fn the_latest_changes_are_remembered_but_everyday_ones() {
-        let caller = entry::tests::caller();
-        let (cancel, complete) = (
-            of_rpc("/gateway_protocol.Gateway/CancelProcessInstance").expect("a rule"),
-            of_rpc("/gateway_protocol.Gateway/CompleteJob").expect("a rule"),
-        );
-        let place = Place::default();
-        let tell = |rule, what, tenant| {
-            let change = Change {
-                caller: &caller,
-                rule,
-                what,
-                name: None,
-                key: 7,
-                tenant,
-                place: &place,
-                outcome: "done",
-            };
-            tell(&change, None);
+    fn recent_changes_exclude_routine_ones() {
+        let (caller, location) = (entry::tests::caller(), Location::default());
+        let (cancel, complete) = (Some(Permission::ProcessChange), Some(Permission::ProcessWork));
+        let log = |permission, request, tenant| {
+            record(
+                &Change { permission, tenant, key: 7, ..entry::tests::change(&caller, &location, request) },
+                None,
+            );
         };
         for _ in 0..RECENT_CHANGE_COUNT_MAX {
-            tell(cancel, "cancel", "<default>");
+            log(cancel, "cancel", "<default>");
         }
-        tell(cancel, "resolve", "acme");
-        tell(complete, "complete", "<default>");
+        log(cancel, "resolve", "acme");
+        log(complete, "complete", "<default>");
         let all = recent(|_, _| true);
         assert_eq!(all.len(), RECENT_CHANGE_COUNT_MAX);
         assert_eq!((&all[0]["what"], &all[0]["who"]), (&json!("resolve"), &json!("ann")));

@@ -10,7 +10,7 @@ use tidemill_core::io::sim::DueTime;
 use tidemill_core::limits;
 use tidemill_core::shard::{Next, Shard};
 use tidemill_core::time::{Clock, SimulatedTime};
-use tidemill_gateway::simulated::SimulatedGateway;
+use tidemill_dispatch::simulated::SimulatedGateway;
 
 use crate::injected_damage::InjectedDamage;
 use crate::oracle::{Follower, Oracle};

@@ -56,14 +56,14 @@ impl World {
         self.trace
             .event(self.now_ns, "ask", &[number as i64, request.subject()], || request.name().to_owned());
         let is_stream = matches!(ask, ClientCall::Stream(_));
-        match process.gateway.ask(ask, process.monotonic_ns()) {
+        match process.gateway.start_call(ask, process.monotonic_ns()) {
             Ok(call) if is_stream => client.stream = Some(call),
             Ok(call) => {
                 client.next_ns = self.now_ns + client.patience_ns(&self.swarm, &self.common, rng).max(1_000);
                 client.call = Some((call, request));
                 client.asked_ns = self.now_ns;
             }
-            Err(status) => self.history.failed(&request, &status, &self.oracle.ledger),
+            Err(error) => self.history.failed(&request, &error, &self.oracle.ledger),
         }
         let soon_ns = self.now_ns + self.rng.between(500, 50_000);
         process.gateway_ns = process.gateway_ns.min(soon_ns);
@@ -82,11 +82,11 @@ impl World {
         let number = client.number as i64;
         if let CallResult::Jobs(jobs) = result {
             for job in jobs {
-                self.trace.event(self.now_ns, "job", &[number, job.key], || job.r#type.clone());
+                self.trace.event(self.now_ns, "job", &[number, job.key], || job.job_type.clone());
                 self.history.got_job(job.key, &self.oracle.ledger);
                 client.jobs_held.push_back(HeldJob {
                     key: job.key,
-                    job_type: job.r#type,
+                    job_type: job.job_type,
                     retries: job.retries,
                 });
             }
@@ -115,17 +115,17 @@ impl World {
                 }
                 self.history.answered(&request, &reply, &self.oracle.ledger);
             }
-            CallResult::Failed(status) => {
-                self.history.note(&request, Some(Err(&status)), asked_ns, Some(self.now_ns));
-                let numbers = [number, request.subject(), status.code() as i64];
+            CallResult::Failed(error) => {
+                self.history.note(&request, Some(Err(&error)), asked_ns, Some(self.now_ns));
+                let numbers = [number, request.subject(), error.code as i64];
                 self.trace.event(self.now_ns, "failed", &numbers, || {
-                    format!("{} {}", request.name(), status.message())
+                    format!("{} {}", request.name(), error.message)
                 });
-                if self.swarm.pace > 0 && status.code() != tonic::Code::NotFound {
+                if self.swarm.pace > 0 && error.code != tidemill_dispatch::ErrorCode::NotFound {
                     // After a refusal an immediate retry would only cause further ones.
                     client.next_ns = self.now_ns + self.client_rng.around(50 * MS_NS);
                 }
-                self.history.failed(&request, &status, &self.oracle.ledger);
+                self.history.failed(&request, &error, &self.oracle.ledger);
             }
             CallResult::End | CallResult::Jobs(_) => {
                 self.trace.event(self.now_ns, "end", &[number], || request.name().to_owned());

@@ -425,11 +425,6 @@ impl Engine {
         self.streams.open(frame, false)
     }
 
-    /// The number of open job streams.
-    pub fn stream_count(&self) -> usize {
-        self.streams.len()
-    }
-
     /// Adds credit to a stream for more jobs.
     pub fn add_credit(&mut self, stream_id: i64, credit: i32) {
         self.streams.add_credit(stream_id, credit);

@@ -3,7 +3,7 @@
 use super::interpreter::{EvalResult, INPUT_NAME, Interpreter, or_null};
 use super::memo::Memo;
 use super::variables::Variables;
-use super::warning::{Warning, WarningKind, Warnings};
+use super::warning::{Warning, Warnings};
 use super::{Binding, Environment, EvaluationContext, Failure, Function, Host, Scope};
 use crate::budget::{self, Exceeded};
 use crate::builtins::{RandomState, RegexCache};
@@ -160,22 +160,6 @@ impl Evaluator {
         self.run(Task::of(tests.parsed(), context), Some(input))
     }
 
-    /// Evaluates an expression for a list item, which is bound to `item`. The entries of an item that is a context are
-    /// in scope, too.
-    pub fn item_within<'a>(
-        &mut self,
-        expression: &'a Expression,
-        item: &Value<'a>,
-        context: EvaluationContext<'a, '_>,
-    ) -> Result<Value<'a>, Failure> {
-        let mut scope = context.scope.clone();
-        scope.bind("item", item.clone());
-        if let Value::Context(context) = item {
-            scope.bind_entries(context.clone());
-        }
-        self.evaluate_within(expression, EvaluationContext { scope: &scope, ..context })
-    }
-
     /// Calls a function with one argument for each parameter. Invalid arguments yield null.
     pub fn call_within<'a>(
         &mut self,
@@ -257,10 +241,5 @@ impl Evaluator {
             return Err(Failure::Assertion { expression: task.source.to_string(), cause });
         }
         outcome.map_err(|error| Failure::from_error(task.source, *error))
-    }
-
-    /// Adds a warning of the caller, for example about an unreadable variable.
-    pub fn add_warning(&mut self, kind: WarningKind, message: String) {
-        self.warnings.add(kind, message);
     }
 }

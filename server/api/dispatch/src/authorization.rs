@@ -1,0 +1,105 @@
+//! Authorizes commands of callers whose permission is limited to some processes or decisions.
+
+use serde::Deserialize;
+use tidemill_auth::{AllowedIds, Principal};
+use tidemill_core::ids::PartitionId;
+use tidemill_record::ListBuffer;
+use tidemill_record::frame::QueryFrame;
+
+use crate::commands::{Command, Subject};
+use crate::error::{excerpt, unknown_key, unreadable};
+use crate::{ApiError, ErrorCode, RequestContext, query, query_key, topics};
+
+/// Pages of definitions that are scanned for a name.
+pub(crate) const PAGE_COUNT_MAX: usize = 1_000;
+
+/// The response to the query `owner`.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum Owner {
+    ProcessId(String),
+    DecisionId(String),
+}
+
+/// The response to the query `takers`: which processes receive a message or a signal.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Receivers {
+    is_taken: bool,
+    has_others: bool,
+}
+
+/// Checks that a command affects only ids that the caller's permission covers.
+///
+/// # Errors
+/// PERMISSION_DENIED, or the error of a partition that was queried.
+pub(crate) async fn check(
+    command: &impl Command,
+    context: &RequestContext,
+    ids: AllowedIds,
+) -> Result<(), ApiError> {
+    let (kind, name) = match command.subject() {
+        None => return Err(denied(&ids, "what any process may take")),
+        Some(Subject::Entities { id, keys }) => {
+            return check_entities(&context.principal, &ids, id, keys).await;
+        }
+        Some(Subject::Message(name)) => ("message", name),
+        Some(Subject::Signal(name)) => ("signal", name),
+    };
+    // Every partition of a topic has all its definitions.
+    let partition = topics::choose_own(context, command.tenants(), command.topic_key())?.first();
+    check_receivers(&context.principal, &ids, kind, name, partition).await
+}
+
+fn denied(ids: &AllowedIds, what: &str) -> ApiError {
+    let message = format!("the permission {} is limited to some ids: not {what}", ids.permission);
+    ApiError::new(ErrorCode::PermissionDenied, message)
+}
+
+async fn check_entities(
+    principal: &Principal,
+    ids: &AllowedIds,
+    id: &str,
+    keys: [i64; 2],
+) -> Result<(), ApiError> {
+    if !id.is_empty() && !ids.contains(id) {
+        return Err(denied(ids, &format!("'{}'", excerpt(id))));
+    }
+    for key in keys.into_iter().filter(|key| *key != 0) {
+        topics::of_key(principal, key).ok_or_else(|| unknown_key(key))?;
+        let owner = query_key(principal, "owner", key).await?.parse()?;
+        let (Owner::ProcessId(id) | Owner::DecisionId(id)) = owner.ok_or_else(|| unknown_key(key))?;
+        if !ids.contains(&id) {
+            return Err(denied(ids, &format!("what has the key '{key}'")));
+        }
+    }
+    Ok(())
+}
+
+/// Checks that at least one process receives a message or signal, and that all receivers are allowed.
+async fn check_receivers(
+    principal: &Principal,
+    ids: &AllowedIds,
+    kind: &str,
+    name: &str,
+    partition: PartitionId,
+) -> Result<(), ApiError> {
+    let mut texts = ListBuffer::default();
+    [kind, name].into_iter().chain(ids.patterns.iter().map(|it| &**it)).for_each(|text| texts.push(&text));
+    let (mut is_received, mut from, name) = (false, -1, excerpt(name));
+    for _ in 0..PAGE_COUNT_MAX {
+        let frame = QueryFrame { question: "takers", from, texts: texts.as_list(), ..QueryFrame::default() };
+        let response = query(principal, partition, frame).await?;
+        let receivers: Receivers = serde_json::from_str(&response.json).map_err(unreadable)?;
+        if receivers.has_others {
+            return Err(denied(ids, &format!("the {kind} '{name}', which others take as well")));
+        }
+        is_received |= receivers.is_taken;
+        match response.next {
+            0.. => from = response.next,
+            _ if is_received => return Ok(()),
+            _ => return Err(denied(ids, &format!("the {kind} '{name}', which none of them takes"))),
+        }
+    }
+    Err(denied(ids, "what any of so many processes may take"))
+}

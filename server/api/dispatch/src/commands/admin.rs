@@ -1,0 +1,54 @@
+//! Commands for topics and the engine's clock.
+
+use tidemill_cluster::{Policy, Topic};
+use tidemill_record::value::{ClockValue, TopicValue};
+use tidemill_record::{ClockIntent, TopicIntent, ValueType};
+
+use super::{Command, Header, Scratch, check_name, put_value};
+use crate::ApiError;
+use crate::route::Route;
+
+/// The catalog assigns the topic's partitions.
+#[derive(Debug)]
+pub struct CreateTopic(pub Topic);
+
+impl Command for CreateTopic {
+    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
+        let Self(topic) = self;
+        check_name("name", &topic.name)?;
+        check_name("tenant", &topic.tenant)?;
+        let value = TopicValue {
+            name: &topic.name,
+            partition_count: i32::try_from(topic.partition_count).unwrap_or(i32::MAX),
+            replication_factor: i32::try_from(topic.replication_factor).unwrap_or(i32::MAX),
+            tenant_id: &topic.tenant,
+            placement: topic.placement.map_or("", Policy::name),
+            ..TopicValue::default()
+        };
+        put_value(&value, &mut scratch.value);
+        Ok(Header::without_key(ValueType::Topic, TopicIntent::Create, Route::Catalog))
+    }
+}
+
+/// Changes the clock of all partitions of a topic. Times are in milliseconds.
+#[derive(Debug)]
+pub enum SetClock {
+    /// Stops the clock at this time.
+    Pin(i64),
+    /// Advances the clock. It keeps running unless it is pinned.
+    Add(i64),
+    /// Returns to the system time.
+    Reset,
+}
+
+impl Command for SetClock {
+    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
+        let (intent, time, added) = match self {
+            Self::Pin(time) => (ClockIntent::Pin, *time, 0),
+            Self::Add(added) => (ClockIntent::Pin, 0, *added),
+            Self::Reset => (ClockIntent::Reset, 0, 0),
+        };
+        put_value(&ClockValue { time, added, ..ClockValue::default() }, &mut scratch.value);
+        Ok(Header::without_key(ValueType::Clock, intent, Route::Deployment))
+    }
+}

@@ -1,0 +1,199 @@
+//! Commands for process instances, their variables and their incidents.
+
+use tidemill_record::value::{
+    IncidentValue, ProcessInstanceCreationValue, ProcessInstanceValue, StartInstruction,
+    VariableDocumentValue,
+};
+use tidemill_record::{
+    Document, IncidentIntent, ListBuffer, ProcessInstanceCreationIntent, ProcessInstanceIntent, ValueType,
+    VariableDocumentIntent, VariableDocumentUpdateSemantic,
+};
+
+use super::{Command, Header, Lane, Scratch, Subject, check_name, push_all, put_value};
+use crate::error::{ApiError, excerpt, invalid};
+use crate::route::Route;
+use crate::tenant::{Tenants, check_tenant};
+use crate::variables::read_document;
+
+// These limits are Camunda's.
+const TAG_COUNT_MAX: usize = 10;
+const TAG_CHARACTERS_MAX: usize = 100;
+const BUSINESS_ID_CHARACTERS_MAX: usize = 256;
+
+#[derive(Clone, Debug, Default)]
+pub struct AwaitResult {
+    /// In ms; the gateway's default unless it is positive.
+    pub request_timeout: i64,
+    pub fetch_variables: Vec<String>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct CreateProcessInstance {
+    pub process_definition_key: i64,
+    pub bpmn_process_id: String,
+    /// -1 for the latest.
+    pub version: i32,
+    pub variables: String,
+    /// The ids of the elements at which the instance starts.
+    pub start_instructions: Vec<String>,
+    pub tenant_id: String,
+    pub operation_reference: Option<u64>,
+    pub tags: Vec<String>,
+    pub business_id: String,
+    /// If set, the response is the instance's result and comes when it has ended.
+    pub await_result: Option<AwaitResult>,
+}
+
+impl Command for CreateProcessInstance {
+    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
+        let (name, intent) = match self.await_result {
+            None => ("CreateProcessInstance", ProcessInstanceCreationIntent::Create),
+            Some(_) => {
+                ("CreateProcessInstanceWithResult", ProcessInstanceCreationIntent::CreateWithAwaitingResult)
+            }
+        };
+        check_tenant(name, &self.tenant_id, &scratch.tenant)?;
+        check_name("bpmnProcessId", &self.bpmn_process_id)?;
+        check_labels(&self.tags, &self.business_id)?;
+        let mut tags = ListBuffer::default();
+        push_all(&mut tags, &self.tags);
+        read_document(&self.variables, &mut scratch.document)?;
+        for element_id in &self.start_instructions {
+            check_name("elementId", element_id)?;
+            scratch.list.push(&StartInstruction { element_id });
+        }
+        push_all(&mut scratch.other_list, self.await_result.as_ref().map_or(&[], |it| &it.fetch_variables));
+        let value = ProcessInstanceCreationValue {
+            bpmn_process_id: &self.bpmn_process_id,
+            version: self.version,
+            process_definition_key: self.process_definition_key,
+            variables: Document(&scratch.document),
+            start_instructions: scratch.list.as_list(),
+            fetch_variables: scratch.other_list.as_list(),
+            tags: tags.as_list(),
+            business_id: &self.business_id,
+            ..Default::default()
+        };
+        put_value(&value, &mut scratch.value);
+        let header = Header::without_key(ValueType::ProcessInstanceCreation, intent, Route::Anywhere);
+        Ok(header.with_reference(self.operation_reference))
+    }
+
+    fn tenants(&self) -> Tenants<'_> {
+        Tenants::One(&self.tenant_id)
+    }
+
+    fn subject(&self) -> Option<Subject<'_>> {
+        Subject::definition(&self.bpmn_process_id, self.process_definition_key)
+    }
+
+    fn topic_key(&self) -> i64 {
+        self.process_definition_key
+    }
+
+    fn timeout_ms(&self) -> Option<u64> {
+        u64::try_from(self.await_result.as_ref()?.request_timeout).ok().filter(|timeout_ms| *timeout_ms > 0)
+    }
+}
+
+fn check_labels(tags: &[String], business_id: &str) -> Result<(), ApiError> {
+    let is_tag = |tag: &&String| {
+        let is_inner = |letter: char| letter.is_ascii_alphanumeric() || "_-:.".contains(letter);
+        tag.starts_with(|first: char| first.is_ascii_alphabetic())
+            && tag.len() <= TAG_CHARACTERS_MAX
+            && tag.chars().all(is_inner)
+    };
+    if let Some(tag) = tags.iter().find(|tag| !is_tag(tag)) {
+        let shown = excerpt(tag);
+        return Err(invalid(format!(
+            "The provided tag '{shown}' in tags is not valid. Tags begin with a letter, followed by letters, digits, \
+             underscores, minuses, colons, or periods; they have at most {TAG_CHARACTERS_MAX} characters."
+        )));
+    }
+    if tags.len() > TAG_COUNT_MAX {
+        let count = tags.len();
+        return Err(invalid(format!(
+            "The value for tags is '{count}' tags but must be at most {TAG_COUNT_MAX}."
+        )));
+    }
+    let length = business_id.chars().count();
+    if length > BUSINESS_ID_CHARACTERS_MAX {
+        return Err(invalid(format!(
+            "The value for businessId has {length} characters but must have at most {BUSINESS_ID_CHARACTERS_MAX}."
+        )));
+    }
+    Ok(())
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct CancelProcessInstance {
+    pub process_instance_key: i64,
+    pub operation_reference: Option<u64>,
+}
+
+impl Command for CancelProcessInstance {
+    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
+        put_value(&ProcessInstanceValue::default(), &mut scratch.value);
+        let key = self.process_instance_key;
+        let intent = ProcessInstanceIntent::Cancel;
+        let header = Header::for_key(ValueType::ProcessInstance, intent, key, Lane::Reserved);
+        Ok(header.with_reference(self.operation_reference))
+    }
+
+    fn subject(&self) -> Option<Subject<'_>> {
+        Subject::key(self.process_instance_key)
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct SetVariables {
+    pub element_instance_key: i64,
+    pub variables: String,
+    pub local: bool,
+    pub operation_reference: Option<u64>,
+}
+
+impl Command for SetVariables {
+    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
+        read_document(&self.variables, &mut scratch.document)?;
+        let update_semantics = if self.local {
+            VariableDocumentUpdateSemantic::Local
+        } else {
+            VariableDocumentUpdateSemantic::Propagate
+        };
+        let value = VariableDocumentValue {
+            scope_key: self.element_instance_key,
+            update_semantics,
+            variables: Document(&scratch.document),
+            ..Default::default()
+        };
+        put_value(&value, &mut scratch.value);
+        // The record of this command has no key; the scope only routes it.
+        let route = Route::Key(self.element_instance_key);
+        let header = Header::without_key(ValueType::VariableDocument, VariableDocumentIntent::Update, route);
+        Ok(header.with_reference(self.operation_reference))
+    }
+
+    fn subject(&self) -> Option<Subject<'_>> {
+        Subject::key(self.element_instance_key)
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct ResolveIncident {
+    pub incident_key: i64,
+    pub operation_reference: Option<u64>,
+}
+
+impl Command for ResolveIncident {
+    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
+        put_value(&IncidentValue::default(), &mut scratch.value);
+        let key = self.incident_key;
+        let header = Header::for_key(ValueType::Incident, IncidentIntent::Resolve, key, Lane::Normal);
+        Ok(header.with_reference(self.operation_reference))
+    }
+
+    fn subject(&self) -> Option<Subject<'_>> {
+        Subject::key(self.incident_key)
+    }
+}

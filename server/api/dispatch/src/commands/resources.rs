@@ -1,0 +1,108 @@
+//! Commands for deployed resources: deploying and deleting them, and evaluating decisions.
+
+use tidemill_record::value::{
+    DecisionEvaluationValue, DeploymentResource, DeploymentValue, ResourceDeletionValue,
+};
+use tidemill_record::{
+    DecisionEvaluationIntent, DeploymentIntent, Document, ResourceDeletionIntent, ValueType,
+};
+
+use super::{Command, Header, Lane, Scratch, Subject, check_name, put_value};
+use crate::ApiError;
+use crate::route::Route;
+use crate::tenant::{Tenants, check_tenant};
+use crate::variables::read_document;
+
+#[derive(Clone, Debug, Default)]
+pub struct DeployResource {
+    /// The name and content of each file.
+    pub resources: Vec<(String, Vec<u8>)>,
+    pub tenant_id: String,
+}
+
+impl Command for DeployResource {
+    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
+        check_tenant("DeployResource", &self.tenant_id, &scratch.tenant)?;
+        for (resource_name, resource) in &self.resources {
+            check_name("name", resource_name)?;
+            scratch.list.push(&DeploymentResource { resource_name, resource });
+        }
+        put_value(
+            &DeploymentValue { resources: scratch.list.as_list(), ..Default::default() },
+            &mut scratch.value,
+        );
+        Ok(Header::without_key(ValueType::Deployment, DeploymentIntent::Create, Route::Deployment))
+    }
+
+    fn tenants(&self) -> Tenants<'_> {
+        Tenants::One(&self.tenant_id)
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct DeleteResource {
+    pub resource_key: i64,
+    pub operation_reference: Option<u64>,
+}
+
+impl Command for DeleteResource {
+    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
+        let Self { resource_key, operation_reference } = *self;
+        put_value(&ResourceDeletionValue { resource_key, ..Default::default() }, &mut scratch.value);
+        // The partition that deployed the resource also deletes it.
+        let header = Header::for_key(
+            ValueType::ResourceDeletion,
+            ResourceDeletionIntent::Delete,
+            resource_key,
+            Lane::Normal,
+        );
+        Ok(header.with_reference(operation_reference))
+    }
+
+    fn topic_key(&self) -> i64 {
+        self.resource_key
+    }
+
+    fn deleted_resource(&self) -> Option<i64> {
+        Some(self.resource_key)
+    }
+}
+
+/// A failed evaluation is not an error: its event has the intent FAILED, and a reason instead of an output.
+#[derive(Clone, Debug, Default)]
+pub struct EvaluateDecision {
+    pub decision_key: i64,
+    pub decision_id: String,
+    pub variables: String,
+    pub tenant_id: String,
+}
+
+impl Command for EvaluateDecision {
+    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
+        check_tenant("EvaluateDecision", &self.tenant_id, &scratch.tenant)?;
+        check_name("decisionId", &self.decision_id)?;
+        read_document(&self.variables, &mut scratch.document)?;
+        let value = DecisionEvaluationValue {
+            decision_key: self.decision_key,
+            decision_id: &self.decision_id,
+            variables: Document(&scratch.document),
+            ..Default::default()
+        };
+        put_value(&value, &mut scratch.value);
+        // Every partition has every decision.
+        let intent = DecisionEvaluationIntent::Evaluate;
+        Ok(Header::without_key(ValueType::DecisionEvaluation, intent, Route::Anywhere))
+    }
+
+    fn tenants(&self) -> Tenants<'_> {
+        Tenants::One(&self.tenant_id)
+    }
+
+    fn subject(&self) -> Option<Subject<'_>> {
+        Subject::definition(&self.decision_id, self.decision_key)
+    }
+
+    fn topic_key(&self) -> i64 {
+        self.decision_key
+    }
+}

@@ -1,0 +1,93 @@
+//! Commands for user tasks.
+
+use tidemill_record::value::UserTaskValue;
+use tidemill_record::{Document, UserTaskIntent as Intent, ValueType};
+
+use super::{Command, Header, Lane, Scratch, Subject, put_value};
+use crate::ApiError;
+use crate::variables::read_document;
+
+#[derive(Debug, PartialEq)]
+pub enum UserTaskStep {
+    /// Completes the task with these variables.
+    Complete(String),
+    /// Assigns the task, even if it has an assignee. An empty name unassigns it.
+    Assign(String),
+    /// Assigns the task unless it has another assignee.
+    Claim(String),
+    Update(UserTaskChanges),
+}
+
+/// `None` leaves an attribute unchanged, and an empty value resets it.
+#[derive(Debug, Default, PartialEq)]
+pub struct UserTaskChanges {
+    pub candidate_groups: Option<Vec<String>>,
+    pub candidate_users: Option<Vec<String>>,
+    pub due_date: Option<String>,
+    pub follow_up_date: Option<String>,
+    pub priority: Option<i32>,
+}
+
+#[derive(Debug)]
+pub struct ChangeUserTask {
+    pub key: i64,
+    /// The client's name for the change; empty for the default.
+    pub action: String,
+    pub step: UserTaskStep,
+}
+
+impl Command for ChangeUserTask {
+    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
+        let key = self.key;
+        let value = UserTaskValue { user_task_key: key, action: &self.action, ..UserTaskValue::default() };
+        let (intent, lane) = match &self.step {
+            UserTaskStep::Complete(variables) => {
+                read_document(variables, &mut scratch.document)?;
+                let value = UserTaskValue { variables: Document(&scratch.document), ..value };
+                put_value(&value, &mut scratch.value);
+                (Intent::Complete, Lane::Reserved)
+            }
+            UserTaskStep::Assign(assignee) => {
+                put_value(&UserTaskValue { assignee, ..value }, &mut scratch.value);
+                (Intent::Assign, Lane::Normal)
+            }
+            UserTaskStep::Claim(assignee) => {
+                put_value(&UserTaskValue { assignee, ..value }, &mut scratch.value);
+                (Intent::Claim, Lane::Normal)
+            }
+            UserTaskStep::Update(changes) => {
+                put_changes(value, changes, scratch);
+                (Intent::Update, Lane::Normal)
+            }
+        };
+        Ok(Header::for_key(ValueType::UserTask, intent, key, lane))
+    }
+
+    fn subject(&self) -> Option<Subject<'_>> {
+        Subject::key(self.key)
+    }
+}
+
+fn put_changes(value: UserTaskValue<'_>, changes: &UserTaskChanges, scratch: &mut Scratch) {
+    let mut changed = tidemill_record::ListBuffer::default();
+    let names = [
+        ("candidateGroupsList", changes.candidate_groups.is_some()),
+        ("candidateUsersList", changes.candidate_users.is_some()),
+        ("dueDate", changes.due_date.is_some()),
+        ("followUpDate", changes.follow_up_date.is_some()),
+        ("priority", changes.priority.is_some()),
+    ];
+    names.iter().filter(|(_, is_changed)| *is_changed).for_each(|(name, _)| changed.push(name));
+    changes.candidate_groups.iter().flatten().for_each(|name| scratch.list.push(&name.as_str()));
+    changes.candidate_users.iter().flatten().for_each(|name| scratch.other_list.push(&name.as_str()));
+    let value = UserTaskValue {
+        changed_attributes: changed.as_list(),
+        candidate_groups: scratch.list.as_list(),
+        candidate_users: scratch.other_list.as_list(),
+        due_date: changes.due_date.as_deref().unwrap_or_default(),
+        follow_up_date: changes.follow_up_date.as_deref().unwrap_or_default(),
+        priority: changes.priority.unwrap_or(value.priority),
+        ..value
+    };
+    put_value(&value, &mut scratch.value);
+}

@@ -1,0 +1,78 @@
+//! Everything about a request apart from its body: the caller, and the options in its headers.
+
+use http::HeaderMap;
+use tidemill_auth::Principal;
+
+use crate::error::{ApiError, invalid};
+
+/// The header, or gRPC metadata, that names the topic.
+pub const TOPIC_HEADER: &str = "tidemill-topic";
+/// The header whose value places new instances, if the topic's policy is by key.
+pub const PLACEMENT_HEADER: &str = "tidemill-placement-key";
+/// The header, of any value, with which an interactive client requests [`hints`](crate::hints).
+pub const HINTS_HEADER: &str = "tidemill-hints";
+
+const VALUE_BYTES_MAX: usize = 1024;
+
+/// The caller and the options of a request.
+#[derive(Clone, Debug)]
+pub struct RequestContext {
+    /// The caller.
+    pub principal: Principal,
+    /// The options.
+    pub options: CallOptions,
+}
+
+impl RequestContext {
+    /// A request without options, with authentication disabled.
+    pub(crate) fn unrestricted() -> Self {
+        Self { principal: Principal::unrestricted(), options: CallOptions::default() }
+    }
+}
+
+/// The options in a request's headers.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CallOptions {
+    /// The topic.
+    pub topic: Option<String>,
+    /// Instances with the same key go to the same partition.
+    pub placement_key: Option<String>,
+    /// Whether the client wants hints.
+    pub hints: bool,
+}
+
+impl CallOptions {
+    /// Parses the options.
+    ///
+    /// # Errors
+    /// INVALID_ARGUMENT for a value that is too long or not ASCII.
+    pub fn parse(headers: &HeaderMap) -> Result<Self, ApiError> {
+        let read = |name: &str| match headers.get(name).map(|value| value.to_str()) {
+            None => Ok(None),
+            Some(Ok(text)) if text.len() <= VALUE_BYTES_MAX => Ok(Some(text.to_owned())),
+            Some(Ok(text)) => Err(invalid(format!(
+                "The metadata '{name}' has {} bytes; at most {VALUE_BYTES_MAX} are allowed",
+                text.len()
+            ))),
+            Some(Err(_)) => Err(invalid(format!("The metadata '{name}' should be printable ASCII"))),
+        };
+        let hints = headers.contains_key(HINTS_HEADER);
+        Ok(Self { topic: read(TOPIC_HEADER)?, placement_key: read(PLACEMENT_HEADER)?, hints })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn headers_are_parsed_and_bounded() {
+        let mut headers = HeaderMap::new();
+        assert_eq!(CallOptions::parse(&headers).unwrap(), CallOptions::default());
+        headers.insert(TOPIC_HEADER, "orders".parse().unwrap());
+        assert_eq!(CallOptions::parse(&headers).unwrap().topic.as_deref(), Some("orders"));
+        headers.insert(PLACEMENT_HEADER, "k".repeat(1025).parse().unwrap());
+        let error = CallOptions::parse(&headers).unwrap_err();
+        assert!(error.message.starts_with("The metadata 'tidemill-placement-key' has 1025"), "{error}");
+    }
+}

@@ -1,0 +1,89 @@
+//! Hints for interactive clients that request them: a name may be misspelt, or an instance is still running after its
+//! request timed out. Hints are best effort, so errors only suppress them.
+
+use serde::Deserialize;
+use tidemill_auth::Principal;
+use tidemill_core::ids::PartitionId;
+use tidemill_record::ListBuffer;
+use tidemill_record::frame::QueryFrame;
+
+use crate::authorization::PAGE_COUNT_MAX;
+use crate::call::call_attempt;
+use crate::commands::{ActivateJobs, Command, CreateProcessInstance, PublishMessage};
+use crate::requests::Attempt;
+use crate::route::{correlation_hash, partition_of_hash};
+use crate::{ApiError, ErrorCode, Event, RequestContext, query, topics};
+
+/// Whether no instance waits for a message and no process starts with it. Call this before publishing the message.
+pub async fn is_message_unknown(message: &PublishMessage, context: &RequestContext) -> bool {
+    let Ok(topic) = topics::choose(context, message.tenants(), 0) else { return false };
+    let index = partition_of_hash(correlation_hash(&message.correlation_key), topic.partition_count) - 1;
+    let partition =
+        topic.partitions().nth(index as usize).expect("the hash selects one of the topic's partitions");
+    is_known(&context.principal, partition, "message", &[&message.name, &message.correlation_key]).await
+        == Some(false)
+}
+
+/// Whether no process has jobs of the requested type.
+pub async fn is_job_type_unknown(request: &ActivateJobs, context: &RequestContext) -> bool {
+    let Ok(topic) = topics::choose(context, request.tenants(), 0) else { return false };
+    context.principal.allowed_ids().is_none()
+        && is_known(&context.principal, topic.first(), "job-type", &[&request.job_type]).await == Some(false)
+}
+
+async fn is_known(
+    principal: &Principal,
+    partition: PartitionId,
+    question: &str,
+    names: &[&str],
+) -> Option<bool> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Known {
+        #[serde(alias = "isAwaited")]
+        is_known: bool,
+    }
+    let mut texts = ListBuffer::default();
+    names.iter().for_each(|name| texts.push(name));
+    let mut from = -1;
+    for _ in 0..PAGE_COUNT_MAX {
+        let frame = QueryFrame { question, from, texts: texts.as_list(), ..QueryFrame::default() };
+        let response = query(principal, partition, frame).await.ok()?;
+        let Known { is_known } = response.parse().ok()??;
+        if is_known || response.next < 0 {
+            return Some(is_known);
+        }
+        from = response.next;
+    }
+    None
+}
+
+/// Creates an instance and awaits its result.
+///
+/// # Errors
+/// As for [`call`](crate::call). After a timeout, the error has the key of the instance that is still running.
+pub async fn await_result(
+    command: CreateProcessInstance,
+    context: &RequestContext,
+) -> Result<Event, ApiError> {
+    let mut attempt = Attempt::default();
+    match call_attempt(command, context, &mut attempt).await {
+        Err(error) if context.options.hints && error.code == ErrorCode::DeadlineExceeded => {
+            Err(ApiError { instance_key: running_instance(&context.principal, &attempt).await, ..error })
+        }
+        result => result,
+    }
+}
+
+async fn running_instance(principal: &Principal, attempt: &Attempt) -> Option<i64> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Awaited {
+        process_instance_key: i64,
+    }
+    let (partition, request_id) = attempt.last_sent?;
+    let frame = QueryFrame { question: "awaited", key: request_id, ..QueryFrame::default() };
+    let awaited: Awaited =
+        query(principal, PartitionId::new(partition)?, frame).await.ok()?.parse().ok()??;
+    Some(awaited.process_instance_key)
+}

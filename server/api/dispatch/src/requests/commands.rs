@@ -1,0 +1,285 @@
+//! Sends commands and queries to partitions, and yields undelivered jobs.
+
+use std::task::{Context, Poll};
+
+use tidemill_auth::Principal;
+use tidemill_core::ids::PartitionId;
+use tidemill_core::level::Level;
+use tidemill_record::frame::{CommandFrame, FrameKind, QueryFrame, encoded};
+use tidemill_record::value::JobValue;
+use tidemill_record::{DEFAULT_TENANT, JobIntent, ValueType, level_of_value, partition_of_key};
+
+use super::open_requests::{OpenRequest, Outcome};
+use super::shard_link::{RESERVED, SendError};
+use super::{Attempt, JobFilter, PendingRequests, Refusal, Reply};
+use crate::commands::{ActivateJobs, Command, Header, Lane, put_value};
+use crate::route::{CATALOG_PARTITION, Route, partition_of_hash};
+use crate::{ApiError, CallOptions, RequestContext, error};
+
+impl PendingRequests {
+    /// Sends a request to a partition. Returns the request id to poll.
+    ///
+    /// # Errors
+    /// The request was not sent.
+    pub(crate) fn send(
+        &mut self,
+        command: &(impl Command + ?Sized),
+        context: &RequestContext,
+        attempt: &mut Attempt,
+        now_ms: u64,
+    ) -> Result<i64, ApiError> {
+        if self.draining {
+            return Err(error::shutting_down());
+        }
+        let topic = match attempt.topic {
+            Some(topic) => topic,
+            None => self.choose(context, command.tenants(), command.topic_key())?,
+        };
+        attempt.topic = Some(topic);
+        self.clear_scratch(topic);
+        let header = command.encode(&mut self.scratch)?;
+        self.check_level(&header)?;
+        let timeout_ms = command.timeout_ms().unwrap_or(self.config.request_timeout_ms);
+        attempt.is_pinned |= header.route != Route::Anywhere;
+        attempt.candidate_count = self.topic(topic).partitions.len();
+        loop {
+            let partition_id = self.target(&header, topic, &context.options, attempt)?;
+            // The catalog has no tenant. A caller that gets here may create topics.
+            if header.route != Route::Catalog {
+                let tenant = self.topics.tenant_of(partition_id);
+                let key = if let Route::Key(key) = header.route { Some(key) } else { None };
+                if !context.principal.may_act_for(tenant) {
+                    // The error must not reveal whether another tenant's key exists.
+                    let key = key.or(Some(command.topic_key()).filter(|key| *key != 0));
+                    return Err(key.map_or_else(|| error::foreign_tenant(tenant), error::unknown_key));
+                }
+                context.principal.audit(|target| {
+                    target.key = key.unwrap_or(target.key);
+                    if tenant.is_empty() { DEFAULT_TENANT } else { tenant }.clone_into(&mut target.tenant);
+                });
+            }
+            match self.submit(&header, partition_id, timeout_ms, now_ms) {
+                Ok(id) => {
+                    attempt.last_sent = Some((partition_id, id));
+                    return Ok(id);
+                }
+                // This thread's queue is full, so an immediate retry would not help.
+                Err(error) => attempt.refused(Refusal { error, transient: false })?,
+            }
+        }
+    }
+
+    /// Refuses a command that the leader of its partition may not understand, because it may run an earlier release.
+    fn check_level(&self, header: &Header) -> Result<(), ApiError> {
+        let agreed = self.config.topics.level();
+        if agreed < Level::LATEST && level_of_value(header.value_type, &self.scratch.value) > agreed {
+            return Err(error::upgrade_unfinished());
+        }
+        Ok(())
+    }
+
+    /// Resets the scratch buffers for a topic.
+    fn clear_scratch(&mut self, topic: usize) {
+        self.scratch.clear();
+        self.scratch.tenant.push_str(&self.topics.list[topic].topic.tenant);
+    }
+
+    fn target(
+        &mut self,
+        header: &Header,
+        topic: usize,
+        options: &CallOptions,
+        attempt: &mut Attempt,
+    ) -> Result<u32, ApiError> {
+        let known = self.topic(topic);
+        let (first, count) = (known.topic.first_partition, known.partitions.len());
+        let wanted = match header.route {
+            Route::Key(key) => {
+                let partition_id = partition_of_key(key);
+                let is_elsewhere = u32::try_from(partition_id).is_ok_and(|id| !known.topic.contains(id));
+                // A key identifies its partition, but must belong to the topic if the request names one.
+                if is_elsewhere && options.topic.is_some() {
+                    return Err(error::key_of_other_topic(key, &known.topic.name));
+                }
+                partition_id
+            }
+            Route::Deployment => i64::from(first),
+            Route::Catalog => i64::from(CATALOG_PARTITION),
+            Route::Correlation(hash) => {
+                i64::from(first - 1 + partition_of_hash(hash, known.topic.partition_count))
+            }
+            Route::Anywhere if count == 0 => i64::from(first),
+            Route::Anywhere => {
+                let start = match attempt.start {
+                    Some(start) => start,
+                    None => {
+                        let is_creation = header.value_type == ValueType::ProcessInstanceCreation;
+                        let key = options.placement_key.as_deref();
+                        let (start, is_only) = self.start_index(topic, is_creation, key);
+                        attempt.is_pinned = is_only;
+                        start
+                    }
+                };
+                attempt.start = Some(start);
+                i64::from(self.topic(topic).partitions[(start + attempt.refusals.len()) % count])
+            }
+        };
+        let known = usize::try_from(wanted).ok().and_then(|index| *self.link_of.get(index)?);
+        known.map(|_| wanted as u32).ok_or_else(|| error::unknown_partition(wanted))
+    }
+
+    /// Sends the command encoded in `scratch` and registers the open request.
+    fn submit(
+        &mut self,
+        header: &Header,
+        partition_id: u32,
+        timeout_ms: u64,
+        now_ms: u64,
+    ) -> Result<i64, ApiError> {
+        let link = self.link_of[partition_id as usize].expect("the partition was looked up");
+        let id = self.register(header.lane, partition_id, link, timeout_ms, now_ms)?;
+        let frame = CommandFrame {
+            request_id: id,
+            partition_id: partition_id as i32,
+            value_type: header.value_type,
+            intent: i32::from(header.intent.0),
+            key: header.key,
+            operation_reference: header.operation_reference,
+            value: &self.scratch.value,
+            sent_ns: self.now_ns as i64,
+        };
+        let sent = self.links[link].send(FrameKind::Command, &frame, frame.value.len(), (header.lane, id));
+        sent.map_err(|error| self.not_sent(id, error, partition_id))?;
+        self.metrics.requests.increment();
+        Ok(id)
+    }
+
+    fn register(
+        &mut self,
+        lane: Lane,
+        partition_id: u32,
+        link: usize,
+        timeout_ms: u64,
+        now_ms: u64,
+    ) -> Result<i64, ApiError> {
+        if !self.open.has_capacity(lane, self.config.open_request_count_max) {
+            self.metrics.refusals.increment();
+            return Err(error::exhausted("Too many requests are waiting for an answer; try again later"));
+        }
+        if lane == Lane::Normal && self.is_topic_full(partition_id) {
+            self.metrics.refusals.increment();
+            let text = "Too many requests of the topic are waiting for an answer; try again later";
+            return Err(error::exhausted(text));
+        }
+        let deadline_ms = now_ms.saturating_add(timeout_ms);
+        let open = OpenRequest { deadline_ms, timeout_ms, partition_id, link, outcome: None, waker: None };
+        let id = self.open.insert(open);
+        self.note_deadline(deadline_ms);
+        Ok(id)
+    }
+
+    #[cold]
+    fn not_sent(&mut self, id: i64, error: SendError, partition_id: u32) -> ApiError {
+        self.open.remove(id);
+        self.metrics.refusals.increment();
+        match error {
+            SendError::Full => error::exhausted(format!(
+                "Expected to handle the request, but partition {partition_id} is overloaded; try again later"
+            )),
+            // A value can be larger in MessagePack than in JSON.
+            SendError::TooLarge => {
+                error::invalid("The command is larger than partitions take; send less at a time")
+            }
+            SendError::Closed => error::shard_ended(partition_id),
+        }
+    }
+
+    /// Requests jobs from one partition.
+    pub(crate) fn request_jobs(
+        &mut self,
+        request: &ActivateJobs,
+        filter: &JobFilter,
+        partition_id: u32,
+        now_ms: u64,
+    ) -> Result<i64, ApiError> {
+        self.clear_scratch(self.topic_of(partition_id));
+        for pattern in filter.process_ids.iter().flat_map(|patterns| patterns.iter()) {
+            self.scratch.process_ids.push(&pattern.as_str());
+        }
+        // Release 0.1 always starts at the first job.
+        if self.config.topics.level() >= Level::RELEASE_0_2 {
+            self.scratch.from_key = filter.from_key;
+        }
+        let header = request.encode(&mut self.scratch)?;
+        self.check_level(&header)?;
+        let timeout_ms = self.config.request_timeout_ms;
+        self.submit(&header, partition_id, timeout_ms, now_ms)
+    }
+
+    /// Queries a partition's state.
+    ///
+    /// # Errors
+    /// The query was not sent.
+    pub(crate) fn query(
+        &mut self,
+        principal: &Principal,
+        partition: PartitionId,
+        query: &QueryFrame<'_>,
+        now_ms: u64,
+    ) -> Result<i64, ApiError> {
+        if self.draining {
+            return Err(error::shutting_down());
+        }
+        self.refresh_topics();
+        let (partition_id, timeout_ms) = (partition.get(), self.config.request_timeout_ms);
+        let link = self.link_of.get(partition_id as usize).copied().flatten();
+        let link = link.filter(|_| principal.may_act_for(self.topics.tenant_of(partition_id)));
+        let link = link.ok_or_else(|| error::unknown_partition(partition_id.into()))?;
+        let id = self.register(Lane::Normal, partition_id, link, timeout_ms, now_ms)?;
+        let frame = QueryFrame { request_id: id, partition_id: partition_id as i32, ..*query };
+        let sent = self.links[link].send(FrameKind::Query, &frame, encoded(&frame).len(), (Lane::Normal, id));
+        sent.map_err(|error| self.not_sent(id, error, partition_id))?;
+        Ok(id)
+    }
+
+    /// Polls for the outcome of a request.
+    pub(crate) fn poll_outcome(&mut self, id: i64, context: &mut Context<'_>) -> Poll<Outcome> {
+        self.open.poll(id, context)
+    }
+
+    /// Abandons a request whose client disconnected.
+    pub(crate) fn abandon(&mut self, id: i64) {
+        let Some(open) = self.open.remove(id) else { return };
+        if let Some(Ok(Reply::Event(event))) = open.outcome {
+            self.yield_jobs(&event.job_keys());
+        }
+    }
+
+    /// Yields undelivered jobs, so that other workers get them before they time out.
+    pub(crate) fn yield_jobs(&mut self, keys: &[i64]) {
+        for key in keys {
+            let partition_id = partition_of_key(*key);
+            let known = usize::try_from(partition_id).ok().and_then(|index| *self.link_of.get(index)?);
+            let Some(link) = known else { continue };
+            self.scratch.clear();
+            put_value(&JobValue::default(), &mut self.scratch.value);
+            let frame = CommandFrame {
+                partition_id: partition_id as i32,
+                value_type: ValueType::Job,
+                intent: JobIntent::Yield as i32,
+                key: *key,
+                value: &self.scratch.value,
+                ..Default::default()
+            };
+            let payload_bytes = frame.value.len();
+            self.metrics.yields.increment();
+            if let Err(error) = self.links[link].send(FrameKind::Command, &frame, payload_bytes, RESERVED) {
+                tracing::warn!(
+                    job_key = key,
+                    ?error,
+                    "an undelivered job cannot be given back; it will time out"
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! Handles frames from the shards.
+
+use tidemill_record::frame::{
+    AnswerFrame, FrameKind, JobsAvailableFrame, PushFrame, QueryAnswerFrame, RefusalFrame,
+};
+use tidemill_record::value::{JobValue, Value};
+use tidemill_record::{RejectionType, partition_of_key};
+
+use super::{Failure, Outcome, PendingRequests, PushedJob, Refusal, Reply};
+use crate::{ApiError, ErrorCode, Event, QueryResponse, error};
+
+impl PendingRequests {
+    pub(crate) fn receive(&mut self, shard: usize, kind: u32, bytes: &[u8], now_ms: u64) {
+        let read = match FrameKind::from_tag(kind) {
+            Some(FrameKind::Answer) => AnswerFrame::take(bytes).map(|frame| self.on_response(&frame)),
+            Some(FrameKind::Refusal) => RefusalFrame::take(bytes).map(|frame| self.on_refusal(&frame)),
+            Some(FrameKind::Push) => PushFrame::take(bytes).map(|frame| self.on_push(shard, &frame, now_ms)),
+            Some(FrameKind::JobsAvailable) => JobsAvailableFrame::take(bytes).map(|frame| {
+                let topic = self.topic_of(u32::try_from(frame.partition_id).unwrap_or(0));
+                self.job_waiters.notice(topic, frame.job_type);
+            }),
+            Some(FrameKind::QueryAnswer) => {
+                QueryAnswerFrame::take(bytes).map(|frame| self.on_query_response(&frame))
+            }
+            _ => {
+                tracing::error!(shard, kind, "a shard sent a frame that is none of its own");
+                Ok(())
+            }
+        };
+        if let Err(error) = read {
+            tracing::error!(shard, kind, %error, "a shard sent a frame that cannot be read");
+        }
+    }
+
+    fn on_response(&mut self, answer: &AnswerFrame<'_>) {
+        let request_id = answer.request_id;
+        if answer.rejection_type != RejectionType::NullVal {
+            return self.finish(request_id, Err(Failure::Failed(error::rejection(answer))));
+        }
+        let mut event = Event::from(answer);
+        let Some(open) = self.open.slab.get_mut(request_id).filter(|open| open.outcome.is_none()) else {
+            self.metrics.unclaimed.increment();
+            return self.yield_jobs(&event.job_keys());
+        };
+        event.tenant.push_str(self.topics.tenant_of(open.partition_id));
+        open.finish(Ok(Reply::Event(event)));
+    }
+
+    fn on_refusal(&mut self, refusal: &RefusalFrame<'_>) {
+        self.metrics.refusals.increment();
+        let code = ErrorCode::from_number(refusal.code);
+        let error = ApiError::new(code, refusal.message);
+        // After these codes, the command may be retried on another partition.
+        let failure = match code {
+            ErrorCode::ResourceExhausted | ErrorCode::Unavailable => {
+                Failure::Refused(Refusal { error, transient: refusal.transient })
+            }
+            _ => Failure::Failed(error),
+        };
+        self.finish(refusal.request_id, Err(failure));
+    }
+
+    fn on_query_response(&mut self, answer: &QueryAnswerFrame<'_>) {
+        let QueryAnswerFrame { found, json, next, .. } = *answer;
+        let reply = QueryResponse { found, json: json.to_owned(), next };
+        self.finish(answer.request_id, Ok(Reply::Query(reply)));
+    }
+
+    fn finish(&mut self, id: i64, outcome: Outcome) {
+        match self.open.slab.get_mut(id) {
+            Some(open) if open.outcome.is_none() => open.finish(outcome),
+            _ => self.metrics.unclaimed.increment(),
+        }
+    }
+
+    fn on_push(&mut self, shard: usize, push: &PushFrame<'_>, now_ms: u64) {
+        self.metrics.pushes.increment();
+        let credit_max = self.streams.credit_max;
+        let partition = u32::try_from(partition_of_key(push.job_key)).unwrap_or(0);
+        let tenant = self.topics.tenant_of(partition);
+        let Some(stream) = self.streams.slab.get_mut(push.stream_id) else {
+            // The shard missed the close and would push the same job again.
+            self.send_close(push.stream_id, shard);
+            return self.yield_jobs(&[push.job_key]);
+        };
+        let job = JobValue::take(push.job).map(|job| {
+            let tenant_id = if tenant.is_empty() { job.tenant_id } else { tenant };
+            let mut message = Vec::with_capacity(push.job.len() + push.job.len() / 2 + 64);
+            (stream.encoder)(
+                push.job_key,
+                &JobValue { job_kind: push.job_kind, tenant_id, ..job },
+                &mut message,
+            );
+            PushedJob { key: push.job_key, message }
+        });
+        if !job.is_ok_and(|job| stream.push(shard, job, credit_max, now_ms)) {
+            return self.yield_jobs(&[push.job_key]);
+        }
+        let blocks_at_ms = stream.blocks_at_ms().expect("the stream has a job");
+        self.note_deadline(blocks_at_ms);
+    }
+
+    /// Fails the requests of a shard that exited. Their outcome is unknown.
+    pub(crate) fn shard_gone(&mut self, shard: usize) {
+        self.links[shard].close();
+        let lost = |open: &&mut super::OpenRequest| open.link == shard && open.outcome.is_none();
+        for open in self.open.slab.iter_mut().filter(lost) {
+            open.finish(Err(Failure::Failed(error::aborted(open.partition_id))));
+        }
+    }
+}

@@ -1,0 +1,230 @@
+//! A gateway thread's view of the topics and their partitions, and topic selection for requests.
+
+use std::sync::Arc;
+
+use tidemill_auth::Principal;
+use tidemill_cluster::{Policy, Topic, TopicDirectory};
+use tidemill_record::partition_of_key;
+
+use super::PendingRequests;
+use crate::RequestContext;
+use crate::error::{ApiError, foreign_tenant, invalid, unknown_topic};
+use crate::placement::{Placement, hash_of_variable};
+use crate::route::correlation_hash;
+use crate::tenant::{Tenants, is_default};
+
+/// A topic and this thread's state for it.
+#[derive(Debug)]
+pub(crate) struct KnownTopic {
+    pub(crate) topic: Topic,
+    /// Its reachable partitions, in order.
+    pub(crate) partitions: Vec<u32>,
+    pub(crate) placement: Placement,
+}
+
+/// Placement of new instances in topics without their own policy.
+#[derive(Debug, Clone, Default)]
+pub struct PlacementSettings {
+    /// The policy.
+    pub policy: Policy,
+    /// For placement by key: the variable to use if the client sends no key.
+    pub variable: Option<String>,
+}
+
+#[derive(Debug)]
+pub(crate) struct KnownTopics {
+    topic_directory: Arc<TopicDirectory>,
+    version: u64,
+    thread: usize,
+    pub(crate) list: Vec<KnownTopic>,
+    /// The index in `list` of each partition's topic.
+    of_partition: Vec<u16>,
+}
+
+impl KnownTopics {
+    /// Starts with the default topic and the linked partitions.
+    pub(crate) fn new(topic_directory: Arc<TopicDirectory>, reachable: Vec<u32>, thread: usize) -> Self {
+        let topic = topic_directory.topics()[0].clone();
+        let placement = Placement::starting_at(thread);
+        let default = KnownTopic { topic, partitions: reachable, placement };
+        Self { topic_directory, version: 0, thread, list: vec![default], of_partition: Vec::new() }
+    }
+
+    fn of_partition(&self, partition: u32) -> usize {
+        self.of_partition.get(partition as usize).map_or(0, |topic| usize::from(*topic))
+    }
+
+    /// The tenant of a partition's topic; empty if it has none.
+    pub(super) fn tenant_of(&self, partition: u32) -> &str {
+        &self.list[self.of_partition(partition)].topic.tenant
+    }
+
+    fn position(&self, is_it: impl Fn(&Topic) -> bool) -> Option<usize> {
+        self.list.iter().position(|known| is_it(&known.topic))
+    }
+}
+
+impl PendingRequests {
+    /// Loads new topics from the topic directory.
+    pub(crate) fn refresh_topics(&mut self) {
+        let version = self.topics.topic_directory.version();
+        if version == self.topics.version {
+            return;
+        }
+        self.topics.version = version;
+        let all = self.topics.topic_directory.topics();
+        for topic in &all[self.topics.list.len()..] {
+            let index = self.topics.list.len() as u16;
+            self.link_of.resize(self.link_of.len().max(topic.end() as usize), None);
+            self.topics.of_partition.resize(topic.end() as usize, 0);
+            assert_eq!(topic.shards.len(), topic.partition_count as usize, "each partition has its shard");
+            for (partition, shard) in (topic.first_partition..topic.end()).zip(&topic.shards) {
+                assert!(usize::from(*shard) < self.links.len(), "a shard that there is");
+                self.link_of[partition as usize] = Some(usize::from(*shard));
+                self.topics.of_partition[partition as usize] = index;
+            }
+            let partitions = (topic.first_partition..topic.end()).collect();
+            let placement = Placement::starting_at(self.topics.thread);
+            self.topics.list.push(KnownTopic { topic: topic.clone(), partitions, placement });
+        }
+    }
+
+    pub(crate) fn topic(&self, index: usize) -> &KnownTopic {
+        &self.topics.list[index]
+    }
+
+    /// All topics, after a refresh.
+    pub(crate) fn topics(&mut self) -> impl Iterator<Item = &Topic> {
+        self.refresh_topics();
+        self.topics.list.iter().map(|known| &known.topic)
+    }
+
+    /// See [`crate::topics::default_replication_factor`].
+    pub(crate) fn default_replication_factor(&mut self, name: &str) -> u32 {
+        let existing = self.topics().find(|topic| topic.name == name).map(|topic| topic.replication_factor);
+        existing.unwrap_or(self.topic(0).topic.replication_factor.clamp(1, self.topic_limits().0.max(1)))
+    }
+
+    /// The number of brokers and their partition capacity.
+    pub(crate) fn topic_limits(&self) -> (u32, u32) {
+        self.topics.topic_directory.limits()
+    }
+
+    /// The topic of a partition.
+    pub(crate) fn topic_of(&self, partition: u32) -> usize {
+        self.topics.of_partition(partition)
+    }
+
+    /// The topic of this name.
+    ///
+    /// # Errors
+    /// NOT_FOUND.
+    pub(crate) fn topic_named(&mut self, principal: &Principal, name: &str) -> Result<usize, ApiError> {
+        self.refresh_topics();
+        // Other tenants' topics count as missing.
+        let is_it = |topic: &Topic| topic.name == name && principal.may_act_for(&topic.tenant);
+        self.topics.position(is_it).ok_or_else(|| unknown_topic(name))
+    }
+
+    /// The topic of a request: the one in its options, else the tenant's, else that of its key (0 for none), else the
+    /// default.
+    ///
+    /// # Errors
+    /// NOT_FOUND for an unknown name, INVALID_ARGUMENT if the request names several topics.
+    pub(crate) fn choose(
+        &mut self,
+        context: &RequestContext,
+        tenants: Tenants<'_>,
+        key: i64,
+    ) -> Result<usize, ApiError> {
+        self.refresh_topics();
+        let named = context
+            .options
+            .topic
+            .as_deref()
+            .map(|name| self.topic_named(&context.principal, name))
+            .transpose()?;
+        let mut chosen = named;
+        for tenant in tenants.iter() {
+            if !context.principal.may_act_for(tenant) && (!is_default(tenant) || tenants.len() > 1) {
+                return Err(foreign_tenant(tenant));
+            }
+            let bound = match is_default(tenant) {
+                // A request that names a topic need not name its tenant.
+                true if named.is_some() || tenants.len() == 1 => continue,
+                true => 0,
+                // Tenants without a topic are refused with Zeebe's message.
+                false => match self.topics.position(|topic| topic.tenant == tenant) {
+                    Some(index) => index,
+                    None => continue,
+                },
+            };
+            if chosen.is_some_and(|other| other != bound) {
+                let text =
+                    "Expected to handle a request in one topic, but its topic and tenants name several";
+                return Err(invalid(text));
+            }
+            chosen = Some(bound);
+        }
+        if let Some(index) = chosen {
+            return Ok(index);
+        }
+        let partition = u32::try_from(partition_of_key(key)).unwrap_or(0);
+        Ok(if key > 0 { self.topic_of(partition) } else { 0 })
+    }
+
+    /// Like [`Self::choose`], and checks that the caller may use the topic.
+    pub(crate) fn choose_own(
+        &mut self,
+        context: &RequestContext,
+        tenants: Tenants<'_>,
+        key: i64,
+    ) -> Result<usize, ApiError> {
+        let index = self.choose(context, tenants, key)?;
+        let tenant = &self.topic(index).topic.tenant;
+        if context.principal.may_act_for(tenant) { Ok(index) } else { Err(foreign_tenant(tenant)) }
+    }
+
+    /// Whether a partition's topic has reached its share of open requests: half, if there are several topics.
+    pub(crate) fn is_topic_full(&self, partition: u32) -> bool {
+        if self.topics.list.len() < 2 {
+            return false;
+        }
+        let partitions = &self.topics.list[self.topic_of(partition)].partitions;
+        let open: usize = partitions.iter().map(|partition| self.open.count_at(*partition) as usize).sum();
+        open >= self.config.open_request_count_max / 2
+    }
+
+    /// The index of the first partition to try for a new instance, and whether it is the only one allowed.
+    pub(crate) fn start_index(
+        &mut self,
+        topic: usize,
+        is_creation: bool,
+        key: Option<&str>,
+    ) -> (usize, bool) {
+        let known = &mut self.topics.list[topic];
+        let policy = known.topic.placement.unwrap_or(self.config.placement.policy);
+        match policy {
+            _ if !is_creation => {}
+            Policy::RoundRobin => {}
+            Policy::LeastLoaded => {
+                let (topic_directory, open) = (&self.topics.topic_directory, &self.open);
+                let load = |partition: u32| {
+                    u64::from(topic_directory.load(partition)) + u64::from(open.count_at(partition))
+                };
+                return (known.placement.least_loaded(&known.partitions, load), false);
+            }
+            Policy::ByKey => {
+                let variable = self.config.placement.variable.as_deref();
+                let hash = key.map(correlation_hash);
+                let hash = hash
+                    .or_else(|| variable.and_then(|name| hash_of_variable(self.scratch.document(), name)));
+                if let Some(hash) = hash {
+                    let count = known.partitions.len() as i32;
+                    return ((hash % count).unsigned_abs() as usize, true);
+                }
+            }
+        }
+        (known.placement.next(known.partitions.len()), false)
+    }
+}

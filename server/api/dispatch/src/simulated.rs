@@ -1,0 +1,344 @@
+//! A gateway thread without a runtime, driven by the simulator. [`SimulatedGateway::turn`] replaces sockets and tasks, so
+//! the simulator runs the real request logic: routing, retries, long polls, job streams, timeouts and yields.
+//!
+//! Nothing here blocks or reads a clock. The order of calls and the supplied times determine the behavior.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+
+use tidemill_cluster::{Topic, TopicDirectory};
+use tidemill_core::ids::PartitionId;
+use tidemill_core::ring::Consumer;
+use tidemill_record::frame::QueryFrame;
+use tidemill_record::value::{JobValue, Value};
+use tokio::sync::Notify;
+
+use crate::commands::{ActivateJobs, Command};
+pub use crate::requests::Reply;
+use crate::requests::{
+    Attempt, Failure, JobFilter, LongPoll, PROBE_MS_DEFAULT, PendingRequests, RequestsConfig, Step,
+};
+use crate::{ApiError, GatewayMetrics, PlacementSettings, RequestContext, ShardLink};
+
+const NS_PER_MS: u64 = 1_000_000;
+
+/// Configuration of a [`SimulatedGateway`].
+#[derive(Debug, Clone)]
+pub struct SimulatedConfig {
+    /// The index of the gateway thread.
+    pub thread: usize,
+    /// Partitions of the cluster.
+    pub partition_count: u32,
+    /// The timeout of requests, ms.
+    pub request_timeout_ms: u64,
+    /// The timeout of polls that have none, ms.
+    pub long_poll_ms: u64,
+    /// The start time, on a clock that continues across restarts.
+    pub started_ms: u64,
+}
+
+/// Identifies a simulated call.
+pub type CallId = u64;
+
+/// A client's request.
+#[derive(Debug)]
+pub enum ClientCall {
+    /// A command with one response.
+    Command(Box<dyn Command>),
+    /// A long poll.
+    Activate(ActivateJobs),
+    /// A job stream.
+    Stream(ActivateJobs),
+    /// The name of a query, a key and a partition.
+    Query(&'static str, i64, PartitionId),
+}
+
+impl<C: Command> From<C> for ClientCall {
+    fn from(command: C) -> Self {
+        Self::Command(Box::new(command))
+    }
+}
+
+/// A job that a client received.
+#[derive(Debug)]
+#[allow(missing_docs, reason = "the names are those of the record")]
+pub struct ReceivedJob {
+    pub key: i64,
+    pub job_type: String,
+    pub retries: i32,
+}
+
+fn received((key, job): (i64, JobValue<'_>)) -> ReceivedJob {
+    ReceivedJob { key, job_type: job.job_type.to_owned(), retries: job.retries }
+}
+
+/// What a client receives.
+#[derive(Debug)]
+pub enum CallResult {
+    /// The response, which ends the call.
+    Reply(Reply),
+    /// Jobs of a poll or a stream; the call continues.
+    Jobs(Vec<ReceivedJob>),
+    /// The end of a poll.
+    End,
+    /// The error that ends the call.
+    Failed(ApiError),
+}
+
+enum Call {
+    Command { request: ClientCall, attempt: Attempt, id: i64 },
+    Poll { poll: LongPoll, state: PollState },
+    Stream(i64),
+}
+
+enum PollState {
+    Step,
+    Waiting(i64),
+    Parked(i64),
+}
+
+/// The gateway thread.
+pub struct SimulatedGateway {
+    requests: PendingRequests,
+    rings: Vec<Consumer>,
+    gone: Vec<bool>,
+    calls: BTreeMap<CallId, Call>,
+    next_call: CallId,
+    /// Something changed since the calls were last advanced.
+    is_dirty: bool,
+}
+
+impl SimulatedGateway {
+    /// A gateway thread with these rings.
+    pub fn new(config: &SimulatedConfig, links: Vec<ShardLink>) -> Self {
+        let requests_config = RequestsConfig {
+            thread: config.thread,
+            topics: Arc::new(TopicDirectory::new(Topic::default_one(config.partition_count, 1))),
+            placement: PlacementSettings::default(),
+            open_request_count_max: tidemill_core::limits::OPEN_REQUEST_COUNT_MAX,
+            request_timeout_ms: config.request_timeout_ms,
+            long_poll_ms: config.long_poll_ms,
+            probe_ms: PROBE_MS_DEFAULT,
+            address: "simulated:26500".to_owned(),
+        };
+        let mut rings = Vec::new();
+        let mut producers = Vec::new();
+        for link in links {
+            rings.push(link.consumer);
+            producers.push((link.producer, link.partitions));
+        }
+        let gone = vec![false; rings.len()];
+        let mut requests = PendingRequests::new(
+            requests_config,
+            producers,
+            Arc::new(Notify::new()),
+            GatewayMetrics::default(),
+        );
+        requests.set_start_time(config.started_ms);
+        Self { requests, rings, gone, calls: BTreeMap::new(), next_call: 0, is_dirty: false }
+    }
+
+    /// Starts a call. Later turns return its results.
+    ///
+    /// # Errors
+    /// The request was refused before it was sent.
+    pub fn start_call(&mut self, request: ClientCall, now_ns: u64) -> Result<CallId, ApiError> {
+        self.requests.set_now(now_ns);
+        let now_ms = now_ns / NS_PER_MS;
+        let call = match request {
+            ClientCall::Activate(request) => Call::Poll {
+                poll: LongPoll::new(request, JobFilter::default(), 0, &mut self.requests, now_ms),
+                state: PollState::Step,
+            },
+            ClientCall::Stream(request) => Call::Stream(self.requests.open_stream(
+                &request,
+                &RequestContext::unrestricted(),
+                |_, job, out| job.put(out),
+            )?),
+            request => {
+                let mut attempt = Attempt::default();
+                let id = send(&mut self.requests, &request, &mut attempt, now_ms)?;
+                Call::Command { request, attempt, id }
+            }
+        };
+        self.next_call += 1;
+        self.calls.insert(self.next_call, call);
+        self.is_dirty = true;
+        Ok(self.next_call)
+    }
+
+    /// Simulates a disconnect: ends the call and yields its undelivered jobs.
+    pub fn forget(&mut self, call: CallId) {
+        let Some(call) = self.calls.remove(&call) else { return };
+        match call {
+            Call::Command { id, .. } => self.requests.abandon(id),
+            Call::Poll { mut poll, state } => {
+                let parked = if let PollState::Parked(id) = state { Some(id) } else { None };
+                if let PollState::Waiting(id) = state {
+                    self.requests.abandon(id);
+                }
+                poll.close(&mut self.requests, parked);
+            }
+            Call::Stream(id) => self.requests.close_stream(id),
+        }
+        self.is_dirty = true;
+    }
+
+    /// The number of open calls.
+    pub fn call_count(&self) -> usize {
+        self.calls.len()
+    }
+
+    /// Whether [`Self::turn`] has work now.
+    pub fn has_work(&mut self) -> bool {
+        self.is_dirty || self.rings.iter_mut().any(|ring| !ring.is_empty())
+    }
+
+    /// The next deadline, in nanoseconds of the clock passed to [`Self::turn`].
+    pub fn next_deadline_ns(&self) -> Option<u64> {
+        let earliest_ms = self.requests.earliest_ms();
+        (earliest_ms != u64::MAX).then(|| earliest_ms.saturating_mul(NS_PER_MS))
+    }
+
+    /// Reads the rings, expires requests and advances every call.
+    pub fn turn(&mut self, now_ns: u64, results: &mut Vec<(CallId, CallResult)>) {
+        self.requests.set_now(now_ns);
+        let now_ms = now_ns / NS_PER_MS;
+        for shard in 0..self.rings.len() {
+            let closed = !self.gone[shard] && self.rings[shard].is_closed();
+            while let Some(frame) = self.rings[shard].read() {
+                self.requests.receive(shard, frame.kind(), &frame, now_ms);
+            }
+            if closed {
+                self.gone[shard] = true;
+                self.requests.shard_gone(shard);
+            }
+        }
+        self.requests.expire(now_ms);
+        self.is_dirty = false;
+        let mut over = Vec::new();
+        for (id, call) in &mut self.calls {
+            if advance(&mut self.requests, *id, call, now_ms, results) {
+                over.push(*id);
+            }
+        }
+        for id in over {
+            self.calls.remove(&id);
+        }
+        self.requests.flush();
+    }
+}
+
+/// Advances a call. Returns true if it has ended.
+fn advance(
+    requests: &mut PendingRequests,
+    call_id: CallId,
+    call: &mut Call,
+    now_ms: u64,
+    results: &mut Vec<(CallId, CallResult)>,
+) -> bool {
+    let mut context = Context::from_waker(Waker::noop());
+    match call {
+        Call::Command { request, attempt, id } => loop {
+            let Poll::Ready(outcome) = requests.poll_outcome(*id, &mut context) else { return false };
+            let failed = match outcome {
+                Ok(reply) => {
+                    results.push((call_id, CallResult::Reply(reply)));
+                    return true;
+                }
+                Err(Failure::Failed(error)) => Err(error),
+                Err(Failure::Refused(refusal)) => attempt.refused(refusal),
+            };
+            match failed.and_then(|()| send(requests, request, attempt, now_ms)) {
+                Ok(next) => *id = next,
+                Err(error) => {
+                    results.push((call_id, CallResult::Failed(error)));
+                    return true;
+                }
+            }
+        },
+        Call::Poll { poll, state } => {
+            let end = advance_poll(requests, call_id, poll, state, now_ms, results);
+            if let Some(end) = end {
+                poll.close(requests, None);
+                results.push((call_id, end));
+                return true;
+            }
+            false
+        }
+        Call::Stream(id) => loop {
+            match requests.poll_stream(*id, &context, now_ms) {
+                Poll::Pending => return false,
+                Poll::Ready(Some(job)) => {
+                    let value = JobValue::take(&job.message).expect("the stream encoded it");
+                    results.push((call_id, CallResult::Jobs(vec![received((job.key, value))])));
+                }
+                Poll::Ready(None) => {
+                    requests.close_stream(*id);
+                    results.push((call_id, CallResult::Failed(crate::error::shutting_down())));
+                    return true;
+                }
+            }
+        },
+    }
+}
+
+/// The synchronous equivalent of `JobPoll`.
+fn advance_poll(
+    requests: &mut PendingRequests,
+    call_id: CallId,
+    poll: &mut LongPoll,
+    state: &mut PollState,
+    now_ms: u64,
+    results: &mut Vec<(CallId, CallResult)>,
+) -> Option<CallResult> {
+    let mut context = Context::from_waker(Waker::noop());
+    loop {
+        match *state {
+            PollState::Step => match poll.step(requests, now_ms) {
+                Step::AwaitResponse(id) => *state = PollState::Waiting(id),
+                Step::Park(id) => *state = PollState::Parked(id),
+                Step::End => return Some(CallResult::End),
+                Step::Fail(error) => return Some(CallResult::Failed(error)),
+            },
+            PollState::Waiting(id) => {
+                let Poll::Ready(outcome) = requests.poll_outcome(id, &mut context) else { return None };
+                *state = PollState::Step;
+                match poll.take_outcome(outcome) {
+                    Ok(None) => {}
+                    Ok(Some(batch)) => {
+                        results.push((call_id, CallResult::Jobs(batch.jobs().map(received).collect())))
+                    }
+                    Err(error) => return Some(CallResult::Failed(error)),
+                }
+            }
+            PollState::Parked(id) => {
+                if requests.poll_parked(id, &context).is_pending() {
+                    return None;
+                }
+                poll.woken(requests, id, now_ms);
+                *state = PollState::Step;
+            }
+        }
+    }
+}
+
+fn send(
+    requests: &mut PendingRequests,
+    request: &ClientCall,
+    attempt: &mut Attempt,
+    now_ms: u64,
+) -> Result<i64, ApiError> {
+    let context = RequestContext::unrestricted();
+    match request {
+        ClientCall::Command(command) => requests.send(&**command, &context, attempt, now_ms),
+        ClientCall::Query(question, key, partition) => {
+            let frame = QueryFrame { question, key: *key, ..QueryFrame::default() };
+            requests.query(&context.principal, *partition, &frame, now_ms)
+        }
+        ClientCall::Activate(_) | ClientCall::Stream(_) => {
+            unreachable!("polls and streams are not sent as commands")
+        }
+    }
+}

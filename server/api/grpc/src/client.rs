@@ -1,0 +1,85 @@
+//! A gRPC client that adds the topic and credentials to every call.
+
+use std::sync::{Arc, PoisonError, RwLock};
+
+use tidemill_dispatch::TOPIC_HEADER;
+use tonic::metadata::{Ascii, MetadataValue};
+use tonic::service::Interceptor;
+use tonic::service::interceptor::InterceptedService;
+use tonic::transport::Channel;
+use tonic::{Request, Status};
+
+use crate::proto::GatewayClient;
+
+const AUTHORIZATION_METADATA: &str = "authorization";
+
+/// The client.
+pub type Client = GatewayClient<InterceptedService<Channel, InTopic>>;
+
+/// An `Authorization` header that can be renewed while clients use it.
+#[derive(Clone, Debug)]
+pub struct Authorization(Arc<RwLock<MetadataValue<Ascii>>>);
+
+impl Authorization {
+    fn value(header: &str) -> Result<MetadataValue<Ascii>, String> {
+        let value = header.parse::<MetadataValue<Ascii>>();
+        let mut value = value.map_err(|_| "the token is no printable text".to_owned())?;
+        value.set_sensitive(true);
+        Ok(value)
+    }
+
+    /// Wraps a header value.
+    ///
+    /// # Errors
+    /// It is not valid metadata.
+    pub fn new(header: &str) -> Result<Self, String> {
+        Self::value(header).map(|value| Self(Arc::new(RwLock::new(value))))
+    }
+
+    /// Replaces the value in all clones.
+    ///
+    /// # Errors
+    /// It is not valid metadata.
+    pub fn renew(&self, header: &str) -> Result<(), String> {
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) = Self::value(header)?;
+        Ok(())
+    }
+}
+
+/// An interceptor that adds the optional topic and credentials.
+#[derive(Clone, Debug, Default)]
+pub struct InTopic {
+    topic: Option<MetadataValue<Ascii>>,
+    authorization: Option<Authorization>,
+}
+
+impl InTopic {
+    /// Selects a topic by name.
+    ///
+    /// # Errors
+    /// The name is not valid metadata.
+    pub fn named(topic: Option<&str>) -> Result<Self, String> {
+        let value = topic.map(str::parse::<MetadataValue<Ascii>>).transpose();
+        let unusable = |_| format!("no topic can be called '{}'", topic.unwrap_or_default());
+        Ok(Self { topic: value.map_err(unusable)?, authorization: None })
+    }
+
+    /// With this `Authorization` header.
+    #[must_use]
+    pub fn with_authorization(self, authorization: Authorization) -> Self {
+        Self { authorization: Some(authorization), ..self }
+    }
+}
+
+impl Interceptor for InTopic {
+    fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
+        if let Some(topic) = &self.topic {
+            request.metadata_mut().insert(TOPIC_HEADER, topic.clone());
+        }
+        if let Some(Authorization(header)) = &self.authorization {
+            let header = header.read().unwrap_or_else(PoisonError::into_inner).clone();
+            request.metadata_mut().insert(AUTHORIZATION_METADATA, header);
+        }
+        Ok(request)
+    }
+}

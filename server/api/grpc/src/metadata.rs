@@ -1,0 +1,12 @@
+//! Tidemill's own gRPC metadata. Zeebe and earlier releases ignore what they do not know.
+
+pub use tidemill_dispatch::{HINTS_HEADER as HINTS_METADATA, TOPIC_HEADER as TOPIC_METADATA};
+
+/// In a response with hints: the kind of name that is unknown. `message` means that no instance waits for it and no
+/// process starts with it; `job-type` means that no process has such jobs.
+pub const UNKNOWN_NAME_METADATA: &str = "tidemill-unknown-name";
+/// In an error: the process instance that was created nevertheless.
+pub const INSTANCE_METADATA: &str = "tidemill-process-instance-key";
+/// In a `Topology` response with hints: the name of the next topic that the caller may see. Following it from the default
+/// topic visits all of them.
+pub const NEXT_TOPIC_METADATA: &str = "tidemill-next-topic";

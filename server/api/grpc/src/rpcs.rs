@@ -1,0 +1,132 @@
+//! The RPCs. Each is declared here once, with its permission, audit kind and handler.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use prost::Message;
+use tidemill_auth::Operation;
+use tidemill_auth::declare::*;
+use tidemill_dispatch::commands::Command;
+use tidemill_dispatch::error::unimplemented;
+use tidemill_dispatch::tenant::Tenants;
+use tidemill_dispatch::{ApiError, Event, call, hints, topics};
+use tidemill_identity::Requirement;
+use tonic::Response;
+
+use crate::handler::{Call, Reply, Rpc};
+use crate::metadata::{NEXT_TOPIC_METADATA, UNKNOWN_NAME_METADATA};
+use crate::proto::gateway::*;
+use crate::{health, jobs, requests, responses};
+
+#[rustfmt::skip]
+fn declarations() -> Vec<Rpc> {
+    use EntityType::{Incident, ProcessInstance, Resource, Variable};
+    use responses::empty;
+    vec![
+        Rpc::streaming(&gateway("ActivateJobs"), ById(ProcessWork), jobs::activate).returns_jobs(),
+        Rpc::streaming(&gateway("StreamActivatedJobs"), ById(ProcessWork), jobs::stream)
+            .with_fast_path(jobs::stream_fast).returns_jobs(),
+        command("CompleteJob", ById(ProcessWork), requests::complete_job, empty),
+        command("FailJob", ById(ProcessWork), requests::fail_job, empty),
+        command("ThrowError", ById(ProcessWork), requests::throw_error, empty),
+        command("UpdateJobRetries", ById(ProcessWork), requests::update_job_retries, empty),
+        command("UpdateJobTimeout", ById(ProcessWork), requests::update_job_timeout, empty),
+
+        command("CreateProcessInstance", ById(ProcessStart), requests::create, responses::created),
+        Rpc::unary(&gateway("CreateProcessInstanceWithResult"), ById(ProcessStart), create_with_result).long_lived(),
+        command("CancelProcessInstance", ById(ProcessChange), requests::cancel, empty)
+            .audit(AuditKind::new(ProcessInstance, Cancel)),
+        command("MigrateProcessInstance", ById(ProcessChange), requests::migrate, empty)
+            .audit(AuditKind::new(ProcessInstance, Migrate)),
+        command("ModifyProcessInstance", ById(ProcessChange), requests::modify, empty)
+            .audit(AuditKind::new(ProcessInstance, Modify)),
+        command("ResolveIncident", ById(ProcessChange), requests::resolve_incident, empty)
+            .audit(AuditKind::new(Incident, Resolve)),
+        command("SetVariables", ById(ProcessChange), requests::set_variables, responses::variables_set)
+            .audit(AuditKind::new(Variable, Update)),
+
+        Rpc::unary(&gateway("PublishMessage"), ById(ProcessStart), publish_message),
+        command("BroadcastSignal", ById(ProcessStart), requests::broadcast_signal, responses::signal),
+        Rpc::unary(&gateway("EvaluateConditional"), Full(ProcessStart), evaluate_conditional),
+        command("EvaluateDecision", ById(DecisionEvaluate), requests::evaluate_decision, responses::evaluation),
+
+        command("DeployResource", Full(ProcessDeploy), requests::deploy_resource, responses::deployment)
+            .audit(AuditKind::new(Resource, Create)),
+        command("DeployProcess", Full(ProcessDeploy), requests::deploy_process, responses::processes)
+            .audit(AuditKind::new(Resource, Create)),
+        command("DeleteResource", Full(ProcessDeploy), requests::delete_resource, empty)
+            .audit(AuditKind::new(Resource, Delete)),
+
+        Rpc::unary(&gateway("Topology"), Authenticated, topology),
+        Rpc::unary("grpc.health.v1.Health/Check", Public, health::check),
+        Rpc::unary("grpc.health.v1.Health/List", Public, health::list),
+        Rpc::streaming("grpc.health.v1.Health/Watch", Public, health::watch),
+    ]
+}
+
+/// The RPCs by path.
+pub(crate) static RPCS: LazyLock<BTreeMap<String, Rpc>> = LazyLock::new(|| {
+    let rpcs = declarations().into_iter().inspect(|rpc| rpc.operation.assert_audited());
+    rpcs.map(|rpc| (rpc.operation.path.clone(), rpc)).collect()
+});
+
+/// The access rules of all RPCs.
+pub fn operations() -> Vec<Operation> {
+    RPCS.values().map(|rpc| rpc.operation.clone()).collect()
+}
+
+fn gateway(method: &str) -> String {
+    format!("gateway_protocol.Gateway/{method}")
+}
+
+/// An RPC that converts its request to a command, and the resulting event to its response.
+fn command<Q: Message + Default + 'static, C: Command, A: Message + 'static>(
+    method: &str,
+    requirement: Requirement,
+    to_command: impl Fn(Q) -> Result<C, ApiError> + Copy + Send + Sync + 'static,
+    to_response: impl Fn(&Event) -> Result<A, ApiError> + Copy + Send + Sync + 'static,
+) -> Rpc {
+    Rpc::unary(&gateway(method), requirement, move |request, Call { context, .. }| async move {
+        to_response(&call(to_command(request)?, &context).await?).map(Response::new)
+    })
+}
+
+async fn create_with_result(
+    request: CreateProcessInstanceWithResultRequest,
+    Call { context, .. }: Call,
+) -> Reply<CreateProcessInstanceWithResultResponse> {
+    responses::result(&hints::await_result(requests::create_with_result(request)?, &context).await?)
+        .map(Response::new)
+}
+
+async fn publish_message(
+    request: PublishMessageRequest,
+    Call { context, .. }: Call,
+) -> Reply<PublishMessageResponse> {
+    let message = requests::publish_message(request)?;
+    let is_unknown = context.options.hints && hints::is_message_unknown(&message, &context).await;
+    let event = call(message, &context).await?;
+    let mut response =
+        Response::new(PublishMessageResponse { key: event.key, tenant_id: event.tenant_id().to_owned() });
+    if is_unknown {
+        response.metadata_mut().insert(UNKNOWN_NAME_METADATA, "message".try_into().expect("it is ASCII"));
+    }
+    Ok(response)
+}
+
+async fn evaluate_conditional(_: EvaluateConditionalRequest, _: Call) -> Reply<()> {
+    Err(unimplemented("The RPC EvaluateConditional"))
+}
+
+/// The topology of the topic that the metadata names, or of the default topic.
+async fn topology(_: TopologyRequest, Call { context, shared }: Call) -> Reply<TopologyResponse> {
+    let topic = topics::choose(&context, Tenants::None, 0)?;
+    let mut response = Response::new(responses::topology(shared.topology.topology().of_topic(&topic)));
+    if context.options.hints
+        && let Some(next) = topics::visible(&context.principal).iter().find(|it| it.first() > topic.first())
+        && let Ok(name) = next.name.parse()
+    {
+        response.metadata_mut().insert(NEXT_TOPIC_METADATA, name);
+    }
+    Ok(response)
+}

@@ -1,0 +1,100 @@
+//! Health, metrics, and the management routes that Zeebe's probes and scrapers use.
+
+use std::collections::BTreeMap;
+
+use axum::Json;
+use axum::extract::State;
+use serde::Serialize;
+use serde_json::json;
+use tidemill_auth::declare::*;
+use tidemill_cluster::topology::{Health, Role};
+
+use crate::extract::Caller;
+use crate::state::AppState;
+use crate::{HealthStatus, HttpResponse, Routes, visibility};
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct PartitionStatus {
+    role: &'static str,
+    stream_processor_phase: &'static str,
+    health: &'static str,
+}
+
+#[rustfmt::skip]
+pub(super) fn routes(routes: &mut Routes) {
+    let (live, ready): (Check, Check) = (|status| status.is_live, |status| status.is_ready);
+    for (route, check) in [("GET /health", live), ("GET /health/ready", ready)] {
+        routes.add_undocumented(route, Public, move |state, caller| health(state, caller, check), "The broker's health");
+    }
+    for (name, check) in [("", live), ("/startup", live), ("/liveness", live), ("/readiness", ready)] {
+        routes.add_undocumented(&format!("GET /actuator/health{name}"), Public, move |state| probe(state, check), "UP or DOWN");
+    }
+    routes.add_undocumented("GET /metrics", Full(SystemRead), metrics, "Prometheus metrics");
+    routes.add_undocumented("GET /actuator/prometheus", Full(SystemRead), metrics, "Prometheus metrics");
+    routes.add_undocumented("GET /actuator/partitions", Full(SystemRead), partitions, "This broker's replicas");
+    let streams = async |State(state): AppState, Caller(principal)| Json(state.config.open_streams.list(&principal));
+    let both = move |state, caller| async move {
+        let Json(streams) = streams(state, caller).await;
+        Json(json!({"remote": streams, "client": streams}))
+    };
+    routes.add_undocumented("GET /actuator/jobstreams", Full(SystemRead), both, "Open job streams");
+    routes.add_undocumented("GET /actuator/jobstreams/remote", Full(SystemRead), streams, "Open job streams");
+    routes.add_undocumented("GET /actuator/jobstreams/client", Full(SystemRead), streams, "Open job streams");
+}
+
+type Check = fn(HealthStatus) -> bool;
+
+fn up_or_down(is_up: bool) -> (&'static str, u16) {
+    if is_up { ("UP", 200) } else { ("DOWN", 503) }
+}
+
+/// Anonymous callers get no details.
+async fn health(State(state): AppState, Caller(principal): Caller, check: Check) -> HttpResponse {
+    #[derive(Serialize)]
+    struct Summary {
+        status: &'static str,
+        ready: bool,
+    }
+    let mut details = String::new();
+    let status = (state.backends.health)(&mut details);
+    let response = match principal.is_auth_enabled() && principal.caller().is_none() {
+        true => HttpResponse::json(&Summary { status: up_or_down(status.is_live).0, ready: status.is_ready }),
+        false => HttpResponse::raw_json(visibility::filter_partition_lists(&principal, details)),
+    };
+    response.with_status(up_or_down(check(status)).1)
+}
+
+async fn probe(State(state): AppState, check: Check) -> HttpResponse {
+    let (word, status) = up_or_down(check((state.backends.health)(&mut String::new())));
+    HttpResponse::json(&json!({ "status": word })).with_status(status)
+}
+
+async fn metrics(State(state): AppState, Caller(principal): Caller) -> HttpResponse {
+    let mut text = String::new();
+    (state.backends.metrics)(&mut text);
+    let body = visibility::filter_metrics(&principal, text);
+    HttpResponse { status: 200, content_type: "text/plain; version=0.0.4; charset=utf-8", body }
+}
+
+async fn partitions(State(state): AppState) -> Json<BTreeMap<u32, PartitionStatus>> {
+    let topology = &state.config.topology;
+    let node = topology.node();
+    let brokers = topology.topology().brokers;
+    let held =
+        brokers.into_iter().filter(|broker| broker.node_id == node).flat_map(|broker| broker.partitions);
+    let replicas = held.map(|replica| {
+        let (role, stream_processor_phase) = match replica.role {
+            Role::Leader => ("LEADER", "PROCESSING"),
+            Role::Follower => ("FOLLOWER", "REPLAY"),
+            Role::Inactive => ("INACTIVE", "PAUSED"),
+        };
+        let health = match replica.health {
+            Health::Healthy => "HEALTHY",
+            Health::Unhealthy => "UNHEALTHY",
+            Health::Dead => "DEAD",
+        };
+        (replica.partition_id, PartitionStatus { role, stream_processor_phase, health })
+    });
+    Json(replicas.collect())
+}

@@ -1,0 +1,124 @@
+//! Console logins and the permissions of their users.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::body::Body;
+use axum::extract::Extension;
+use axum::response::{IntoResponse, Response};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use http::StatusCode;
+use http::header::{CACHE_CONTROL, HeaderMap, HeaderValue, SET_COOKIE};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tidemill_auth::Client;
+use tidemill_identity::{LoginMethod, Permission, Permissions, Refusal, RefusalKind};
+
+use super::code_login;
+use super::sessions::{self, Sessions};
+use super::ticket::CookieName;
+use crate::extract::Caller;
+use crate::extract::body_bytes;
+use crate::problem::Problem;
+
+/// Credentials: a name and password, or a token.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", untagged)]
+enum Login {
+    Password { name: String, password: String },
+    Token { token: String },
+}
+
+impl Login {
+    fn authorization(&self) -> String {
+        match self {
+            Self::Password { name, password } => {
+                format!("Basic {}", STANDARD.encode(format!("{name}:{password}")))
+            }
+            Self::Token { token } => format!("Bearer {}", token.trim()),
+        }
+    }
+}
+
+/// The console's user and their permissions.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct SessionResponse {
+    /// `none`, `basic` or `oidc`.
+    login: &'static str,
+    /// Whether a browser can log in at the provider, by `/console/login`.
+    has_provider: bool,
+    /// `null` if authentication is disabled or the user is not logged in.
+    name: Option<String>,
+    groups: Vec<String>,
+    /// For example `process:read`.
+    permissions: Vec<&'static str>,
+}
+
+pub(super) async fn session(
+    Caller(principal): Caller,
+    sessions: Option<Extension<Arc<Sessions>>>,
+) -> Response {
+    let identity = sessions.as_ref().map(|sessions| sessions.identity());
+    let (caller, method) =
+        (principal.caller(), identity.map_or(LoginMethod::None, |identity| identity.method()));
+    let permissions = match (&caller, method) {
+        (Some(caller), _) => caller.allowance.permissions(),
+        (None, LoginMethod::None) => Permissions::all(),
+        (None, _) => Permissions::NONE,
+    };
+    let session = SessionResponse {
+        login: method.name(),
+        has_provider: identity.is_some_and(|identity| identity.code_logins().is_some()),
+        name: caller.as_ref().map(|caller| caller.name.clone()),
+        groups: caller.map(|caller| caller.groups.clone()).unwrap_or_default(),
+        permissions: permissions.iter().map(Permission::name).collect(),
+    };
+    ([(CACHE_CONTROL, "no-store")], Json(session)).into_response()
+}
+
+/// Parses a JSON body.
+pub(super) async fn read<T: DeserializeOwned>(body: Body, expected: &str) -> Result<T, Problem> {
+    let body = body_bytes(body).await;
+    serde_json::from_slice(&body).map_err(|_| Problem::new(400, "Bad Request", format!("Send {expected}")))
+}
+
+/// The problem for a failed login.
+pub(super) fn refused(refusal: &Refusal) -> Problem {
+    let (status, title) = match (refusal, refusal.kind()) {
+        (Refusal::TooManyGuesses { .. }, _) => (429, "Too Many Requests"),
+        (_, RefusalKind::Unavailable) => (503, "UNAVAILABLE"),
+        _ => (401, "Unauthorized"),
+    };
+    Problem::new(status, title, refusal.to_string())
+}
+
+pub(super) async fn log_in(
+    Extension(sessions): Extension<Arc<Sessions>>,
+    Extension(client): Extension<Client>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, Problem> {
+    let login: Login = read(body, "{\"name\", \"password\"} or {\"token\"}").await?;
+    let authorization = login.authorization();
+    let header = HeaderValue::from_str(&authorization)
+        .map_err(|_| Problem::new(401, "Unauthorized", "a token is one word"))?;
+    let verified = sessions.identity().verify(&client.credentials(Some(&header))).await;
+    verified.map_err(|refusal| refused(&refusal))?;
+    let value = sessions.start(&sessions::Login { authorization, provided: None }, None);
+    let cookie = CookieName::Session.set(&headers, &value, sessions.is_secure(&headers));
+    Ok(([(SET_COOKIE, cookie)], StatusCode::NO_CONTENT).into_response())
+}
+
+/// For a login at an identity provider, returns the provider's logout URL.
+pub(super) async fn log_out(Extension(sessions): Extension<Arc<Sessions>>, headers: HeaderMap) -> Response {
+    let cookie = CookieName::Session.set(&headers, "", sessions.is_secure(&headers));
+    let address = match sessions.end(&headers).and_then(|login| login.provided) {
+        Some(provided) => code_login::end(sessions.identity(), provided).await,
+        None => None,
+    };
+    let answer =
+        address.map_or(StatusCode::NO_CONTENT.into_response(), |address| Json(address).into_response());
+    ([(SET_COOKIE, cookie)], answer).into_response()
+}

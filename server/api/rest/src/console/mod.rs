@@ -1,0 +1,53 @@
+//! The web console: its files, and the sessions of its users.
+
+mod code_login;
+mod login;
+mod sessions;
+mod ticket;
+
+use axum::body::Body;
+use axum::response::Response;
+use http::Uri;
+use http::header::{ACCEPT_ENCODING, HeaderMap, HeaderName, IF_NONE_MATCH};
+use tidemill_auth::declare::*;
+
+use crate::{HttpResponse, Routes, admin};
+pub(crate) use sessions::{Sessions, resume_session};
+
+/// The files are the same for everybody. The data in the console comes from the other routes.
+pub(crate) fn routes(routes: &mut Routes, has_auth: bool) {
+    routes.add_undocumented("GET /", Public, file, "The console");
+    routes.add_undocumented("GET /console/{name}", Public, file, "A file of the console");
+    routes.add_undocumented("GET /console/session", Public, login::session, "The console's user");
+    if has_auth {
+        routes.add_undocumented("POST /console/session", Public, login::log_in, "Log in");
+        routes.add_undocumented("DELETE /console/session", Public, login::log_out, "Log out");
+        routes.add_undocumented(
+            "POST /console/login",
+            Public,
+            code_login::start,
+            "Start a login at the provider",
+        );
+        routes.add_undocumented(
+            "GET /console/callback",
+            Public,
+            code_login::callback,
+            "Return from the provider",
+        );
+    }
+}
+
+async fn file(uri: Uri, headers: HeaderMap) -> Result<Response, HttpResponse> {
+    let text = |name: HeaderName| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or("");
+    let request = tidemill_console::Request {
+        path: uri.path(),
+        accept_encoding: text(ACCEPT_ENCODING),
+        if_none_match: text(IF_NONE_MATCH),
+    };
+    let file = tidemill_console::answer(&request).ok_or_else(admin::not_found)?;
+    let response = file
+        .headers
+        .into_iter()
+        .fold(Response::builder(), |response, (name, value)| response.header(name, value));
+    Ok(response.status(file.status).body(Body::from(file.body)).expect("the console's headers are valid"))
+}

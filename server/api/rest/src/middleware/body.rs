@@ -1,0 +1,207 @@
+//! Buffers request bodies, with limits on their size, their time and their total memory.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use axum::body::{Body, HttpBody};
+use axum::extract::{Request, State};
+use axum::middleware::Next;
+use axum::response::Response;
+use bytes::Bytes;
+use http_body_util::BodyExt;
+use tidemill_core::limits::{MESSAGE_BYTES_MAX, RECEIVED_BYTES_MAX, SMALL_REQUEST_BYTES};
+
+use tidemill_identity::Requirement;
+
+use super::MatchedRoute;
+use crate::v2::is_api_path;
+
+/// How long a client may take to send a body: 4 MiB at 1 Mbit/s.
+const BODY_TIMEOUT: Duration = Duration::from_secs(35);
+/// A client does not read the response while it sends, so this much of a refused body is read and discarded.
+const DISCARDED_BYTES_MAX: usize = 16 * MESSAGE_BYTES_MAX;
+/// The limit for routes without authentication, so that anonymous clients cannot use up the budget.
+const PUBLIC_BYTES_MAX: usize = 64 << 10;
+/// A request that waits for a process result releases its reservation after this time, as `dispatch` does its command.
+const LONG_LIVED_RETENTION: Duration = Duration::from_secs(1);
+
+/// Counts the bodies of all requests, from their first byte until their response.
+pub(crate) struct BodyBudget {
+    used: AtomicUsize,
+    /// Above this, only small bodies are accepted, up to [`RECEIVED_BYTES_MAX`].
+    large_bytes_max: usize,
+}
+
+impl BodyBudget {
+    /// A body needs several times its size while it is parsed and processed.
+    pub(crate) fn new(memory_bytes: u64) -> Arc<Self> {
+        let share = (memory_bytes / 32).clamp(2 * MESSAGE_BYTES_MAX as u64, RECEIVED_BYTES_MAX as u64);
+        Arc::new(Self { used: AtomicUsize::new(0), large_bytes_max: share as usize })
+    }
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum BodyError {
+    TooLarge,
+    TooSlow,
+    Overloaded,
+    Broken(String),
+}
+
+/// One request's part of the budget.
+struct Reservation<'a>(&'a BodyBudget, usize);
+
+impl Reservation<'_> {
+    fn add(&mut self, count: usize) -> Result<(), BodyError> {
+        self.1 += count;
+        let used = self.0.used.fetch_add(count, Ordering::Relaxed) + count;
+        let used_max = if self.1 > SMALL_REQUEST_BYTES { self.0.large_bytes_max } else { RECEIVED_BYTES_MAX };
+        if used > used_max { Err(BodyError::Overloaded) } else { Ok(()) }
+    }
+}
+
+impl Drop for Reservation<'_> {
+    fn drop(&mut self) {
+        let before = self.0.used.fetch_sub(self.1, Ordering::Relaxed);
+        assert!(before >= self.1, "each reservation was counted");
+    }
+}
+
+/// Passes the request on with its complete body.
+pub(crate) async fn buffer_body(
+    State(budget): State<Arc<BodyBudget>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    if request.body().is_end_stream() {
+        return next.run(request).await;
+    }
+    let (head, body) = request.into_parts();
+    let operation = head.extensions.get::<Arc<MatchedRoute>>().map(|route| &route.operation);
+    let is_long_lived = operation.is_some_and(|operation| operation.is_long_lived);
+    let is_public = operation.is_some_and(|operation| operation.requirement == Requirement::Public);
+    let bytes_max = if is_public { PUBLIC_BYTES_MAX } else { MESSAGE_BYTES_MAX };
+    let (status, title, detail) = match receive(body, bytes_max, &budget).await {
+        Ok((bytes, reservation)) => {
+            let mut response = pin!(next.run(Request::from_parts(head, bytes.into())));
+            if is_long_lived && reservation.1 > SMALL_REQUEST_BYTES {
+                if let Ok(response) = tokio::time::timeout(LONG_LIVED_RETENTION, &mut response).await {
+                    return response;
+                }
+                drop(reservation);
+            }
+            return response.await;
+        }
+        Err(BodyError::TooLarge) => {
+            (413, "Payload Too Large", format!("The request has more than {bytes_max} bytes"))
+        }
+        Err(BodyError::TooSlow) => (
+            408,
+            "Request Timeout",
+            format!("The request was not sent whole within {} s", BODY_TIMEOUT.as_secs()),
+        ),
+        Err(BodyError::Overloaded) => {
+            (503, "RESOURCE_EXHAUSTED", "Too many large requests are in progress; try again later".to_owned())
+        }
+        Err(BodyError::Broken(error)) => (400, "Bad Request", format!("The request broke off: {error}")),
+    };
+    let path = head.uri.path();
+    super::error(
+        is_api_path(path) || ["/console/", "/v1/", "/actuator/clock"].iter().any(|it| path.starts_with(it)),
+        status,
+        title,
+        detail,
+    )
+}
+
+async fn receive(
+    mut body: Body,
+    bytes_max: usize,
+    budget: &BodyBudget,
+) -> Result<(Bytes, Reservation<'_>), BodyError> {
+    let announced = body.size_hint().lower();
+    if announced > DISCARDED_BYTES_MAX as u64 {
+        return Err(BodyError::TooLarge);
+    }
+    let receive = async {
+        let result = if announced > bytes_max as u64 {
+            Err(BodyError::TooLarge)
+        } else {
+            buffer(&mut body, bytes_max, budget).await
+        };
+        let mut discarded = 0;
+        while matches!(result, Err(BodyError::TooLarge | BodyError::Overloaded))
+            && discarded < DISCARDED_BYTES_MAX
+            && let Some(Ok(frame)) = body.frame().await
+        {
+            discarded += frame.data_ref().map_or(0, Bytes::len);
+        }
+        result
+    };
+    tokio::time::timeout(BODY_TIMEOUT, receive).await.unwrap_or(Err(BodyError::TooSlow))
+}
+
+async fn buffer<'a>(
+    body: &mut Body,
+    bytes_max: usize,
+    budget: &'a BodyBudget,
+) -> Result<(Bytes, Reservation<'a>), BodyError> {
+    let (mut reservation, mut parts) = (Reservation(budget, 0), Vec::new());
+    while let Some(frame) = body.frame().await {
+        if let Ok(part) = frame.map_err(|error| BodyError::Broken(error.to_string()))?.into_data() {
+            if reservation.1 + part.len() > bytes_max {
+                return Err(BodyError::TooLarge);
+            }
+            reservation.add(part.len())?;
+            parts.push(part);
+        }
+    }
+    Ok((if parts.len() == 1 { parts.remove(0) } else { parts.concat().into() }, reservation))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::Pin;
+    use std::task::{Context, Poll};
+
+    use hyper::body::Frame;
+
+    use super::*;
+
+    /// Sends some bytes and then nothing more.
+    struct Stalled(Option<Bytes>);
+
+    impl HttpBody for Stalled {
+        type Data = Bytes;
+        type Error = std::convert::Infallible;
+
+        fn poll_frame(
+            mut self: Pin<&mut Self>,
+            _: &mut Context<'_>,
+        ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
+            self.0.take().map_or(Poll::Pending, |part| Poll::Ready(Some(Ok(Frame::data(part)))))
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_body_is_bounded_in_size_time_and_memory() {
+        let budget = BodyBudget::new(128 << 20);
+        let error = async |body: Body| receive(body, MESSAGE_BYTES_MAX, &budget).await.err();
+        let zeros = |count: usize| Body::from(vec![0; count]);
+        assert_eq!(receive(Body::from("hello"), MESSAGE_BYTES_MAX, &budget).await.unwrap().0, "hello");
+        assert_eq!(error(zeros(MESSAGE_BYTES_MAX + 1)).await, Some(BodyError::TooLarge));
+        assert_eq!(error(Body::new(Stalled(Some(Bytes::from("a"))))).await, Some(BodyError::TooSlow));
+
+        let held = [
+            receive(zeros(MESSAGE_BYTES_MAX), MESSAGE_BYTES_MAX, &budget).await,
+            receive(zeros(MESSAGE_BYTES_MAX), MESSAGE_BYTES_MAX, &budget).await,
+        ];
+        assert!(held.iter().all(Result::is_ok));
+        assert_eq!(error(zeros(SMALL_REQUEST_BYTES + 1)).await, Some(BodyError::Overloaded));
+        assert_eq!(error(zeros(SMALL_REQUEST_BYTES)).await, None);
+        drop(held);
+        assert_eq!(budget.used.load(Ordering::Relaxed), 0);
+    }
+}

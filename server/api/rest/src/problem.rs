@@ -1,0 +1,154 @@
+//! Errors of the API: problem details (RFC 9457), with the titles that clients of Camunda branch on.
+
+use axum::Json;
+use axum::extract::Request;
+use axum::http::StatusCode;
+use axum::http::header::{CONTENT_TYPE, HeaderValue};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use serde::Serialize;
+use tidemill_dispatch::{ApiError, ErrorCode};
+use tidemill_record::COMPATIBLE_VERSION;
+use tidemill_search::SearchError;
+
+pub(crate) type ApiResult<T> = Result<T, Problem>;
+
+/// Why a request failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Problem {
+    pub(crate) status: u16,
+    title: &'static str,
+    pub(crate) detail: String,
+}
+
+/// The wire format of a problem.
+#[derive(Serialize)]
+struct ProblemDetail<'a> {
+    r#type: &'a str,
+    title: &'a str,
+    status: u16,
+    detail: &'a str,
+    instance: &'a str,
+}
+
+impl Problem {
+    pub(crate) fn new(status: u16, title: &'static str, detail: impl Into<String>) -> Self {
+        assert!((400..600).contains(&status), "a problem is an error");
+        Self { status, title, detail: detail.into() }
+    }
+
+    /// The final status of a response, which is its problem's if it has one.
+    pub(crate) fn status_of(response: &Response) -> u16 {
+        response.extensions().get::<Self>().map_or(response.status().as_u16(), |problem| problem.status)
+    }
+
+    /// The request cannot be parsed.
+    pub(crate) fn bad_request(detail: impl Into<String>) -> Self {
+        Self::new(400, "Bad Request", detail)
+    }
+
+    /// The request is well-formed but invalid.
+    pub(crate) fn invalid(detail: impl Into<String>) -> Self {
+        Self::new(400, "INVALID_ARGUMENT", detail)
+    }
+
+    /// Whether a retry may succeed soon: a response was lost, or there is no leader.
+    pub(crate) fn is_transient(&self) -> bool {
+        [502, 503, 504].contains(&self.status)
+    }
+
+    /// An internal error.
+    pub(crate) fn internal(detail: impl Into<String>) -> Self {
+        Self::new(500, "INTERNAL", detail)
+    }
+
+    /// A Camunda feature that is not implemented yet.
+    pub(crate) fn not_offered(what: &str) -> Self {
+        Self::new(501, "NOT_IMPLEMENTED", format!("{what} is not offered by this broker yet"))
+    }
+}
+
+impl From<ApiError> for Problem {
+    fn from(error: ApiError) -> Self {
+        let (code, title) = match error.code {
+            ErrorCode::InvalidArgument => (400, "INVALID_ARGUMENT"),
+            ErrorCode::Unauthenticated => (401, "UNAUTHORIZED"),
+            ErrorCode::PermissionDenied => (403, "FORBIDDEN"),
+            ErrorCode::NotFound => (404, "NOT_FOUND"),
+            ErrorCode::FailedPrecondition => (409, "INVALID_STATE"),
+            ErrorCode::AlreadyExists => (409, "ALREADY_EXISTS"),
+            ErrorCode::Aborted => (502, "ABORTED"),
+            ErrorCode::ResourceExhausted => (503, "RESOURCE_EXHAUSTED"),
+            ErrorCode::Unavailable => (503, "UNAVAILABLE"),
+            ErrorCode::DeadlineExceeded => (504, "DEADLINE_EXCEEDED"),
+            ErrorCode::Unimplemented => (501, "NOT_IMPLEMENTED"),
+            _ => (500, "INTERNAL"),
+        };
+        Self::new(code, title, error.message.replace("handle gRPC request", "handle request"))
+    }
+}
+
+impl From<SearchError> for Problem {
+    fn from(error: SearchError) -> Self {
+        let (status, title) = error.status();
+        if status == 500 {
+            tracing::error!("a search failed: {error}");
+        }
+        Self::new(status, title, error.to_string())
+    }
+}
+
+/// The body needs the path of the request, which only [`finish`] knows.
+impl IntoResponse for Problem {
+    fn into_response(self) -> Response {
+        let mut response = Response::default();
+        response.extensions_mut().insert(self);
+        response
+    }
+}
+
+/// Adds the body to problems, and the version header to all responses.
+pub(crate) async fn finish(request: Request, next: Next) -> Response {
+    let path = request.uri().path().to_owned();
+    let mut response = next.run(request).await;
+    if let Some(problem) = response.extensions_mut().remove::<Problem>() {
+        let Problem { status, title, detail } = &problem;
+        let body = ProblemDetail { r#type: "about:blank", title, status: *status, detail, instance: &path };
+        response = Json(body).into_response();
+        *response.status_mut() = StatusCode::from_u16(*status).expect("a problem has a status");
+        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));
+    }
+    response.headers_mut().insert("camunda-version", HeaderValue::from_static(COMPATIBLE_VERSION));
+    response
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_status_of_a_problem_is_known_before_its_body() {
+        assert_eq!(Problem::status_of(&Problem::bad_request("why").into_response()), 400);
+        assert_eq!(Problem::status_of(&StatusCode::NO_CONTENT.into_response()), 204);
+    }
+
+    /// Clients decide by the status whether they may repeat a command.
+    #[test]
+    fn command_errors_map_to_distinct_http_statuses() {
+        for (code, status, title) in [
+            (ErrorCode::InvalidArgument, 400, "INVALID_ARGUMENT"),
+            (ErrorCode::PermissionDenied, 403, "FORBIDDEN"),
+            (ErrorCode::NotFound, 404, "NOT_FOUND"),
+            (ErrorCode::FailedPrecondition, 409, "INVALID_STATE"),
+            (ErrorCode::AlreadyExists, 409, "ALREADY_EXISTS"),
+            (ErrorCode::Aborted, 502, "ABORTED"),
+            (ErrorCode::ResourceExhausted, 503, "RESOURCE_EXHAUSTED"),
+            (ErrorCode::Unavailable, 503, "UNAVAILABLE"),
+            (ErrorCode::DeadlineExceeded, 504, "DEADLINE_EXCEEDED"),
+            (ErrorCode::Internal, 500, "INTERNAL"),
+        ] {
+            let problem = Problem::from(ApiError::new(code, "why"));
+            assert_eq!((problem.status, problem.title, problem.detail.as_str()), (status, title, "why"));
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! Builds the router and the permission table from the declared routes.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use axum::middleware::{from_fn, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
+use axum::{Extension, Router};
+use http::{Method, Uri};
+use serde_json::{Value, json};
+use tidemill_auth::{Guard, Operation, Principal};
+use tidemill_core::metrics::Registry;
+use tidemill_identity::Requirement;
+
+use crate::blocking::Helpers;
+use crate::console::Sessions;
+use crate::middleware::{self, BodyBudget, MatchedRoute, Observer, OwnNames, RouteTable};
+use crate::problem::{self, Problem};
+use crate::state::RestState;
+use crate::{Backends, HttpResponse, RestConfig, Routes, admin, console, openapi, v2};
+
+/// The routes of the metrics address, which has no authentication.
+const SCRAPER_PATHS: [&str; 3] = ["/metrics", "/health", "/health/ready"];
+
+/// The routers of a broker. Each request must have its [`Client`](tidemill_auth::Client) as an extension.
+pub struct Routers {
+    /// All routes.
+    pub all: Router,
+    /// Only metrics and health.
+    pub scrapers: Router,
+}
+
+/// Builds the routers. `routes` has the broker's own routes.
+///
+/// # Panics
+/// If two routes overlap, or a change has no audit kind.
+pub fn routers(config: RestConfig, backends: Backends, mut routes: Routes, registry: &Registry) -> Routers {
+    let RestConfig { identity, has_tls, console_hosts, trusted_proxies: proxies, .. } = &config;
+    v2::routes(&mut routes);
+    admin::routes(&mut routes);
+    console::routes(&mut routes, identity.is_some());
+    let openapi = openapi::document(&routes.all).to_json().expect("the document is JSON").into();
+    let of_routes = routes.all.iter().map(|route| describe(&route.operation, Some(&route.summary)));
+    let of_rpcs = config.rpcs.iter().map(|rpc| describe(rpc, None));
+    let operations =
+        json!({"routes": Value::from_iter(of_routes), "rpcs": Value::from_iter(of_rpcs)}).to_string().into();
+
+    let (mut all, mut scrapers, mut table) = (Router::new(), Router::new(), HashMap::<_, Vec<_>>::new());
+    for route in routes.all {
+        let (operation, metric_label) = (route.operation, route.metric_label);
+        operation.assert_audited();
+        if SCRAPER_PATHS.contains(&operation.path.as_str()) {
+            scrapers = scrapers.route(&operation.path, route.handler.clone());
+        }
+        all = all.route(&operation.path, route.handler);
+        table
+            .entry(operation.path.clone())
+            .or_default()
+            .push(Arc::new(MatchedRoute { operation, metric_label }));
+    }
+    all = all.fallback(not_found).method_not_allowed_fallback(wrong_method);
+
+    // The layer that is added last runs first.
+    all = all.layer(from_fn_with_state(BodyBudget::new(config.memory_bytes), middleware::buffer_body));
+    let guard = identity.clone().map(|identity| Guard::new(identity, proxies.clone()));
+    all = all.layer(from_fn_with_state(guard, middleware::authorize));
+    if let Some(identity) = identity {
+        let sessions = Arc::new(Sessions::new(identity.clone(), config.clock.clone(), *has_tls));
+        all = all.layer(from_fn_with_state(sessions, console::resume_session));
+    }
+    let names = if identity.is_none() && !has_tls {
+        OwnNames::of_machine(console_hosts)
+    } else {
+        OwnNames::any(console_hosts)
+    };
+    all = all.layer(from_fn_with_state(names, middleware::check_site));
+    if !proxies.is_empty() {
+        all = all.layer(from_fn_with_state(proxies.clone(), middleware::resolve_proxy));
+    }
+    let all = all.layer(from_fn(middleware::catch_panic)).layer(from_fn(problem::finish)).layer(
+        from_fn_with_state((RouteTable(Arc::new(table)), Observer::new(registry)), middleware::observe),
+    );
+
+    let only_metrics =
+        async || HttpResponse::error(404, "there is nothing here but /metrics, /health and /health/ready");
+    let scrapers = scrapers.fallback(only_metrics).method_not_allowed_fallback(only_metrics);
+    let state = Arc::new(RestState {
+        helpers: Helpers::new(config.memory_bytes),
+        config,
+        backends,
+        openapi,
+        operations,
+    });
+    Routers {
+        all: all.with_state(state.clone()),
+        scrapers: scrapers.layer(Extension(Principal::unrestricted())).with_state(state),
+    }
+}
+
+/// One entry of the permission table.
+fn describe(operation: &Operation, summary: Option<&str>) -> Value {
+    let Operation { method, path, requirement, audit, is_long_lived } = operation;
+    json!({
+        "method": method.as_str(), "path": path, "summary": summary,
+        "isPublic": *requirement == Requirement::Public,
+        "permission": requirement.permission().map(|permission| permission.name()),
+        "allowsLimitedRoles": matches!(requirement, Requirement::ById(_)),
+        "isAudited": audit.is_some(), "isLongLived": is_long_lived,
+    })
+}
+
+async fn not_found(method: Method, uri: Uri) -> Response {
+    if v2::is_api_path(uri.path()) {
+        return v2::no_route(&method, &uri).into_response();
+    }
+    admin::not_found().into_response()
+}
+
+async fn wrong_method(method: Method) -> Problem {
+    Problem::new(405, "Method Not Allowed", format!("Method '{method}' is not supported."))
+}

@@ -1,0 +1,143 @@
+//! Declares routes. A declaration has the method, path, permission, audit kind and handler.
+
+use std::sync::Arc;
+
+use axum::extract::{RawPathParams, State};
+use axum::handler::Handler;
+use axum::routing::{MethodFilter, MethodRouter, on};
+use bytes::Bytes;
+use http::Method;
+use tidemill_auth::Operation;
+use tidemill_identity::Requirement;
+use tidemill_identity::audit::AuditKind;
+
+use crate::blocking::Work;
+use crate::extract::{Caller, body_bytes};
+use crate::openapi::{DescribedHandler, Description};
+use crate::state::{AppState, RestState};
+use crate::{HttpResult, QueryParams, visibility};
+
+/// A declared route.
+pub struct Route {
+    pub(crate) operation: Operation,
+    pub(crate) summary: String,
+    /// The value of the label `route` in metrics.
+    pub(crate) metric_label: String,
+    /// `None` if the route is not in the OpenAPI document.
+    pub(crate) description: Option<Description>,
+    pub(crate) handler: MethodRouter<Arc<RestState>>,
+}
+
+impl Route {
+    /// Stores the route's requests in the audit log.
+    pub fn audit(&mut self, kind: AuditKind) -> &mut Self {
+        self.operation.audit = Some(kind);
+        self
+    }
+
+    /// Checks the caller's credentials again while a request runs.
+    pub(crate) fn long_lived(&mut self) -> &mut Self {
+        self.operation.is_long_lived = true;
+        self
+    }
+
+    /// Replaces the label in metrics, which by default is the path with `{key}` for a key.
+    pub(crate) fn metric_label(&mut self, label: impl Into<String>) -> &mut Self {
+        self.metric_label = label.into();
+        self
+    }
+
+    /// The route's entry in the OpenAPI document, for additions that its handler's signature does not show.
+    pub(crate) fn description(&mut self) -> &mut Description {
+        self.description.as_mut().expect("the route is documented")
+    }
+}
+
+/// A list of routes.
+#[derive(Default)]
+pub struct Routes {
+    pub(crate) all: Vec<Route>,
+    /// The OpenAPI tag of the routes that are declared next.
+    pub(crate) tag: &'static str,
+}
+
+/// The request of a blocking route.
+#[derive(Clone, Debug, Default)]
+pub struct AdminRequest {
+    /// The path parameter, decoded; empty if the route has none.
+    pub parameter: String,
+    /// The query string.
+    pub query: QueryParams,
+    /// The body.
+    pub body: Bytes,
+}
+
+impl Routes {
+    /// Declares a route of the REST API. `route` is a method and a path, as in `GET /v2/topology`. The handler's signature
+    /// determines the request and response in the OpenAPI document.
+    pub(crate) fn add<H, T: 'static, A>(
+        &mut self,
+        route: &str,
+        requirement: Requirement,
+        handler: H,
+        summary: &str,
+    ) -> &mut Route
+    where
+        H: Handler<T, Arc<RestState>> + DescribedHandler<A>,
+    {
+        let description = Some(H::description(self.tag));
+        let route = self.add_undocumented(route, requirement, handler, summary);
+        route.description = description;
+        route
+    }
+
+    /// Declares a route that is not in the OpenAPI document.
+    pub(crate) fn add_undocumented<T: 'static>(
+        &mut self,
+        route: &str,
+        requirement: Requirement,
+        handler: impl Handler<T, Arc<RestState>>,
+        summary: &str,
+    ) -> &mut Route {
+        let (method, path) = route.split_once(' ').expect("a route is a method and a path");
+        let method: Method = method.parse().expect("the method is valid");
+        let segments =
+            path.split('/').map(|segment| if segment.ends_with("Key}") { "{key}" } else { segment });
+        self.all.push(Route {
+            handler: on(
+                MethodFilter::try_from(method.clone()).expect("the method is a standard one"),
+                handler,
+            ),
+            operation: Operation::new(method, path, requirement),
+            summary: summary.to_owned(),
+            metric_label: segments.collect::<Vec<_>>().join("/"),
+            description: None,
+        });
+        self.all.last_mut().expect("it was just added")
+    }
+
+    /// Declares a route whose handler runs on a helper thread. `route` is a method and a path, as in `GET /cluster`. The
+    /// JSON of a `GET` loses its entries about other tenants' partitions.
+    pub fn add_blocking(
+        &mut self,
+        route: &str,
+        requirement: Requirement,
+        handler: impl Fn(&AdminRequest) -> HttpResult + Send + Sync + 'static,
+        summary: &str,
+    ) -> &mut Route {
+        let (handler, is_read) = (Arc::new(handler), route.starts_with("GET "));
+        let serve = move |State(state): AppState, Caller(principal), path: RawPathParams, query, body| async move {
+            let body = body_bytes(body).await;
+            let parameter = path.iter().next().map_or("", |(_, value)| value).to_owned();
+            let mut response = state
+                .helpers
+                .run(Work::Admin, move || handler(&AdminRequest { parameter, query, body }))
+                .await??;
+            if is_read {
+                response.body = visibility::filter_partition_lists(&principal, response.body);
+            }
+            HttpResult::Ok(response)
+        };
+        self.add_undocumented(route, requirement, serve, summary)
+    }
+}

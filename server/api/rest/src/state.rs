@@ -1,0 +1,84 @@
+//! The configuration of the HTTP API, and the state that its handlers share.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use tidemill_auth::Operation;
+use tidemill_cluster::topology::TopologySource;
+use tidemill_core::time::Clock;
+use tidemill_dispatch::OpenStreams;
+use tidemill_feel::Zone;
+use tidemill_identity::Identity;
+use tidemill_identity::limits::PROVIDER_CALL_COUNT_MAX;
+use tidemill_proxy::TrustedProxies;
+use tidemill_search::Searcher;
+
+use crate::RecordSource;
+use crate::blocking::{Helpers, Work};
+
+/// The blocking threads that the runtime must allow.
+pub const HELPER_THREAD_COUNT: usize = Work::THREAD_COUNT + PROVIDER_CALL_COUNT_MAX;
+
+/// Appends text to a buffer.
+pub type TextSource<T> = Arc<dyn Fn(&mut String) -> T + Send + Sync>;
+
+/// The broker's health, for probes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HealthStatus {
+    /// False if a restart may help.
+    pub is_live: bool,
+    /// Whether it can serve clients.
+    pub is_ready: bool,
+}
+
+/// The parts of the broker that routes read from.
+pub struct Backends {
+    /// Appends Prometheus text.
+    pub metrics: TextSource<()>,
+    /// Appends a JSON object.
+    pub health: TextSource<HealthStatus>,
+    /// Reads committed records.
+    pub records: Arc<dyn RecordSource>,
+    /// `None` if the history is off.
+    pub history: Option<Arc<dyn Searcher>>,
+    /// `None` if authentication is disabled.
+    pub audit: Option<Arc<dyn Searcher>>,
+}
+
+/// The configuration of the HTTP API.
+pub struct RestConfig {
+    /// The cluster's brokers and partitions.
+    pub topology: Arc<dyn TopologySource>,
+    /// The job streams of all gateway threads.
+    pub open_streams: Arc<OpenStreams>,
+    /// `None` if authentication is disabled.
+    pub identity: Option<Arc<Identity>>,
+    /// Whether the broker itself terminates TLS.
+    pub has_tls: bool,
+    /// Host names of the console in addition to the machine's; `*` for all.
+    pub console_hosts: Vec<String>,
+    /// Reverse proxies whose `X-Forwarded-*` headers are trusted.
+    pub trusted_proxies: TrustedProxies,
+    /// Whether clients may change the engine's clock.
+    pub is_clock_controlled: bool,
+    /// The time zone of expressions.
+    pub zone: Zone,
+    /// The broker's clock.
+    pub clock: Clock,
+    /// The broker's memory budget.
+    pub memory_bytes: u64,
+    /// The gRPC operations, for the permission table.
+    pub rpcs: Vec<Operation>,
+}
+
+pub(crate) struct RestState {
+    pub(crate) config: RestConfig,
+    pub(crate) backends: Backends,
+    pub(crate) helpers: Helpers,
+    /// The OpenAPI document.
+    pub(crate) openapi: Bytes,
+    /// The permission table, as JSON.
+    pub(crate) operations: Bytes,
+}
+
+pub(crate) type AppState = axum::extract::State<Arc<RestState>>;

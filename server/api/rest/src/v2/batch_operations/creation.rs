@@ -1,0 +1,385 @@
+//! Creates batch operations: selects the items, sends them to their partitions, and starts the operation.
+
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::State;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tidemill_auth::Principal;
+use tidemill_dispatch::commands::{
+    AddBatchItems, BatchChange, BatchPace, ChangeBatchOperation, CreateBatchOperation,
+};
+use tidemill_dispatch::tenant::Tenants;
+use tidemill_dispatch::{RequestContext, call, topics};
+use tidemill_identity::CallerKind;
+use tidemill_record::BatchOperationType;
+use tidemill_search::entity::{INCIDENTS, PROCESS_INSTANCES};
+use tidemill_search::{Condition, Query};
+use tokio::time::sleep;
+use utoipa::ToSchema;
+
+use super::Pace;
+use super::selection::{Criteria, Filter, Plan, Selection, select};
+use crate::extract::Context;
+use crate::json_body::{Body, Optional};
+use crate::key::{Key, KeyOf};
+use crate::problem::{ApiResult, Problem};
+use crate::state::{AppState, RestState};
+use crate::v2::search::searched_partitions;
+use crate::validation::Checks;
+
+/// Items per command. The engine requires exactly this many, except in the last one.
+const ITEMS_IN_CHUNK: usize = 1_000;
+/// Attempts to send items after a lost response or while there is no leader.
+const ATTEMPTS_MAX: u32 = 20;
+/// Delay between attempts.
+const ATTEMPT_PAUSE: Duration = Duration::from_millis(250);
+/// The filter is stored with the operation, for display, up to this size.
+const FILTER_BYTES_MAX: usize = 8_192;
+
+/// Options of every creation. `planOnly` and `pace` are not part of Camunda's API.
+#[derive(Default)]
+struct CommonOptions {
+    filter: Option<Filter>,
+    operation_reference: Option<u64>,
+    plan_only: Option<bool>,
+    pace: Option<Pace>,
+}
+
+// OpenAPI schema names are unique, so these differ from those for single process instances.
+macro_rules! creation_request {
+    ($(#[$doc:meta])* $name:ident { $($(#[$field_doc:meta])* $field:ident: $type:ty,)* }) => {
+        $(#[$doc])*
+        #[derive(Default, Deserialize, ToSchema)]
+        #[serde(rename_all = "camelCase", deny_unknown_fields)]
+        pub(super) struct $name {
+            /// Selects active process instances, as in their search. At least one criterion is required.
+            #[schema(value_type = Object)]
+            filter: Option<Filter>,
+            operation_reference: Option<u64>,
+            /// Only select and count the items. Start the operation with `resumption`, within an hour.
+            plan_only: Option<bool>,
+            pace: Option<Pace>,
+            $($(#[$field_doc])* $field: $type,)*
+        }
+
+        impl $name {
+            fn common(&mut self) -> CommonOptions {
+                CommonOptions {
+                    filter: self.filter.take(),
+                    operation_reference: self.operation_reference,
+                    plan_only: self.plan_only,
+                    pace: self.pace,
+                }
+            }
+        }
+    };
+}
+
+creation_request! {
+    /// Process instances to cancel.
+    BatchCancellationRequest {}
+}
+
+creation_request! {
+    /// Process instances to migrate.
+    BatchMigrationRequest {
+        migration_plan: Option<MigrationPlan>,
+    }
+}
+
+creation_request! {
+    /// Process instances whose tokens move.
+    BatchModificationRequest {
+        move_instructions: Option<Vec<ElementMapping>>,
+    }
+}
+
+creation_request! {
+    /// Incidents to resolve: those of the process instances that the filter finds.
+    BatchResolutionRequest {
+        /// Filters these incidents, as in their search. Not part of Camunda's API.
+        #[schema(value_type = Object)]
+        incident_filter: Option<Filter>,
+        /// The retries of jobs that have none left. Not part of Camunda's API.
+        retries: Option<i32>,
+    }
+}
+
+#[derive(Default, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct MigrationPlan {
+    target_process_definition_key: Option<Key>,
+    mapping_instructions: Option<Vec<ElementMapping>>,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct ElementMapping {
+    source_element_id: String,
+    target_element_id: String,
+}
+
+fn pairs(mappings: Vec<ElementMapping>) -> Vec<(String, String)> {
+    mappings.into_iter().map(|it| (it.source_element_id, it.target_element_id)).collect()
+}
+
+/// The operation that was created.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct BatchCreationResponse {
+    batch_operation_key: Key,
+    batch_operation_type: &'static str,
+    /// The plan; only with `planOnly`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    plan: Option<Plan>,
+    /// Partitions whose history lags, so that recently started items are missing. Not part of Camunda's API.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    incomplete_partitions: Vec<u32>,
+}
+
+pub(super) async fn cancel(
+    State(state): AppState,
+    Context(context): Context,
+    Body(mut request): Body<BatchCancellationRequest>,
+) -> ApiResult<Json<BatchCreationResponse>> {
+    let operation = operation(BatchOperationType::CancelProcessInstance);
+    Creation::of_instances(request.common(), operation)?.run(&state, context).await
+}
+
+pub(super) async fn migrate(
+    State(state): AppState,
+    Context(context): Context,
+    Body(mut request): Body<BatchMigrationRequest>,
+) -> ApiResult<Json<BatchCreationResponse>> {
+    let mut checks = Checks::default();
+    let plan = checks.required("migrationPlan", request.migration_plan.take());
+    let target = checks.required("targetProcessDefinitionKey", plan.target_process_definition_key);
+    let mappings = pairs(checks.required("mappingInstructions", plan.mapping_instructions));
+    checks.finish()?;
+    let operation = CreateBatchOperation {
+        target_process_definition_key: target.0,
+        mappings,
+        ..operation(BatchOperationType::MigrateProcessInstance)
+    };
+    Creation::of_instances(request.common(), operation)?.run(&state, context).await
+}
+
+pub(super) async fn modify(
+    State(state): AppState,
+    Context(context): Context,
+    Body(mut request): Body<BatchModificationRequest>,
+) -> ApiResult<Json<BatchCreationResponse>> {
+    let mut checks = Checks::default();
+    let moves = request.move_instructions.take().filter(|moves| !moves.is_empty());
+    let mappings = pairs(checks.required("moveInstructions", moves));
+    checks.finish()?;
+    let operation = CreateBatchOperation { mappings, ..operation(BatchOperationType::ModifyProcessInstance) };
+    Creation::of_instances(request.common(), operation)?.run(&state, context).await
+}
+
+pub(super) async fn resolve(
+    State(state): AppState,
+    Context(context): Context,
+    Optional(mut request): Optional<BatchResolutionRequest>,
+) -> ApiResult<Json<BatchCreationResponse>> {
+    let mut checks = Checks::default();
+    let retries = match request.retries {
+        None => 1,
+        given => checks.above_zero("retries", given),
+    };
+    checks.finish()?;
+    let incidents = request.incident_filter.take().unwrap_or_default();
+    Creation::of_incidents(request.common(), incidents, retries)?.run(&state, context).await
+}
+
+pub(super) async fn resolve_of_instance(
+    KeyOf(key): KeyOf,
+    State(state): AppState,
+    Context(context): Context,
+    Optional(_): Optional<Value>,
+) -> ApiResult<Json<BatchCreationResponse>> {
+    let mut incidents = Filter::new();
+    incidents.insert("processInstanceKey".to_owned(), key.to_string().into());
+    Creation::of_incidents(CommonOptions::default(), incidents, 1)?.run(&state, context).await
+}
+
+fn operation(operation_type: BatchOperationType) -> CreateBatchOperation {
+    CreateBatchOperation {
+        operation_type,
+        target_process_definition_key: -1,
+        mappings: Vec::new(),
+        retries: 1,
+        filter: String::new(),
+        operation_reference: None,
+        actor: Default::default(),
+    }
+}
+
+/// The caller as Camunda's actor type and name.
+fn actor(principal: &Principal) -> (&'static str, String) {
+    match principal.caller() {
+        None => ("ANONYMOUS", String::new()),
+        Some(caller) => {
+            let kind = if caller.kind == CallerKind::TokenClient { "CLIENT" } else { "USER" };
+            (kind, caller.name.clone())
+        }
+    }
+}
+
+/// Refuses filters that select everything by omission, for example because a script's variable was empty.
+fn check_criteria(filters: &[Condition; 2]) -> ApiResult<()> {
+    let mut checks = Checks::default();
+    if filters.iter().all(Condition::is_empty) {
+        checks.fail("At least one of filter criteria is required".to_owned());
+    }
+    if filters.iter().any(Condition::has_empty_alternative) {
+        checks.fail("Each alternative of $or requires at least one criterion".to_owned());
+    }
+    checks.finish()
+}
+
+/// An operation that is being created.
+struct Creation {
+    operation: CreateBatchOperation,
+    criteria: Criteria,
+    /// The parsed filters of instances and incidents.
+    filters: [Condition; 2],
+    plan_only: bool,
+    pace: Pace,
+}
+
+impl Creation {
+    fn of_instances(mut common: CommonOptions, operation: CreateBatchOperation) -> ApiResult<Self> {
+        let mut checks = Checks::default();
+        let instances = checks.required("filter", common.filter.take());
+        checks.finish()?;
+        let text = Value::Object(instances.clone()).to_string();
+        let criteria = Criteria {
+            wants_incidents: false,
+            only_roots: operation.operation_type == BatchOperationType::CancelProcessInstance,
+            instances,
+            incidents: Filter::new(),
+        };
+        Self::new(common, operation, criteria, text)
+    }
+
+    fn of_incidents(mut common: CommonOptions, incidents: Filter, retries: i32) -> ApiResult<Self> {
+        let instances = common.filter.take().unwrap_or_default();
+        let text = match incidents.is_empty() {
+            true => Value::Object(instances.clone()).to_string(),
+            false => json!({"filter": instances, "incidentFilter": incidents}).to_string(),
+        };
+        let operation = CreateBatchOperation { retries, ..operation(BatchOperationType::ResolveIncident) };
+        let criteria = Criteria { wants_incidents: true, only_roots: false, instances, incidents };
+        Self::new(common, operation, criteria, text)
+    }
+
+    fn new(
+        common: CommonOptions,
+        operation: CreateBatchOperation,
+        criteria: Criteria,
+        text: String,
+    ) -> ApiResult<Self> {
+        let parse = |entity, filter: &Filter, path| {
+            Query::with_filter(entity, &filter.clone().into(), path).map(|it| it.filter)
+        };
+        let filters = [
+            parse(&PROCESS_INSTANCES, &criteria.instances, "filter")?,
+            parse(&INCIDENTS, &criteria.incidents, "incidentFilter")?,
+        ];
+        check_criteria(&filters)?;
+        let filter = if text.len() <= FILTER_BYTES_MAX { text } else { String::new() };
+        Ok(Self {
+            operation: CreateBatchOperation {
+                filter,
+                operation_reference: common.operation_reference,
+                ..operation
+            },
+            criteria,
+            filters,
+            plan_only: common.plan_only.unwrap_or(false),
+            pace: common.pace.unwrap_or_default(),
+        })
+    }
+
+    async fn run(
+        self,
+        state: &RestState,
+        mut context: RequestContext,
+    ) -> ApiResult<Json<BatchCreationResponse>> {
+        let Self { operation, criteria, filters, plan_only, pace } = self;
+        pace.checked(0)?;
+        let keys: Vec<i64> = filters.iter().flat_map(Condition::required_keys).collect();
+        let tenants = match filters.iter().find_map(|filter| filter.required_value("tenantId")) {
+            Some(tidemill_search::Value::Text(tenant)) => Tenants::One(tenant),
+            _ => Tenants::None,
+        };
+        let topic_key = keys.iter().copied().find(|key| topics::of_key(&context.principal, *key).is_some());
+        let topic = topics::choose_own(&context, tenants, topic_key.unwrap_or(0))?;
+        let selection = select(state, criteria, searched_partitions(&context, &keys)?).await?;
+        selection.check_topic(&topic)?;
+        context.options.topic = Some(topic.name);
+        let pace = pace.checked(selection.largest_partition())?;
+        let batch_operation_type = operation.operation_type.name();
+        let key =
+            call(CreateBatchOperation { actor: actor(&context.principal), ..operation }, &context).await?.key;
+        let started = start(key, &selection, (!plan_only).then_some(pace), &context).await;
+        context.principal.audit(|target| target.key = key);
+        if let Err(problem) = started {
+            // It has not started, or its client does not know that it has. Otherwise it would expire as a plan.
+            let _ = call(ChangeBatchOperation { key, change: BatchChange::Cancel }, &context).await;
+            return Err(problem);
+        }
+        let plan = plan_only.then(|| selection.plan());
+        Ok(Json(BatchCreationResponse {
+            batch_operation_key: Key(key),
+            batch_operation_type,
+            plan,
+            incomplete_partitions: selection
+                .incomplete_partitions
+                .iter()
+                .map(|partition| partition.get())
+                .collect(),
+        }))
+    }
+}
+
+/// Sends the items to their partitions. With a pace, also starts the operation.
+async fn start(
+    key: i64,
+    selection: &Selection,
+    pace: Option<BatchPace>,
+    context: &RequestContext,
+) -> ApiResult<()> {
+    for items in selection.by_partition() {
+        for (chunk, items) in items.chunks(ITEMS_IN_CHUNK).enumerate() {
+            add(key, (chunk * ITEMS_IN_CHUNK) as i64, items, context).await?;
+        }
+    }
+    if let Some(pace) = pace {
+        call(ChangeBatchOperation { key, change: BatchChange::Resume(pace) }, context).await?;
+    }
+    Ok(())
+}
+
+/// Sends items until their partition has them. The command is idempotent.
+async fn add(key: i64, first_index: i64, items: &[(i64, i64)], context: &RequestContext) -> ApiResult<()> {
+    let are_instances = items.iter().all(|(item, instance)| item == instance);
+    let instances = items.iter().map(|(_, instance)| *instance).filter(|_| !are_instances);
+    let instances: Vec<i64> = instances.collect();
+    for attempt in 1.. {
+        let request = AddBatchItems {
+            key,
+            first_index,
+            item_keys: items.iter().map(|(item, _)| *item).collect(),
+            process_instance_keys: instances.clone(),
+        };
+        match call(request, context).await.map_err(Problem::from) {
+            Err(problem) if attempt < ATTEMPTS_MAX && problem.is_transient() => sleep(ATTEMPT_PAUSE).await,
+            other => return other.map(drop),
+        }
+    }
+    unreachable!("the last attempt returns")
+}

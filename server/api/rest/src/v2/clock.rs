@@ -1,0 +1,166 @@
+//! The engine's clock, which tests can pin and advance. Disabled by default.
+//!
+//! Camunda Process Test uses `/actuator/clock`.
+
+use axum::Json;
+use axum::extract::State;
+use serde::{Deserialize, Serialize};
+use tidemill_auth::declare::*;
+use tidemill_dispatch::commands::SetClock;
+use tidemill_dispatch::tenant::Tenants;
+use tidemill_dispatch::{RequestContext, call};
+use tidemill_dispatch::{query, thread_local, topics};
+use tidemill_record::frame::QueryFrame;
+use utoipa::ToSchema;
+
+use super::Done;
+use crate::Routes;
+use crate::extract::Context;
+use crate::json_body::Body;
+use crate::problem::{ApiResult, Problem};
+use crate::state::{AppState, RestState};
+use crate::validation::Checks;
+
+#[rustfmt::skip]
+pub(super) fn routes(routes: &mut Routes) {
+    routes.tag = "Clock";
+    routes.add("PUT /v2/clock", Full(SystemChange), pin, "Pin the clock at a time").audit(AuditKind::admin(Update));
+    routes.add("POST /v2/clock/reset", Full(SystemChange), reset, "Reset the clock to the system time")
+        .audit(AuditKind::admin(Update));
+    routes.add_undocumented("GET /actuator/clock", Full(SystemRead), show, "The engine's time");
+    routes.add_undocumented("DELETE /actuator/clock", Full(SystemChange), release, "Reset the clock")
+        .audit(AuditKind::admin(Delete));
+    routes.add_undocumented("POST /actuator/clock/add", Full(SystemChange), add, "Advance the clock")
+        .audit(AuditKind::admin(Update));
+    routes.add_undocumented("POST /actuator/clock/pin", Full(SystemChange), stop, "Pin the clock")
+        .audit(AuditKind::admin(Update));
+    routes.add_undocumented("POST /actuator/cluster/purge", Full(SystemChange), purge, "Not implemented")
+        .audit(AuditKind::admin(Update));
+}
+
+fn check(state: &RestState) -> ApiResult<()> {
+    if state.config.is_clock_controlled {
+        return Ok(());
+    }
+    let detail = "The clock of this broker cannot be changed; start it with --controlled-clock for tests";
+    Err(Problem::new(403, "FORBIDDEN", detail))
+}
+
+/// The time at which to pin the clock.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct PinRequest {
+    #[schema(required = true, minimum = 0)]
+    timestamp: Option<i64>,
+}
+
+async fn pin(
+    State(state): AppState,
+    Context(context): Context,
+    Body(request): Body<PinRequest>,
+) -> ApiResult<Done> {
+    check(&state)?;
+    let mut checks = Checks::default();
+    let time = checks.not_negative("timestamp", request.timestamp);
+    checks.finish()?;
+    call(SetClock::Pin(time), &context).await?;
+    Ok(Done)
+}
+
+async fn reset(State(state): AppState, Context(context): Context) -> ApiResult<Done> {
+    check(&state)?;
+    call(SetClock::Reset, &context).await?;
+    Ok(Done)
+}
+
+/// The engine's current time.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct CurrentTime {
+    epoch_milli: i64,
+    instant: String,
+}
+
+/// How the engine's clock differs from the machine's.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Difference {
+    pinned: Option<i64>,
+    offset: i64,
+}
+
+async fn current_time(state: &RestState, context: &RequestContext) -> ApiResult<Json<CurrentTime>> {
+    let machine_ms = thread_local::wall_ms();
+    let mut epoch_milli = machine_ms;
+    if state.config.is_clock_controlled {
+        let partition = topics::choose(context, Tenants::None, 0)?.first();
+        let reply =
+            query(&context.principal, partition, QueryFrame { question: "clock", ..QueryFrame::default() })
+                .await?;
+        let difference: Difference = serde_json::from_str(&reply.json).unwrap_or_default();
+        epoch_milli = difference.pinned.unwrap_or(machine_ms.saturating_add(difference.offset));
+    }
+    let instant = jiff::Timestamp::from_millisecond(epoch_milli)
+        .map_err(|_| Problem::invalid(format!("The clock shows {epoch_milli} ms, which is no date")))?;
+    Ok(Json(CurrentTime { epoch_milli, instant: instant.to_string() }))
+}
+
+/// Returns the engine's time.
+async fn show(State(state): AppState, Context(context): Context) -> ApiResult<Json<CurrentTime>> {
+    current_time(&state, &context).await
+}
+
+/// How far to advance the clock. It keeps running from there.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct AdditionRequest {
+    offset_milli: i64,
+}
+
+/// Advances the clock.
+async fn add(
+    State(state): AppState,
+    Context(context): Context,
+    Body(request): Body<AdditionRequest>,
+) -> ApiResult<Json<CurrentTime>> {
+    check(&state)?;
+    if request.offset_milli != 0 {
+        call(SetClock::Add(request.offset_milli), &context).await?;
+    }
+    current_time(&state, &context).await
+}
+
+/// The time at which to pin the clock.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct MomentRequest {
+    epoch_milli: i64,
+}
+
+/// Pins the clock.
+async fn stop(
+    State(state): AppState,
+    Context(context): Context,
+    Body(request): Body<MomentRequest>,
+) -> ApiResult<Json<CurrentTime>> {
+    check(&state)?;
+    let mut checks = Checks::default();
+    let time = checks.not_negative("epochMilli", Some(request.epoch_milli));
+    checks.finish()?;
+    call(SetClock::Pin(time), &context).await?;
+    current_time(&state, &context).await
+}
+
+/// Resets the clock to the system time.
+async fn release(State(state): AppState, Context(context): Context) -> ApiResult<Json<CurrentTime>> {
+    check(&state)?;
+    call(SetClock::Reset, &context).await?;
+    current_time(&state, &context).await
+}
+
+/// Test suites purge the cluster between tests. This is not supported.
+async fn purge() -> Problem {
+    let detail = "This broker cannot be purged: start one with a data directory of its own for each test, or tell the \
+                  tests to keep data";
+    Problem::new(501, "NOT_IMPLEMENTED", detail)
+}

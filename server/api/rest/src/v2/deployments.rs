@@ -1,0 +1,252 @@
+//! Multipart deployments and deployed resources.
+
+use crate::openapi::{Describe, Description};
+use axum::Json;
+use axum::extract::{DefaultBodyLimit, FromRequest, Multipart, Request};
+use http::header::CONTENT_TYPE;
+use serde::{Deserialize, Serialize};
+use tidemill_auth::declare::*;
+use tidemill_dispatch::commands::{DeleteResource, DeployResource};
+use tidemill_dispatch::{Event, call};
+use tidemill_record::value::DeploymentValue;
+use utoipa::ToSchema;
+use utoipa::openapi::Required;
+
+use crate::Routes;
+use crate::extract::Context;
+use crate::fields::NotOffered;
+use crate::json_body::Optional;
+use crate::key::{Key, KeyOf};
+use crate::problem::{ApiResult, Problem};
+
+#[rustfmt::skip]
+pub(super) fn routes(routes: &mut Routes) {
+    routes.tag = "Resource";
+    routes.add("POST /v2/deployments", Full(ProcessDeploy), deploy, "Deploy files, all or none")
+        .audit(AuditKind::new(EntityType::Resource, Create));
+    routes.add("GET /v2/resources/{resourceKey}", Full(ProcessRead), resource, "Get a generic resource")
+        .description().response(404, None);
+    routes.add("GET /v2/resources/{resourceKey}/content", Full(ProcessRead), resource,
+        "Get the content of a generic resource")
+        .description().response(404, None);
+    routes.add("POST /v2/resources/{resourceKey}/deletion", Full(ProcessDeploy), delete_resource,
+        "Delete a process, a decision or a form").audit(AuditKind::new(EntityType::Resource, Delete));
+}
+
+/// Parts named `resources`, each with a file name, and an optional `tenantId`.
+struct Files(DeployResource);
+
+impl<S: Send + Sync> FromRequest<S> for Files {
+    type Rejection = Problem;
+
+    async fn from_request(mut request: Request, state: &S) -> ApiResult<Self> {
+        let media_type =
+            request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or("null");
+        if !media_type.to_ascii_lowercase().starts_with("multipart/form-data") {
+            let detail = format!("Content-Type '{media_type}' is not supported.");
+            return Err(Problem::new(415, "Unsupported Media Type", detail));
+        }
+        // The middleware has applied the limits.
+        DefaultBodyLimit::disable().apply(&mut request);
+        let unreadable = |error: String| Problem::bad_request(format!("Failed to read request: {error}"));
+        let form = Multipart::from_request(request, state).await;
+        let mut form = form.map_err(|error| unreadable(error.body_text()))?;
+        let mut files = DeployResource::default();
+        while let Some(part) = form.next_field().await.map_err(|error| unreadable(error.body_text()))? {
+            let (name, file_name) =
+                (part.name().unwrap_or_default().to_owned(), part.file_name().map(str::to_owned));
+            let content = part.bytes().await.map_err(|error| unreadable(error.body_text()))?;
+            match (&*name, file_name) {
+                ("resources", Some(name)) if !name.is_empty() => {
+                    files.resources.push((name, content.into()));
+                }
+                ("resources", _) => {
+                    return Err(Problem::invalid("No filename provided for a part named 'resources'."));
+                }
+                ("tenantId", _) => files.tenant_id = String::from_utf8_lossy(&content).trim().to_owned(),
+                (name, _) => return Err(Problem::bad_request(format!("Request part [{name}] is not known"))),
+            }
+        }
+        if files.resources.is_empty() {
+            return Err(Problem::bad_request("Required part 'resources' is not present."));
+        }
+        Ok(Self(files))
+    }
+}
+
+/// A form with files.
+#[derive(ToSchema)]
+#[allow(dead_code, reason = "only its description is used")]
+struct DeploymentForm {
+    #[schema(value_type = Vec<String>, format = Binary)]
+    resources: Vec<String>,
+    #[schema(rename = "tenantId")]
+    tenant_id: Option<String>,
+}
+
+/// The deployed resources.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct DeploymentResponse {
+    deployment_key: Key,
+    tenant_id: String,
+    deployments: Vec<Deployed>,
+}
+
+/// Exactly one field is set; the others are `null`.
+#[derive(Default, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct Deployed {
+    process_definition: Option<DeployedProcess>,
+    decision_definition: Option<DeployedDecision>,
+    decision_requirements: Option<DeployedRequirements>,
+    form: Option<DeployedForm>,
+    resource: Option<DeployedResource>,
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct DeployedProcess {
+    process_definition_id: String,
+    process_definition_version: i32,
+    resource_name: String,
+    tenant_id: String,
+    process_definition_key: Key,
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct DeployedDecision {
+    decision_definition_id: String,
+    version: i32,
+    name: String,
+    tenant_id: String,
+    decision_requirements_id: String,
+    decision_definition_key: Key,
+    decision_requirements_key: Key,
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct DeployedRequirements {
+    decision_requirements_id: String,
+    decision_requirements_name: String,
+    version: i32,
+    resource_name: String,
+    tenant_id: String,
+    decision_requirements_key: Key,
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct DeployedForm {
+    form_id: String,
+    version: i32,
+    resource_name: String,
+    tenant_id: String,
+    form_key: Key,
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct DeployedResource {
+    resource_id: String,
+    version: i32,
+    resource_name: String,
+    tenant_id: String,
+    resource_key: Key,
+}
+
+fn deployed(event: &Event) -> ApiResult<Vec<Deployed>> {
+    let (value, tenant_id): (DeploymentValue<'_>, _) = (event.value()?, || event.tenant_id().to_owned());
+    let processes = value.processes_metadata.iter().map(|process| DeployedProcess {
+        process_definition_id: process.bpmn_process_id.to_owned(),
+        process_definition_version: process.version,
+        resource_name: process.resource_name.to_owned(),
+        tenant_id: tenant_id(),
+        process_definition_key: Key(process.process_definition_key),
+    });
+    let decisions = value.decisions_metadata.iter().map(|decision| DeployedDecision {
+        decision_definition_id: decision.decision_id.to_owned(),
+        version: decision.version,
+        name: decision.decision_name.to_owned(),
+        tenant_id: tenant_id(),
+        decision_requirements_id: decision.decision_requirements_id.to_owned(),
+        decision_definition_key: Key(decision.decision_key),
+        decision_requirements_key: Key(decision.decision_requirements_key),
+    });
+    let graphs = value.decision_requirements_metadata.iter().map(|graph| DeployedRequirements {
+        decision_requirements_id: graph.decision_requirements_id.to_owned(),
+        decision_requirements_name: graph.decision_requirements_name.to_owned(),
+        version: graph.decision_requirements_version,
+        resource_name: graph.resource_name.to_owned(),
+        tenant_id: tenant_id(),
+        decision_requirements_key: Key(graph.decision_requirements_key),
+    });
+    let forms = value.form_metadata.iter().map(|form| DeployedForm {
+        form_id: form.form_id.to_owned(),
+        version: form.version,
+        resource_name: form.resource_name.to_owned(),
+        tenant_id: tenant_id(),
+        form_key: Key(form.form_key),
+    });
+    let all = (processes.map(|it| Deployed { process_definition: Some(it), ..Deployed::default() }))
+        .chain(decisions.map(|it| Deployed { decision_definition: Some(it), ..Deployed::default() }))
+        .chain(graphs.map(|it| Deployed { decision_requirements: Some(it), ..Deployed::default() }))
+        .chain(forms.map(|it| Deployed { form: Some(it), ..Deployed::default() }));
+    Ok(all.collect())
+}
+
+impl Describe for Files {
+    fn describe(description: &mut Description) {
+        let schema = description.schema::<DeploymentForm>();
+        description.request("multipart/form-data", schema, Required::True);
+    }
+}
+
+async fn deploy(Context(context): Context, Files(files): Files) -> ApiResult<Json<DeploymentResponse>> {
+    let event = call(files, &context).await?;
+    Ok(Json(DeploymentResponse {
+        deployment_key: Key(event.key),
+        tenant_id: event.tenant_id().to_owned(),
+        deployments: deployed(&event)?,
+    }))
+}
+
+/// Camunda's clients fetch processes, decisions and forms from other routes, and no other resources are supported.
+async fn resource(KeyOf(key): KeyOf) -> Problem {
+    let detail = format!(
+        "Resource with key '{key}' not found. Processes, decisions and forms are below /v2/process-definitions, \
+         /v2/decision-requirements and /v2/user-tasks"
+    );
+    Problem::new(404, "NOT_FOUND", detail)
+}
+
+/// Options for deleting a resource.
+#[derive(Default, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct DeletionRequest {
+    operation_reference: Option<u64>,
+    #[serde(default, rename = "deleteHistory")]
+    _delete_history: NotOffered,
+}
+
+/// The deleted resource.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct DeletionResponse {
+    resource_key: Key,
+    #[schema(value_type = Object)]
+    batch_operation: Option<()>,
+}
+
+async fn delete_resource(
+    KeyOf(resource_key): KeyOf,
+    Context(context): Context,
+    Optional(request): Optional<DeletionRequest>,
+) -> ApiResult<Json<DeletionResponse>> {
+    let operation_reference = request.operation_reference;
+    let message = DeleteResource { resource_key, operation_reference };
+    call(message, &context).await?;
+    Ok(Json(DeletionResponse { resource_key: Key(resource_key), batch_operation: None }))
+}

@@ -1,0 +1,309 @@
+//! Role permissions as Camunda's authorizations: one per role and resource.
+
+use std::collections::BTreeSet;
+
+use ring::digest::{SHA256, digest};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tidemill_identity::access::Directory;
+use tidemill_identity::{AccessError, AccessFile, Allowance, Permission, ROLES};
+
+use tidemill_auth::Principal;
+use tidemill_dispatch::error::excerpt;
+use tidemill_search::Entity;
+use tidemill_search::schema::text;
+
+use super::changes::Users;
+use crate::fields::NotOffered;
+use crate::problem::{ApiResult, Problem};
+use crate::validation::Checks;
+
+pub(super) const AUTHORIZATIONS: Entity = Entity::with_fields(&[
+    text("ownerId", "ownerId"),
+    text("ownerType", "ownerType"),
+    text("resourceId", "resourceId"),
+    text("resourceIds", "resourceId").hidden(),
+    text("resourceType", "resourceType"),
+]);
+
+/// The id that stands for every resource of a type.
+const ALL: &str = "*";
+
+/// What a role may do with one resource.
+struct Authorization {
+    role: String,
+    resource_type: &'static str,
+    resource_id: String,
+    permissions: Vec<Permission>,
+}
+
+/// An authorization as clients send it.
+#[derive(Default, Deserialize, utoipa::ToSchema)]
+#[schema(as = Value)]
+#[serde(default, rename_all = "camelCase", deny_unknown_fields)]
+pub(super) struct AuthorizationRequest {
+    owner_id: String,
+    owner_type: String,
+    resource_type: String,
+    resource_id: String,
+    #[serde(rename = "resourcePropertyName")]
+    _resource_property_name: NotOffered,
+    permission_types: Vec<String>,
+}
+
+/// Camunda's resource type and permission names; `None` if it has no equivalent.
+fn camunda_names(permission: Permission) -> Option<(&'static str, &'static [&'static str])> {
+    const PROCESS: &str = "PROCESS_DEFINITION";
+    const DECISION: &str = "DECISION_DEFINITION";
+    Some(match permission {
+        Permission::ProcessRead => {
+            (PROCESS, &["READ_PROCESS_DEFINITION", "READ_PROCESS_INSTANCE", "READ_USER_TASK"])
+        }
+        Permission::ProcessDeploy => ("RESOURCE", &["CREATE", "DELETE_PROCESS", "DELETE_DRD", "DELETE_FORM"]),
+        Permission::ProcessStart => (PROCESS, &["CREATE_PROCESS_INSTANCE"]),
+        Permission::ProcessWork => (PROCESS, &["UPDATE_PROCESS_INSTANCE", "UPDATE_USER_TASK"]),
+        Permission::ProcessChange => {
+            (PROCESS, &["UPDATE_PROCESS_INSTANCE", "MODIFY_PROCESS_INSTANCE", "CANCEL_PROCESS_INSTANCE"])
+        }
+        Permission::DecisionRead => (DECISION, &["READ_DECISION_DEFINITION", "READ_DECISION_INSTANCE"]),
+        Permission::DecisionEvaluate => (DECISION, &["CREATE_DECISION_INSTANCE"]),
+        Permission::SystemRead => ("SYSTEM", &["READ"]),
+        Permission::SystemChange => ("SYSTEM", &["UPDATE"]),
+        Permission::TopicRead | Permission::TopicCreate | Permission::TenantAll => return None,
+    })
+}
+
+/// All permissions that have Camunda names, with those names.
+fn known() -> impl Iterator<Item = (Permission, &'static str, &'static [&'static str])> {
+    let all = Permission::ALL.iter().copied();
+    all.filter_map(|permission| {
+        camunda_names(permission).map(|(resource, types)| (permission, resource, types))
+    })
+}
+
+impl Authorization {
+    /// A stable key that depends only on the role and resource.
+    fn key(&self) -> String {
+        let text = [&*self.role, self.resource_type, &*self.resource_id].join("\0");
+        let hash = digest(&SHA256, text.as_bytes());
+        let first: [u8; 8] = hash.as_ref()[..8].try_into().expect("a hash has more");
+        (i64::from_le_bytes(first) & i64::MAX).to_string()
+    }
+
+    fn json(&self) -> Value {
+        let types = self.permissions.iter().filter_map(|permission| camunda_names(*permission));
+        let types: BTreeSet<&str> = types.flat_map(|(_, types)| types).copied().collect();
+        json!({
+            "authorizationKey": self.key(), "ownerId": self.role, "ownerType": "ROLE",
+            "resourceType": self.resource_type, "resourceId": self.resource_id, "resourcePropertyName": null,
+            "permissionTypes": types,
+        })
+    }
+
+    /// Its permissions in the format of the users file.
+    fn in_file(&self) -> impl Iterator<Item = String> {
+        let id = if self.resource_id == ALL { String::new() } else { format!("@{}", self.resource_id) };
+        self.permissions.iter().map(move |permission| format!("{permission}{id}"))
+    }
+}
+
+fn of_role(role: &str, allowance: &Allowance) -> Vec<Authorization> {
+    let mut all: Vec<Authorization> = Vec::new();
+    for (permission, resource_type, _) in known().filter(|(permission, ..)| allowance.contains(*permission)) {
+        let ids =
+            allowance.ids(permission).map_or_else(|| vec![ALL], |ids| ids.iter().map(|id| &**id).collect());
+        for id in ids {
+            match all.iter_mut().find(|it| it.resource_type == resource_type && it.resource_id == id) {
+                Some(found) => found.permissions.push(permission),
+                None => all.push(Authorization {
+                    role: role.to_owned(),
+                    resource_type,
+                    resource_id: id.to_owned(),
+                    permissions: vec![permission],
+                }),
+            }
+        }
+    }
+    all
+}
+
+fn all(directory: &Directory, principal: &Principal) -> Vec<Authorization> {
+    let built_in = ROLES.iter().flat_map(|role| of_role(role.name, &role.permissions.into()));
+    let all = built_in.chain(directory.own_roles().flat_map(|(name, allowance)| of_role(name, allowance)));
+    // Other roles name processes that a limited caller may not know of.
+    let caller = principal.caller().filter(|caller| !caller.allowance.contains(Permission::SystemChange));
+    let Some((caller, ids)) = caller.zip(principal.readable_processes()) else { return all.collect() };
+    all.filter(|it| it.resource_id == ALL || ids.contains(&it.resource_id) || caller.roles.contains(&it.role))
+        .collect()
+}
+
+impl TryFrom<AuthorizationRequest> for Authorization {
+    type Error = Problem;
+
+    /// Errors name the invalid field. Never grants more than was requested.
+    fn try_from(request: AuthorizationRequest) -> ApiResult<Self> {
+        let AuthorizationRequest {
+            owner_id, owner_type, resource_type, resource_id, permission_types, ..
+        } = request;
+        let mut checks = Checks::default();
+        checks.text("ownerId", Some(owner_id.clone()));
+        checks.text("ownerType", Some(owner_type.clone()));
+        checks.text("resourceType", Some(resource_type.clone()));
+        checks.text("resourceId", Some(resource_id.clone()));
+        checks.text("permissionTypes", permission_types.first().cloned());
+        checks.finish()?;
+        let refused = |detail: String| Err(Problem::new(501, "NOT_IMPLEMENTED", detail));
+        if !owner_type.eq_ignore_ascii_case("ROLE") {
+            return refused(format!(
+                "ownerType: only roles have permissions here, not '{}'. Give them to a role, and the role to '{}': \
+                 PUT /v2/roles/{{roleId}}/users/{{username}}",
+                excerpt(&owner_type),
+                excerpt(&owner_id)
+            ));
+        }
+        let of_type = || known().filter(|(_, name, _)| name.eq_ignore_ascii_case(&resource_type));
+        let Some((_, resource_type, _)) = of_type().next() else {
+            let all: BTreeSet<&str> = known().map(|(_, name, _)| name).collect();
+            let all = all.into_iter().collect::<Vec<_>>().join(", ");
+            return refused(format!(
+                "resourceType: '{}' has no permissions of its own here; there are {all}",
+                excerpt(&resource_type)
+            ));
+        };
+        let wanted: BTreeSet<String> =
+            permission_types.iter().map(|name| name.to_ascii_uppercase()).collect();
+        let is_whole = |types: &[&str]| types.iter().all(|name| wanted.contains(*name));
+        let whole: Vec<_> = of_type().filter(|(.., types)| is_whole(types)).collect();
+        let is_left = |name: &&String| !whole.iter().any(|(.., types)| types.contains(&name.as_str()));
+        if let Some(left) = wanted.iter().find(is_left) {
+            let together = of_type().find(|(.., types)| types.contains(&left.as_str()));
+            return refused(match together {
+                Some((.., types)) => {
+                    format!("permissionTypes: {left} comes only together here: {}", types.join(", "))
+                }
+                None => {
+                    let all: BTreeSet<&str> = of_type().flat_map(|(.., types)| types).copied().collect();
+                    let all = all.into_iter().collect::<Vec<_>>().join(", ");
+                    format!(
+                        "permissionTypes: {resource_type} has no '{}' here; there are {all}",
+                        excerpt(left)
+                    )
+                }
+            });
+        }
+        let permissions: Vec<Permission> = whole.into_iter().map(|(permission, ..)| permission).collect();
+        if resource_id != ALL && !permissions.iter().all(|permission| permission.is_by_id()) {
+            return refused(format!(
+                "resourceId: what a role may do with {resource_type} holds for all of them: *"
+            ));
+        }
+        Ok(Self { role: owner_id, resource_type, resource_id, permissions })
+    }
+}
+
+/// Adds it to its role.
+fn add(file: &mut AccessFile, authorization: &Authorization) -> Result<(), AccessError> {
+    let mut permissions = file.permissions(&authorization.role)?;
+    for permission in authorization.in_file() {
+        if permissions.contains(&permission) {
+            let text = format!("the role '{}' has {permission} already", authorization.role);
+            return Err(AccessError::Exists(text));
+        }
+        permissions.push(permission);
+    }
+    file.set_permissions(&authorization.role, &permissions)
+}
+
+fn remove(file: &mut AccessFile, authorization: &Authorization) -> Result<(), AccessError> {
+    let mut permissions = file.permissions(&authorization.role)?;
+    let removed: Vec<String> = authorization.in_file().collect();
+    permissions.retain(|permission| !removed.contains(permission));
+    file.set_permissions(&authorization.role, &permissions)
+}
+
+impl Users {
+    /// The authorizations that the caller may see.
+    pub(super) fn authorizations(&self) -> ApiResult<Vec<Value>> {
+        Ok(all(&*self.directory()?, &self.principal).iter().map(Authorization::json).collect())
+    }
+
+    fn authorization(&self, key: &str) -> ApiResult<Authorization> {
+        let found = all(&*self.directory()?, &self.principal)
+            .into_iter()
+            .find(|authorization| authorization.key() == key);
+        found.ok_or_else(|| {
+            Problem::new(404, "NOT_FOUND", format!("There is no authorization with key '{}'", excerpt(key)))
+        })
+    }
+
+    pub(super) fn authorization_json(&self, key: &str) -> ApiResult<Value> {
+        Ok(self.authorization(key)?.json())
+    }
+
+    /// Grants permissions to a role and returns the key.
+    pub(super) async fn authorize(&self, request: AuthorizationRequest) -> ApiResult<Value> {
+        let new = Authorization::try_from(request)?;
+        self.principal.audit(|target| {
+            target.name = Some(format!("{}: {} {}", new.role, new.resource_type, new.resource_id))
+        });
+        let key = new.key();
+        self.change(move |file| add(file, &new)).await?;
+        Ok(json!({ "authorizationKey": key }))
+    }
+
+    /// Replaces an authorization.
+    pub(super) async fn reauthorize(&self, key: &str, request: AuthorizationRequest) -> ApiResult<()> {
+        let (old, new) = (self.authorization(key)?, Authorization::try_from(request)?);
+        self.change(move |file| remove(file, &old).and_then(|()| add(file, &new))).await
+    }
+
+    pub(super) async fn revoke(&self, key: &str) -> ApiResult<()> {
+        let old = self.authorization(key)?;
+        self.change(move |file| remove(file, &old)).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(resource_type: &str, id: &str, types: &[&str]) -> ApiResult<Vec<String>> {
+        let request = json!({"ownerId": "clerk", "ownerType": "role", "resourceType": resource_type, "resourceId": id,
+                             "permissionTypes": types});
+        let request = serde_json::from_value::<AuthorizationRequest>(request).expect("a request");
+        Authorization::try_from(request).map(|authorization| authorization.in_file().collect())
+    }
+
+    #[test]
+    fn grants_never_exceed_the_request() {
+        let all =
+            ["READ_USER_TASK", "read_process_definition", "READ_PROCESS_INSTANCE", "CREATE_PROCESS_INSTANCE"];
+        assert_eq!(
+            read("PROCESS_DEFINITION", "order", &all).unwrap(),
+            ["process:read@order", "process:start@order"]
+        );
+        assert_eq!(read("system", "*", &["READ"]).unwrap(), ["system:read"]);
+        for (resource_type, id, types, expected) in [
+            ("PROCESS_DEFINITION", "*", &all[..1], "READ_USER_TASK comes only together"),
+            ("PROCESS_DEFINITION", "*", &["FLY"], "has no 'FLY' here; there are CANCEL"),
+            ("MESSAGE", "*", &["CREATE"], "resourceType: 'MESSAGE'"),
+            ("SYSTEM", "x", &["READ"], "resourceId: "),
+        ] {
+            let problem = read(resource_type, id, types).unwrap_err();
+            assert!(problem.status == 501 && problem.detail.contains(expected), "{problem:?}");
+        }
+    }
+
+    #[test]
+    fn listed_authorizations_round_trip() {
+        let all = all(&Directory::default(), &Principal::unrestricted());
+        for item in all.iter().map(Authorization::json) {
+            let texts = |name: &str| item[name].as_str().expect("a text").to_owned();
+            let types = item["permissionTypes"].as_array().expect("a list").iter();
+            let types: Vec<&str> = types.map(|name| name.as_str().expect("a text")).collect();
+            assert!(read(&texts("resourceType"), &texts("resourceId"), &types).is_ok(), "{item}");
+        }
+        let keys: BTreeSet<String> = all.iter().map(Authorization::key).collect();
+        assert_eq!(keys.len(), all.len());
+    }
+}

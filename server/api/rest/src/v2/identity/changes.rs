@@ -1,0 +1,237 @@
+//! Changes the users file over REST, with the same code as `tidemill user`.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use axum::extract::FromRequestParts;
+use http::request::Parts;
+use serde_json::{Map, Value};
+use tidemill_auth::Principal;
+use tidemill_identity::access::{Directory, Entry, List, UserChange};
+use tidemill_identity::{AccessError, AccessFile, Identity, LoginMethod};
+
+use super::kinds::{Kind, Members, Text};
+use crate::blocking::Work;
+use crate::extract::Caller;
+use crate::openapi::Describe;
+use crate::problem::{ApiResult, Problem};
+use crate::state::RestState;
+use crate::validation::Checks;
+
+/// The users file, as one caller may see and change it.
+pub(super) struct Users {
+    state: Arc<RestState>,
+    pub(super) principal: Principal,
+}
+
+impl FromRequestParts<Arc<RestState>> for Users {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(parts: &mut Parts, state: &Arc<RestState>) -> Result<Self, Infallible> {
+        Caller::from_request_parts(parts, state)
+            .await
+            .map(|Caller(principal)| Self { state: state.clone(), principal })
+    }
+}
+
+impl Describe for Users {}
+
+fn unreadable(path: &str) -> Problem {
+    Problem::bad_request(format!("Request property [{path:.100}] cannot be parsed"))
+}
+
+impl From<AccessError> for Problem {
+    fn from(error: AccessError) -> Self {
+        let (status, title) = match &error {
+            AccessError::Unknown(_) => (404, "NOT_FOUND"),
+            AccessError::Exists(_) => (409, "ALREADY_EXISTS"),
+            AccessError::Refused(_) => (400, "INVALID_ARGUMENT"),
+            AccessError::Content { .. } => (409, "INVALID_STATE"),
+            AccessError::File { .. } => (500, "INTERNAL"),
+        };
+        let text = error.to_string();
+        let detail = match error {
+            AccessError::File { .. } => format!("The users file cannot be changed: {text}"),
+            _ => text,
+        };
+        Self::new(status, title, detail)
+    }
+}
+
+impl Users {
+    fn identity(&self) -> ApiResult<&Arc<Identity>> {
+        self.state.config.identity.as_ref().ok_or_else(|| {
+            let detail =
+                "This broker asks for no logins and knows no users; start it with --auth and --users-file";
+            Problem::new(403, "FORBIDDEN", detail)
+        })
+    }
+
+    /// The part of the users file that the caller may see.
+    pub(super) fn directory(&self) -> ApiResult<Arc<Directory>> {
+        let directory = self.identity()?.directory();
+        let visible = self.principal.caller().and_then(|caller| directory.visible_to(caller));
+        Ok(visible.map_or(directory, Arc::new))
+    }
+
+    /// Changes the users file. Later logins use the new version.
+    pub(super) async fn change<T: Send + 'static>(
+        &self,
+        change: impl FnOnce(&mut AccessFile) -> Result<T, AccessError> + Send + 'static,
+    ) -> ApiResult<T> {
+        let identity = self.identity()?.clone();
+        let broker_count = self.state.config.topology.topology().cluster_size;
+        if broker_count > 1 {
+            let detail = format!(
+                "This cluster has {broker_count} brokers, and each reads a users file of its own: change the file with \
+                 `tidemill user` or an editor, and give it to all of them"
+            );
+            return Err(Problem::new(501, "NOT_IMPLEMENTED", detail));
+        }
+        Ok(self.state.helpers.run(Work::UsersFile, move || identity.change(change)).await??)
+    }
+
+    /// Finds an entity by id.
+    pub(super) fn find(&self, kind: &Kind, id: &str) -> ApiResult<Value> {
+        kind.find(&*self.directory()?, id).ok_or_else(|| {
+            let id: String = id.chars().take(100).collect();
+            Problem::new(404, "NOT_FOUND", format!("There is nothing called '{id}' among {}", kind.name))
+        })
+    }
+
+    /// Creates an entity.
+    pub(super) async fn create(
+        &self,
+        kind: &'static Kind,
+        mut given: Map<String, Value>,
+    ) -> ApiResult<Value> {
+        let mut checks = Checks::default();
+        let id = checks.text(kind.id, take_text(&mut given, kind.id)?);
+        let has_password = kind.name == "users";
+        let password = if has_password { take_text(&mut given, "password")? } else { None };
+        if has_password {
+            checks.text("password", password.clone());
+        }
+        let texts = texts(kind, given, &mut checks)?;
+        checks.finish()?;
+        self.principal.audit(|target| target.name = Some(id.clone()));
+        if has_password && self.identity()?.method() == LoginMethod::Oidc {
+            let detail = "The identity provider of this broker has the users. Give roles to them by the names that they \
+                          have there: PUT /v2/roles/{roleId}/users/{username}";
+            return Err(Problem::new(409, "INVALID_STATE", detail));
+        }
+        let new = id.clone();
+        self.change(move |file| {
+            file.create(kind.entry(&new))?;
+            write(file, kind.entry(&new), &texts, password)
+        })
+        .await?;
+        self.find(kind, &id)
+    }
+
+    /// Replaces all properties of an entity. An omitted password is unchanged.
+    pub(super) async fn replace(
+        &self,
+        kind: &'static Kind,
+        id: String,
+        mut given: Map<String, Value>,
+    ) -> ApiResult<Value> {
+        let password = if kind.name == "users" { take_text(&mut given, "password")? } else { None };
+        let mut checks = Checks::default();
+        let texts = texts(kind, given, &mut checks)?;
+        checks.finish()?;
+        self.find(kind, &id)?;
+        let changed = id.clone();
+        self.change(move |file| {
+            let entry = kind.entry(&changed);
+            // A tenant exists as soon as it has a member.
+            if matches!(entry, Entry::Tenant(_)) && !file.has(entry)? {
+                file.create(entry)?;
+            }
+            write(file, entry, &texts, password)
+        })
+        .await?;
+        self.find(kind, &id)
+    }
+
+    pub(super) async fn delete(&self, kind: &'static Kind, id: String) -> ApiResult<()> {
+        self.find(kind, &id)?;
+        self.change(move |file| file.delete(kind.entry(&id))).await
+    }
+
+    /// Assigns or unassigns a group, role or tenant.
+    pub(super) async fn assign(
+        &self,
+        members: &'static Members,
+        (owner, member): (String, String),
+        is_given: bool,
+    ) -> ApiResult<()> {
+        self.find(members.owners, &owner)?;
+        // A provider has users that the file does not know.
+        let may_be_new = is_given
+            && self.identity()?.method() == LoginMethod::Oidc
+            && matches!(members.kind.entry(&member), Entry::User(_));
+        let list = members.list;
+        self.change(move |file| {
+            let entry = members.kind.entry(&member);
+            if may_be_new && !file.has(entry)? {
+                file.create(entry)?;
+            }
+            // In Camunda, only tenant assignments may be repeated.
+            let is_changed = match is_given {
+                true => file.give(entry, list, &owner)? || list == List::Tenants,
+                false => file.take(entry, list, &owner)?,
+            };
+            if is_changed {
+                return Ok(());
+            }
+            let (one, other) = (members.kind.name, members.owners.name);
+            Err(match is_given {
+                true => AccessError::Exists(format!("'{member}' of {one} has '{owner}' of {other} already")),
+                false => AccessError::Unknown(format!("'{member}' of {one} has no '{owner}' of {other}")),
+            })
+        })
+        .await
+    }
+}
+
+/// Removes a string from a request. An empty one counts as missing.
+fn take_text(given: &mut Map<String, Value>, name: &str) -> ApiResult<Option<String>> {
+    match given.remove(name) {
+        None | Some(Value::Null) => Ok(None),
+        Some(Value::String(text)) => Ok(Some(text).filter(|text| !text.is_empty())),
+        Some(_) => Err(unreadable(name)),
+    }
+}
+
+/// The properties that a request sets.
+fn texts(
+    kind: &'static Kind,
+    mut given: Map<String, Value>,
+    checks: &mut Checks,
+) -> ApiResult<Vec<(&'static Text, Option<String>)>> {
+    let mut texts = Vec::new();
+    for text in kind.texts {
+        let found = take_text(&mut given, text.name)?;
+        if text.is_required {
+            checks.text(text.name, found.clone());
+        }
+        texts.push((text, found));
+    }
+    match given.keys().next() {
+        Some(unknown) => Err(unreadable(unknown)),
+        None => Ok(texts),
+    }
+}
+
+fn write(
+    file: &mut AccessFile,
+    entry: Entry<'_>,
+    texts: &[(&'static Text, Option<String>)],
+    password: Option<String>,
+) -> Result<(), AccessError> {
+    if password.is_some() {
+        file.change(entry.name(), &UserChange { password, ..UserChange::default() })?;
+    }
+    texts.iter().try_for_each(|(text, value)| file.set(entry, text.in_file, value.as_deref()))
+}

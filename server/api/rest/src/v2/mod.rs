@@ -1,0 +1,70 @@
+//! Camunda 8's REST API below `/v2`, with one module per resource.
+
+mod batch_operations;
+mod clock;
+mod decisions;
+mod deployments;
+mod expressions;
+mod identity;
+mod jobs;
+mod messages;
+mod not_implemented;
+mod process_instances;
+mod search;
+mod system;
+mod user_tasks;
+mod wait_states;
+
+use axum::response::{IntoResponse, Response};
+use serde_json::value::RawValue;
+
+use crate::Routes;
+use crate::openapi::{Describe, Description};
+use crate::problem::{ApiResult, Problem};
+pub(crate) use not_implemented::no_route;
+
+pub(crate) fn routes(routes: &mut Routes) {
+    batch_operations::routes(routes);
+    clock::routes(routes);
+    decisions::routes(routes);
+    deployments::routes(routes);
+    expressions::routes(routes);
+    identity::routes(routes);
+    jobs::routes(routes);
+    messages::routes(routes);
+    not_implemented::routes(routes);
+    process_instances::routes(routes);
+    search::routes(routes);
+    system::routes(routes);
+    user_tasks::routes(routes);
+    wait_states::routes(routes);
+}
+
+/// Whether a path belongs to this API, whose errors are problem details.
+pub(crate) fn is_api_path(path: &str) -> bool {
+    path.starts_with("/v2/")
+}
+
+/// Wraps JSON text that this broker wrote.
+fn raw(text: String) -> ApiResult<Box<RawValue>> {
+    RawValue::from_string(text).map_err(|error| Problem::internal(format!("unreadable JSON: {error}")))
+}
+
+fn non_empty(text: &str) -> Option<String> {
+    (!text.is_empty()).then(|| text.to_owned())
+}
+
+/// 204.
+struct Done;
+
+impl IntoResponse for Done {
+    fn into_response(self) -> Response {
+        http::StatusCode::NO_CONTENT.into_response()
+    }
+}
+
+impl Describe for Done {
+    fn describe(description: &mut Description) {
+        description.response(204, None);
+    }
+}

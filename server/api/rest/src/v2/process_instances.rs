@@ -1,0 +1,371 @@
+//! Process instances: created, cancelled, modified and migrated; their variables and incidents.
+
+use axum::Json;
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use tidemill_auth::declare::*;
+use tidemill_dispatch::call;
+use tidemill_dispatch::commands::{
+    Activation, AwaitResult, CancelProcessInstance, CreateProcessInstance, Elements, MigrateProcessInstance,
+    ModifyProcessInstance, Move, ResolveIncident, ScopeVariables, SetVariables,
+};
+use tidemill_dispatch::variables::document_text;
+use tidemill_record::value::{ProcessInstanceCreationValue, ProcessInstanceResultValue};
+use utoipa::ToSchema;
+
+use super::{Done, non_empty, raw};
+use crate::Routes;
+use crate::extract::Context;
+use crate::fields::{NotOffered, Variables, words};
+use crate::json_body::{Body, Optional};
+use crate::key::{Key, KeyOf};
+use crate::problem::ApiResult;
+use crate::validation::Checks;
+
+#[rustfmt::skip]
+pub(super) fn routes(routes: &mut Routes) {
+    routes.tag = "Process instance";
+    routes.add("POST /v2/process-instances", ById(ProcessStart), create,
+        "Start a process instance; with awaitCompletion, wait for its result").long_lived();
+    routes.add("POST /v2/process-instances/{processInstanceKey}/cancellation", ById(ProcessChange), cancel,
+        "Cancel an instance").audit(AuditKind::new(EntityType::ProcessInstance, Cancel));
+    routes.add("POST /v2/process-instances/{processInstanceKey}/modification", ById(ProcessChange), modify,
+        "Activate, move and terminate elements").audit(AuditKind::new(EntityType::ProcessInstance, Modify));
+    routes.add("POST /v2/process-instances/{processInstanceKey}/migration", ById(ProcessChange), migrate,
+        "Migrate an instance to another definition").audit(AuditKind::new(EntityType::ProcessInstance, Migrate));
+    routes.tag = "Element instance";
+    routes.add("PUT /v2/element-instances/{elementInstanceKey}/variables", ById(ProcessChange), set_variables,
+        "Set variables of a scope").audit(AuditKind::new(EntityType::Variable, Update));
+    routes.tag = "Incident";
+    routes.add("POST /v2/incidents/{incidentKey}/resolution", ById(ProcessChange), resolve, "Resolve an incident")
+        .audit(AuditKind::new(EntityType::Incident, Resolve));
+}
+
+/// The newest version of a process.
+const LATEST: i32 = -1;
+
+/// Which process to start, and how.
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct CreationRequest {
+    process_definition_id: Option<String>,
+    process_definition_key: Option<Key>,
+    process_definition_version: Option<i32>,
+    #[serde(default)]
+    variables: Variables,
+    tenant_id: Option<String>,
+    start_instructions: Option<Vec<StartInstruction>>,
+    #[serde(default, rename = "runtimeInstructions")]
+    _runtime_instructions: NotOffered,
+    await_completion: Option<bool>,
+    request_timeout: Option<i64>,
+    fetch_variables: Option<Vec<String>>,
+    operation_reference: Option<u64>,
+    tags: Option<Vec<String>>,
+    business_id: Option<String>,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct StartInstruction {
+    element_id: String,
+}
+
+/// The instance that was created.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct CreationResponse {
+    process_definition_id: String,
+    process_definition_version: i32,
+    tenant_id: String,
+    #[schema(value_type = Object)]
+    variables: Box<RawValue>,
+    process_definition_key: Key,
+    process_instance_key: Key,
+    tags: Vec<String>,
+    business_id: Option<String>,
+}
+
+async fn create(
+    Context(context): Context,
+    Body(request): Body<CreationRequest>,
+) -> ApiResult<Json<CreationResponse>> {
+    let mut checks = Checks::default();
+    let by_id = request.process_definition_id.is_some();
+    let names = ["processDefinitionId", "processDefinitionKey"];
+    checks.one_of(names, [by_id, request.process_definition_key.is_some()]);
+    checks.finish()?;
+    let version = request.process_definition_version.unwrap_or(LATEST);
+    let start_instructions = request.start_instructions.unwrap_or_default().into_iter();
+    let awaits_result = request.await_completion == Some(true);
+    let command = CreateProcessInstance {
+        process_definition_key: request.process_definition_key.map_or(0, |key| key.0),
+        bpmn_process_id: request.process_definition_id.unwrap_or_default(),
+        version: if by_id { version } else { 0 },
+        variables: request.variables.0,
+        start_instructions: start_instructions.map(|instruction| instruction.element_id).collect(),
+        tenant_id: request.tenant_id.unwrap_or_default(),
+        operation_reference: request.operation_reference,
+        tags: request.tags.unwrap_or_default(),
+        business_id: request.business_id.unwrap_or_default(),
+        await_result: awaits_result.then(|| AwaitResult {
+            request_timeout: request.request_timeout.unwrap_or_default(),
+            fetch_variables: request.fetch_variables.unwrap_or_default(),
+        }),
+    };
+    let event = call(command, &context).await?;
+    macro_rules! response {
+        ($value:ident, $variables:expr) => {
+            CreationResponse {
+                process_definition_id: $value.bpmn_process_id.to_owned(),
+                process_definition_version: $value.version,
+                tenant_id: event.tenant_id().to_owned(),
+                variables: raw($variables)?,
+                process_definition_key: Key($value.process_definition_key),
+                process_instance_key: Key($value.process_instance_key),
+                tags: $value.tags.iter().map(str::to_owned).collect(),
+                business_id: non_empty($value.business_id),
+            }
+        };
+    }
+    if awaits_result {
+        let result: ProcessInstanceResultValue<'_> = event.value()?;
+        return Ok(Json(response!(result, document_text(result.variables.0))));
+    }
+    let created: ProcessInstanceCreationValue<'_> = event.value()?;
+    Ok(Json(response!(created, "{}".to_owned())))
+}
+
+/// A body with only the client's operation reference.
+#[derive(Default, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct Reference {
+    pub(super) operation_reference: Option<u64>,
+}
+
+async fn cancel(
+    KeyOf(key): KeyOf,
+    Context(context): Context,
+    Optional(request): Optional<Reference>,
+) -> ApiResult<Done> {
+    let operation_reference = request.operation_reference;
+    let message = CancelProcessInstance { process_instance_key: key, operation_reference };
+    call(message, &context).await?;
+    Ok(Done)
+}
+
+/// The elements to activate, move and terminate.
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct ModificationRequest {
+    activate_instructions: Option<Vec<ActivateInstruction>>,
+    move_instructions: Option<Vec<MoveInstruction>>,
+    terminate_instructions: Option<Vec<TerminateInstruction>>,
+    operation_reference: Option<u64>,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct ActivateInstruction {
+    element_id: String,
+    variable_instructions: Option<Vec<VariableInstruction>>,
+    ancestor_element_instance_key: Option<Key>,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct VariableInstruction {
+    variables: Variables,
+    scope_id: Option<String>,
+}
+
+/// The elements to terminate, and the one to activate for each.
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct MoveInstruction {
+    source_element_instruction: SourceElement,
+    target_element_id: String,
+    ancestor_scope_instruction: Option<AncestorScope>,
+    variable_instructions: Option<Vec<VariableInstruction>>,
+}
+
+words! {
+    /// How the source elements are identified.
+    SourceType { ById = "byId", ByKey = "byKey" }
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct SourceElement {
+    #[serde(rename = "sourceType")]
+    _source_type: Option<SourceType>,
+    source_element_id: Option<String>,
+    source_element_instance_key: Option<Key>,
+}
+
+words! {
+    /// The scope of the activated element: a given one, the nearest common ancestor with the source, or the source's own.
+    AncestorScopeType { Direct = "direct", Inferred = "inferred", SourceParent = "sourceParent" }
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct AncestorScope {
+    ancestor_scope_type: Option<AncestorScopeType>,
+    ancestor_element_instance_key: Option<Key>,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct TerminateInstruction {
+    element_instance_key: Option<Key>,
+    element_id: Option<String>,
+}
+
+fn activation(
+    element_id: String,
+    ancestor: Option<Key>,
+    variables: Option<Vec<VariableInstruction>>,
+) -> Activation {
+    let scope = |it: VariableInstruction| ScopeVariables {
+        scope_id: it.scope_id.unwrap_or_default(),
+        variables: it.variables.0,
+    };
+    Activation {
+        element_id,
+        ancestor_key: ancestor.map_or(0, |key| key.0),
+        variables: variables.into_iter().flatten().map(scope).collect(),
+    }
+}
+
+fn elements(id: Option<String>, key: Option<Key>) -> Elements {
+    Elements { id: id.unwrap_or_default(), key: key.map_or(0, |key| key.0) }
+}
+
+impl MoveInstruction {
+    fn validated(self, checks: &mut Checks) -> Move {
+        let source = self.source_element_instruction;
+        let given = [source.source_element_id.is_some(), source.source_element_instance_key.is_some()];
+        checks.one_of(["sourceElementId", "sourceElementInstanceKey"], given);
+        let ancestor = self.ancestor_scope_instruction;
+        let ancestor_type = ancestor.as_ref().and_then(|ancestor| ancestor.ancestor_scope_type);
+        let ancestor_key = ancestor.and_then(|ancestor| ancestor.ancestor_element_instance_key);
+        if ancestor_type == Some(AncestorScopeType::Direct) {
+            checks.required("ancestorElementInstanceKey", ancestor_key);
+        }
+        Move {
+            source: elements(source.source_element_id, source.source_element_instance_key),
+            target: activation(self.target_element_id, ancestor_key, self.variable_instructions),
+            infers_ancestor_scope: ancestor_type == Some(AncestorScopeType::Inferred),
+            uses_source_scope: ancestor_type == Some(AncestorScopeType::SourceParent),
+        }
+    }
+}
+
+impl TerminateInstruction {
+    fn validated(self, checks: &mut Checks) -> Elements {
+        checks.one_of(
+            ["elementInstanceKey", "elementId"],
+            [self.element_instance_key.is_some(), self.element_id.is_some()],
+        );
+        elements(self.element_id, self.element_instance_key)
+    }
+}
+
+async fn modify(
+    KeyOf(key): KeyOf,
+    Context(context): Context,
+    Body(request): Body<ModificationRequest>,
+) -> ApiResult<Done> {
+    let mut checks = Checks::default();
+    let activations = request.activate_instructions.into_iter().flatten();
+    let moves = request.move_instructions.into_iter().flatten();
+    let terminations = request.terminate_instructions.into_iter().flatten();
+    let message = ModifyProcessInstance {
+        process_instance_key: key,
+        activations: activations
+            .map(|it| activation(it.element_id, it.ancestor_element_instance_key, it.variable_instructions))
+            .collect(),
+        moves: moves.map(|instruction| instruction.validated(&mut checks)).collect(),
+        terminations: terminations.map(|instruction| instruction.validated(&mut checks)).collect(),
+        operation_reference: request.operation_reference,
+    };
+    checks.finish()?;
+    call(message, &context).await?;
+    Ok(Done)
+}
+
+/// The target definition and the element mappings.
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct MigrationRequest {
+    #[schema(required = true)]
+    target_process_definition_key: Option<Key>,
+    #[schema(required = true)]
+    mapping_instructions: Option<Vec<Mapping>>,
+    operation_reference: Option<u64>,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct Mapping {
+    source_element_id: String,
+    target_element_id: String,
+}
+
+async fn migrate(
+    KeyOf(key): KeyOf,
+    Context(context): Context,
+    Body(request): Body<MigrationRequest>,
+) -> ApiResult<Done> {
+    let mut checks = Checks::default();
+    let target = checks.required("targetProcessDefinitionKey", request.target_process_definition_key);
+    let mappings = checks.required("mappingInstructions", request.mapping_instructions);
+    checks.finish()?;
+    let message = MigrateProcessInstance {
+        process_instance_key: key,
+        target_process_definition_key: target.0,
+        mappings: mappings.into_iter().map(|it| (it.source_element_id, it.target_element_id)).collect(),
+        operation_reference: request.operation_reference,
+    };
+    call(message, &context).await?;
+    Ok(Done)
+}
+
+/// Variables of a scope.
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct VariablesRequest {
+    #[schema(required = true)]
+    variables: Option<Variables>,
+    local: Option<bool>,
+    operation_reference: Option<u64>,
+}
+
+async fn set_variables(
+    KeyOf(key): KeyOf,
+    Context(context): Context,
+    Body(request): Body<VariablesRequest>,
+) -> ApiResult<Done> {
+    let mut checks = Checks::default();
+    let variables = checks.required("variables", request.variables).0;
+    checks.finish()?;
+    let message = SetVariables {
+        element_instance_key: key,
+        variables,
+        local: request.local.unwrap_or_default(),
+        operation_reference: request.operation_reference,
+    };
+    call(message, &context).await?;
+    Ok(Done)
+}
+
+async fn resolve(
+    KeyOf(incident_key): KeyOf,
+    Context(context): Context,
+    Optional(request): Optional<Reference>,
+) -> ApiResult<Done> {
+    let operation_reference = request.operation_reference;
+    call(ResolveIncident { incident_key, operation_reference }, &context).await?;
+    Ok(Done)
+}

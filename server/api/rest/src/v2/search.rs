@@ -1,0 +1,131 @@
+//! Serves the search routes that `tidemill_search` declares.
+
+use axum::Json;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use http::Uri;
+use http::header::CONTENT_TYPE;
+use serde::Serialize;
+use tidemill_cluster::{DEFAULT_TOPIC, Topic};
+use tidemill_core::ids::{Key, PartitionId};
+use tidemill_dispatch::{RequestContext, topics};
+use tidemill_identity::Permission;
+use tidemill_search::{self as search, ENDPOINTS, Endpoint, Page, Scope, Store, Visibility};
+use utoipa::openapi::Type;
+
+use super::Done;
+use crate::blocking::Work;
+use crate::extract::Context;
+use crate::json_body::SearchBody;
+use crate::openapi::{Describe, Description, plain};
+use crate::problem::{ApiResult, Problem};
+use crate::state::AppState;
+use crate::{Routes, visibility};
+
+const NO_HISTORY: &str =
+    "This broker keeps no history to search in; start it with --history=full or --history=counts";
+const NO_AUDIT: &str =
+    "This broker has no audit log, because authentication is off; start it with --auth=basic or --auth=oidc";
+
+pub(super) fn routes(routes: &mut Routes) {
+    for endpoint in ENDPOINTS.iter() {
+        routes.tag = endpoint.tag;
+        let (route, handler) = (format!("{} /v2/{}", endpoint.method, endpoint.path), move |a, b, c, d| {
+            serve(endpoint, a, b, c, d)
+        });
+        let description = routes.add(&route, endpoint.requirement, handler, &endpoint.summary).description();
+        if endpoint.method == "GET" {
+            description.no_request();
+        }
+        if endpoint.path.ends_with("/xml") {
+            description.response(200, Some(("text/xml", plain(Type::String))));
+        }
+    }
+}
+
+/// The response to a search.
+pub(super) struct Found(Response);
+
+impl Found {
+    pub(super) fn json(value: &impl Serialize) -> Self {
+        Self(Json(value).into_response())
+    }
+}
+
+impl From<Page> for Found {
+    fn from(page: Page) -> Self {
+        Self::json(&page)
+    }
+}
+
+impl IntoResponse for Found {
+    fn into_response(self) -> Response {
+        self.0
+    }
+}
+
+impl Describe for Found {
+    fn describe(description: &mut Description) {
+        Json::<serde_json::Value>::describe(description);
+    }
+}
+
+/// The partitions that a search covers, and in which a batch operation finds its items: those of the named topic.
+/// Without a name, those of the default topic, of the caller's tenants, and of the topics of `keys`.
+pub(super) fn searched_partitions(context: &RequestContext, keys: &[i64]) -> ApiResult<Vec<PartitionId>> {
+    if let Some(name) = &context.options.topic {
+        return Ok(topics::partitions(&context.principal, Some(name))?);
+    }
+    let mut of_keys: Vec<PartitionId> =
+        keys.iter().filter_map(|key| Key::from_raw(*key).partition()).collect();
+    of_keys.sort_unstable();
+    of_keys.dedup();
+    let is_searched = |topic: &&Topic| {
+        topic.name == DEFAULT_TOPIC
+            || !topic.tenant.is_empty()
+            || of_keys.iter().any(|partition| topic.contains(partition.get()))
+    };
+    Ok(topics::visible(&context.principal).iter().filter(is_searched).flat_map(Topic::partitions).collect())
+}
+
+async fn serve(
+    endpoint: &'static Endpoint,
+    State(state): AppState,
+    Context(context): Context,
+    uri: Uri,
+    SearchBody(body): SearchBody,
+) -> ApiResult<Found> {
+    let (searcher, absent) = match endpoint.store {
+        Store::History => (&state.backends.history, NO_HISTORY),
+        Store::Audit => (&state.backends.audit, NO_AUDIT),
+    };
+    let searcher = searcher.clone().ok_or_else(|| Problem::new(403, "FORBIDDEN", absent))?;
+    let path = uri.path().strip_prefix("/v2/").expect("search routes are below it");
+    let request = endpoint.request(path, uri.query().unwrap_or_default(), &body)?;
+    let principal = &context.principal;
+    let scope = match endpoint.store {
+        Store::History => Scope {
+            partitions: searched_partitions(&context, &request.required_keys())?,
+            visibility: principal.allowed_ids().map(|ids| match ids.permission {
+                Permission::DecisionRead => Visibility::Decisions(ids.patterns),
+                _ => Visibility::Processes(ids.patterns),
+            }),
+            tenants: None,
+        },
+        // The audit log needs `system:read`, but also respects the limits of `process:read`.
+        Store::Audit => Scope {
+            partitions: Vec::new(),
+            visibility: principal.readable_processes().map(|ids| Visibility::Processes(ids.patterns)),
+            tenants: visibility::tenants(principal),
+        },
+    };
+    let respond = |response| match response {
+        search::Response::Page(page) => page.into(),
+        search::Response::Json(json) => Found::json(&json),
+        search::Response::Xml(text) => {
+            Found(([(CONTENT_TYPE, "text/xml; charset=utf-8")], text).into_response())
+        }
+        search::Response::Empty => Found(Done.into_response()),
+    };
+    Ok(state.helpers.run(Work::Search, move || searcher.search(&request, &scope).map(respond)).await??)
+}

@@ -1,0 +1,105 @@
+//! Counts the waiting elements of an instance from its partition's state, without the history.
+
+use std::collections::BTreeMap;
+
+use axum::Json;
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
+use tidemill_auth::declare::*;
+use tidemill_dispatch::query_key;
+use utoipa::ToSchema;
+
+use crate::Routes;
+use crate::extract::Caller;
+use crate::key::KeyOf;
+use crate::problem::{ApiResult, Problem};
+
+#[rustfmt::skip]
+pub(super) fn routes(routes: &mut Routes) {
+    routes.tag = "Process instance";
+    routes.add("GET /v2/process-instances/{processInstanceKey}/statistics/wait-states", ById(ProcessRead), count,
+        "Count the waiting elements of a running instance");
+}
+
+/// Elements that wait only while a child does.
+const SCOPES: [&str; 5] =
+    ["PROCESS", "SUB_PROCESS", "EVENT_SUB_PROCESS", "AD_HOC_SUB_PROCESS", "MULTI_INSTANCE_BODY"];
+
+/// The waiting elements.
+#[derive(Debug, PartialEq, Eq, Serialize, ToSchema)]
+struct WaitStatesResponse {
+    items: Vec<WaitingElement>,
+}
+
+#[derive(Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+struct WaitingElement {
+    element_id: String,
+    waiting_count: u64,
+}
+
+/// An instance as a partition returns it.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Instance {
+    bpmn_process_id: String,
+    process_instance_key: i64,
+    elements: Vec<Element>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Element {
+    element_id: String,
+    bpmn_element_type: String,
+    process_instance_key: i64,
+    waits_for: Vec<IgnoredAny>,
+}
+
+impl From<Instance> for WaitStatesResponse {
+    /// Elements of called instances are excluded.
+    fn from(instance: Instance) -> Self {
+        let mut waiting = BTreeMap::new();
+        for element in instance.elements {
+            let is_own = element.process_instance_key == instance.process_instance_key;
+            let is_scope = SCOPES.contains(&&*element.bpmn_element_type);
+            if is_own && !is_scope && !element.waits_for.is_empty() {
+                *waiting.entry(element.element_id).or_default() += 1;
+            }
+        }
+        let items = waiting.into_iter();
+        Self {
+            items: items
+                .map(|(element_id, waiting_count)| WaitingElement { element_id, waiting_count })
+                .collect(),
+        }
+    }
+}
+
+async fn count(KeyOf(key): KeyOf, Caller(principal): Caller) -> ApiResult<Json<WaitStatesResponse>> {
+    let instance: Option<Instance> = query_key(&principal, "instance", key).await?.parse()?;
+    let instance =
+        instance.filter(|it| principal.allowed_ids().is_none_or(|ids| ids.contains(&it.bpmn_process_id)));
+    let instance = instance.ok_or_else(|| {
+        Problem::new(404, "NOT_FOUND", format!("No process instance with key '{key}' is running"))
+    })?;
+    Ok(Json(instance.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn own_waiting_elements_are_counted() {
+        let instance = r#"{"bpmnProcessId": "order", "processInstanceKey": 5, "elements": [
+            {"elementId": "order", "bpmnElementType": "PROCESS", "processInstanceKey": 5, "waitsFor": [{"type": "TIMER"}]},
+            {"elementId": "ship", "bpmnElementType": "SERVICE_TASK", "processInstanceKey": 5, "waitsFor": [{"type": "JOB"}]},
+            {"elementId": "ship", "bpmnElementType": "SERVICE_TASK", "processInstanceKey": 5, "waitsFor": [{"type": "JOB"}]},
+            {"elementId": "pay", "bpmnElementType": "SERVICE_TASK", "processInstanceKey": 5, "waitsFor": []},
+            {"elementId": "ask", "bpmnElementType": "USER_TASK", "processInstanceKey": 9, "waitsFor": [{"type": "JOB"}]}]}"#;
+        let instance: Instance = serde_json::from_str(instance).expect("an instance");
+        let expected = WaitingElement { element_id: "ship".into(), waiting_count: 2 };
+        assert_eq!(WaitStatesResponse::from(instance).items, [expected]);
+    }
+}

@@ -1,0 +1,93 @@
+//! Decision definitions, requirements and instances.
+
+use tidemill_identity::Permission;
+
+use super::{PROCESS_ID, TENANT};
+use crate::schema::{Entity, Field, choice, constant, date, flag, integer, key, text};
+
+pub(super) const ALL: &[&Entity] = &[&DECISION_DEFINITIONS, &DECISION_REQUIREMENTS, &DECISION_INSTANCES];
+
+const DECISION_KEY: Field = key("decisionDefinitionKey", "t.key");
+const REQUIREMENTS_KEY: Field = key("decisionRequirementsKey", "t.key");
+
+/// Deployed decisions.
+pub const DECISION_DEFINITIONS: Entity = Entity {
+    name: "decision-definitions",
+    tag: "Decision definition",
+    id: Some("decisionDefinitionKey"),
+    permission: Permission::DecisionRead,
+    from: "d.decision t LEFT JOIN d.requirements r ON r.key = t.requirements",
+    key: &DECISION_KEY,
+    is_deployed: true,
+    fields: &[
+        DECISION_KEY,
+        text("decisionDefinitionId", "t.decision_id").required(),
+        text("name", "t.name").required(),
+        integer("version", "t.version"),
+        key("decisionRequirementsKey", "t.requirements"),
+        text("decisionRequirementsId", "ifnull(r.requirements_id, '')").required(),
+        text("decisionRequirementsName", "ifnull(r.name, '')").required(),
+        integer("decisionRequirementsVersion", "ifnull(r.version, 0)"),
+        text("tenantId", "t.tenant").required(),
+        flag(
+            "isLatestVersion",
+            "(t.state = 0 AND t.version = (SELECT max(o.version) FROM d.decision o
+              WHERE o.decision_id = t.decision_id AND o.tenant = t.tenant AND o.state = 0))",
+        )
+        .hidden(),
+    ],
+    ..Entity::DEFAULT
+};
+
+/// Deployed decision requirements graphs.
+pub const DECISION_REQUIREMENTS: Entity = Entity {
+    name: "decision-requirements",
+    tag: "Decision requirements",
+    id: Some("decisionRequirementsKey"),
+    permission: Permission::DecisionRead,
+    from: "d.requirements t",
+    key: &REQUIREMENTS_KEY,
+    is_deployed: true,
+    fields: &[
+        REQUIREMENTS_KEY,
+        text("decisionRequirementsId", "t.requirements_id").required(),
+        text("decisionRequirementsName", "t.name").required(),
+        integer("version", "t.version"),
+        text("resourceName", "t.resource_name").required(),
+        text("tenantId", "t.tenant").required(),
+    ],
+    ..Entity::DEFAULT
+};
+
+/// Evaluated decisions.
+pub const DECISION_INSTANCES: Entity = Entity {
+    name: "decision-instances",
+    tag: "Decision instance",
+    id: Some("decisionEvaluationInstanceKey"),
+    permission: Permission::DecisionRead,
+    from: "decision_instance t LEFT JOIN d.process p ON p.key = t.definition",
+    fields: &[
+        text("decisionEvaluationInstanceKey", "(t.evaluation || '-' || t.number)").required(),
+        key("decisionEvaluationKey", "t.evaluation"),
+        text("decisionDefinitionId", "t.decision_id").required(),
+        key("decisionDefinitionKey", "t.decision"),
+        text("decisionDefinitionName", "t.name").required(),
+        text("decisionDefinitionType", "t.decision_type").required().unsortable(),
+        integer("decisionDefinitionVersion", "t.version"),
+        key("rootDecisionDefinitionKey", "t.root_decision"),
+        date("evaluationDate", "t.evaluated"),
+        text("evaluationFailure", "t.failure"),
+        text("result", "t.result").required().unfilterable().unsortable(),
+        choice("state", "t.state", &[(0, "EVALUATED"), (1, "FAILED"), (-1, "UNSPECIFIED"), (-2, "UNKNOWN")]),
+        key("elementInstanceKey", "t.element"),
+        key("processDefinitionKey", "t.definition"),
+        key("processInstanceKey", "t.instance"),
+        key("rootProcessInstanceKey", "ifnull((SELECT root FROM instance i WHERE i.key = t.instance), 0)")
+            .unfilterable()
+            .unsortable(),
+        PROCESS_ID.hidden(),
+        TENANT,
+        constant("businessId", "null"),
+    ],
+    ..Entity::DEFAULT
+};

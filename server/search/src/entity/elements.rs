@@ -1,0 +1,83 @@
+//! Element instances.
+
+use super::{PROCESS_ID, STATES, TENANT};
+use crate::schema::{Entity, Field, choice, date, flag, key, text};
+
+pub(super) const ALL: &[&Entity] = &[&ELEMENT_INSTANCES];
+
+const KEY: Field = key("elementInstanceKey", "t.key");
+
+/// Numbered as in records.
+const TYPES: &[(i64, &str)] = &[
+    (0, "UNSPECIFIED"),
+    (1, "PROCESS"),
+    (2, "SUB_PROCESS"),
+    (3, "EVENT_SUB_PROCESS"),
+    (24, "AD_HOC_SUB_PROCESS"),
+    (25, "AD_HOC_SUB_PROCESS_INNER_INSTANCE"),
+    (4, "START_EVENT"),
+    (5, "INTERMEDIATE_CATCH_EVENT"),
+    (6, "INTERMEDIATE_THROW_EVENT"),
+    (7, "BOUNDARY_EVENT"),
+    (8, "END_EVENT"),
+    (9, "SERVICE_TASK"),
+    (10, "RECEIVE_TASK"),
+    (11, "USER_TASK"),
+    (12, "MANUAL_TASK"),
+    (13, "TASK"),
+    (14, "EXCLUSIVE_GATEWAY"),
+    (17, "INCLUSIVE_GATEWAY"),
+    (15, "PARALLEL_GATEWAY"),
+    (16, "EVENT_BASED_GATEWAY"),
+    (18, "SEQUENCE_FLOW"),
+    (19, "MULTI_INSTANCE_BODY"),
+    (20, "CALL_ACTIVITY"),
+    (21, "BUSINESS_RULE_TASK"),
+    (22, "SCRIPT_TASK"),
+    (23, "SEND_TASK"),
+    (-1, "UNKNOWN"),
+];
+
+pub const ELEMENT_INSTANCES: Entity = Entity {
+    name: "element-instances",
+    tag: "Element instance",
+    id: Some("elementInstanceKey"),
+    from: "element t LEFT JOIN d.process p ON p.key = t.definition
+           LEFT JOIN d.element_name n ON n.definition = t.definition AND n.element_id = t.element_id",
+    key: &KEY,
+    running_states: &[0],
+    fields: &[
+        KEY,
+        key("processInstanceKey", "t.instance"),
+        key("rootProcessInstanceKey", "ifnull((SELECT root FROM instance i WHERE i.key = t.instance), 0)")
+            .unfilterable()
+            .unsortable(),
+        key("processDefinitionKey", "t.definition"),
+        PROCESS_ID,
+        date("startDate", "t.started"),
+        date("endDate", "t.ended"),
+        text("elementId", "t.element_id").required(),
+        text("elementName", "ifnull(n.name, t.element_id)").required(),
+        choice("type", "t.element_type", TYPES),
+        choice("state", "t.state", STATES),
+        flag("hasIncident", "(t.incident > 0)").of_running(),
+        key("incidentKey", "t.incident"),
+        TENANT,
+        key("elementInstanceScopeKey", "t.scope").unsortable(),
+    ],
+    ..Entity::DEFAULT
+};
+
+#[cfg(test)]
+mod tests {
+    use tidemill_record::BpmnElementType;
+
+    #[test]
+    fn types_have_the_numbers_of_records() {
+        for number in 0..=u8::MAX {
+            let name =
+                super::TYPES.iter().find(|(known, _)| *known == i64::from(number)).map(|(_, name)| *name);
+            assert_eq!(name, BpmnElementType::from_number(number).map(BpmnElementType::name));
+        }
+    }
+}

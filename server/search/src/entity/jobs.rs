@@ -1,0 +1,96 @@
+//! Jobs.
+
+use super::{PROCESS_ID, TENANT};
+use crate::schema::{Entity, Field, choice, constant, date, flag, integer, json, key, text};
+
+pub(super) const ALL: &[&Entity] = &[&JOBS];
+
+const KEY: Field = key("jobKey", "t.key");
+
+/// Numbered by the intents of their events.
+const STATES: &[(i64, &str)] = &[
+    (10, "CANCELED"),
+    (2, "COMPLETED"),
+    (0, "CREATED"),
+    (12, "ERROR_THROWN"),
+    (6, "FAILED"),
+    (19, "MIGRATED"),
+    (8, "RETRIES_UPDATED"),
+    (4, "TIMED_OUT"),
+];
+
+const KINDS: &[(i64, &str)] =
+    &[(0, "BPMN_ELEMENT"), (1, "EXECUTION_LISTENER"), (2, "TASK_LISTENER"), (3, "AD_HOC_SUB_PROCESS")];
+
+const LISTENER_EVENTS: &[(i64, &str)] = &[
+    (4, "ASSIGNING"),
+    (7, "CANCELING"),
+    (6, "COMPLETING"),
+    (3, "CREATING"),
+    (2, "END"),
+    (1, "START"),
+    (0, "UNSPECIFIED"),
+    (5, "UPDATING"),
+];
+
+pub const JOBS: Entity = Entity {
+    name: "jobs",
+    tag: "Job",
+    from: "job t LEFT JOIN d.process p ON p.key = t.definition",
+    key: &KEY,
+    running_states: &[0, 4, 6, 8, 19],
+    fields: &[
+        KEY,
+        text("type", "t.job_type").required(),
+        text("worker", "t.worker").required(),
+        choice("state", "t.state", STATES),
+        choice("kind", "t.kind", KINDS),
+        choice("listenerEventType", "t.listener_event", LISTENER_EVENTS),
+        integer("retries", "t.retries"),
+        flag("hasFailedWithRetriesLeft", "(t.state = 6 AND t.retries > 0)").of_running(),
+        flag("isDenied", "0").hidden(),
+        constant("isDenied", "null"),
+        constant("deniedReason", "null"),
+        text("errorCode", "t.error_code"),
+        text("errorMessage", "t.error_message"),
+        json("customHeaders", "t.headers", "{}"),
+        date("deadline", "t.deadline"),
+        date("creationTime", "t.created"),
+        date("lastUpdateTime", "t.updated"),
+        date("endTime", "t.ended"),
+        key("processDefinitionKey", "t.definition"),
+        PROCESS_ID,
+        key("processInstanceKey", "t.instance"),
+        key("rootProcessInstanceKey", "ifnull((SELECT root FROM instance i WHERE i.key = t.instance), 0)")
+            .unfilterable()
+            .unsortable(),
+        text("elementId", "t.element_id"),
+        key("elementInstanceKey", "t.element"),
+        TENANT,
+        text("businessId", "ifnull((SELECT business_id FROM instance i WHERE i.key = t.instance), '')")
+            .unfilterable()
+            .unsortable(),
+        constant("priority", "0"),
+    ],
+    ..Entity::DEFAULT
+};
+
+#[cfg(test)]
+mod tests {
+    use tidemill_record::{Intent, JobKind, JobListenerEventType, ValueType};
+
+    #[test]
+    fn names_have_the_numbers_of_records() {
+        for (number, name) in super::STATES {
+            assert_eq!(Intent(*number as u8).name(ValueType::Job), *name);
+        }
+        for number in 0..=u8::MAX {
+            let named = |names: &[(i64, &'static str)]| {
+                names.iter().find(|(known, _)| *known == i64::from(number)).map(|(_, name)| *name)
+            };
+            assert_eq!(named(super::KINDS), JobKind::from_number(number).map(JobKind::name));
+            let event = JobListenerEventType::from_number(number).map(JobListenerEventType::name);
+            assert_eq!(named(super::LISTENER_EVENTS), event);
+        }
+    }
+}

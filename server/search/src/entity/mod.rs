@@ -1,0 +1,51 @@
+//! The entities of the history and the audit log, with the field names of Camunda's API.
+#![allow(missing_docs, reason = "an entity's name and fields describe it")]
+
+mod audit_logs;
+mod decisions;
+mod elements;
+mod incidents;
+mod jobs;
+mod messages;
+mod process_definitions;
+mod process_instances;
+pub(crate) mod statistics;
+mod user_tasks;
+mod variables;
+
+pub use audit_logs::AUDIT_LOGS;
+pub use decisions::{DECISION_DEFINITIONS, DECISION_INSTANCES, DECISION_REQUIREMENTS};
+pub use elements::ELEMENT_INSTANCES;
+pub use incidents::INCIDENTS;
+pub use jobs::JOBS;
+pub use messages::{CORRELATED_MESSAGE_SUBSCRIPTIONS, MESSAGE_SUBSCRIPTIONS};
+pub use process_definitions::PROCESS_DEFINITIONS;
+pub use process_instances::PROCESS_INSTANCES;
+pub use user_tasks::USER_TASKS;
+pub use variables::VARIABLES;
+
+use crate::schema::{Entity, Field, text};
+
+/// The entities of the history. Each gets its routes from this list.
+pub(crate) const ENTITIES: &[&[&Entity]] = &[
+    process_definitions::ALL,
+    process_instances::ALL,
+    elements::ALL,
+    variables::ALL,
+    incidents::ALL,
+    jobs::ALL,
+    user_tasks::ALL,
+    decisions::ALL,
+    messages::ALL,
+];
+
+/// Applies a condition on a process to its rows.
+const OF_PROCESS: &str = "t.definition IN (SELECT key FROM d.process WHERE {})";
+
+/// The id of the process that a row belongs to; rows join it as `p`.
+const PROCESS_ID: Field =
+    text("processDefinitionId", "ifnull(p.process_id, '')").required().filtered_by(OF_PROCESS, "process_id");
+const TENANT: Field = text("tenantId", "ifnull(p.tenant, '<default>')").required();
+
+/// States of instances and elements.
+const STATES: &[(i64, &str)] = &[(0, "ACTIVE"), (1, "COMPLETED"), (2, "TERMINATED")];

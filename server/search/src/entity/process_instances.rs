@@ -1,0 +1,54 @@
+//! Process instances.
+
+use super::{OF_PROCESS, PROCESS_ID, STATES, TENANT};
+use crate::schema::{Entity, Field, choice, constant, date, flag, integer, json, key, text, variables};
+
+pub(super) const ALL: &[&Entity] = &[&PROCESS_INSTANCES];
+
+const KEY: Field = key("processInstanceKey", "t.key");
+const OF_ELEMENT: &str = "t.key IN (SELECT e.instance FROM element e WHERE {})";
+const OF_INCIDENT: &str = "t.key IN (SELECT i.instance FROM incident i WHERE i.state = 0 AND {})";
+
+const HAS_TAG: &str = "EXISTS (SELECT 1 FROM json_each(iif(t.tags = '', '[]', t.tags)) c WHERE {})";
+
+pub const PROCESS_INSTANCES: Entity = Entity {
+    name: "process-instances",
+    tag: "Process instance",
+    id: Some("processInstanceKey"),
+    from: "instance t LEFT JOIN d.process p ON p.key = t.definition",
+    key: &KEY,
+    running_states: &[0],
+    fields: &[
+        KEY,
+        PROCESS_ID,
+        text("processDefinitionName", "ifnull(p.name, '')").filtered_by(OF_PROCESS, "name"),
+        integer("processDefinitionVersion", "ifnull(p.version, 0)").filtered_by(OF_PROCESS, "version"),
+        text("processDefinitionVersionTag", "ifnull(p.version_tag, '')")
+            .filtered_by(OF_PROCESS, "version_tag"),
+        key("processDefinitionKey", "t.definition"),
+        key("parentProcessInstanceKey", "t.parent"),
+        key("parentElementInstanceKey", "t.parent_element"),
+        key("rootProcessInstanceKey", "t.root"),
+        date("startDate", "t.started"),
+        date("endDate", "t.ended"),
+        choice("state", "t.state", STATES),
+        flag("hasIncident", "(t.incidents > 0)").of_running(),
+        TENANT,
+        json("tags", "t.tags", "[]").all_of(HAS_TAG, "c.value"),
+        text("businessId", "t.business_id"),
+        constant("suspendedDate", "null"),
+        variables("variables", "t.key IN (SELECT v.instance FROM variable v WHERE {})"),
+        text("elementId", "e.element_id").within(OF_ELEMENT),
+        choice("elementInstanceState", "e.state", STATES).within(OF_ELEMENT),
+        text("errorMessage", "i.message").within(OF_INCIDENT),
+        integer("incidentErrorHashCode", "i.message_hash").within(OF_INCIDENT),
+        flag("hasElementInstanceIncident", "(e.incident > 0)").of_running().within(OF_ELEMENT),
+        flag(
+            "hasRetriesLeft",
+            "EXISTS (SELECT 1 FROM job j WHERE j.instance = t.key AND j.state = 6 AND j.retries > 0)",
+        )
+        .of_running()
+        .hidden(),
+    ],
+    ..Entity::DEFAULT
+};

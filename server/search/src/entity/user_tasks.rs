@@ -1,0 +1,77 @@
+//! User tasks.
+
+use super::{PROCESS_ID, TENANT};
+use crate::schema::{Entity, Field, choice, date, integer, json, key, text, variables};
+
+pub(super) const ALL: &[&Entity] = &[&USER_TASKS];
+
+const KEY: Field = key("userTaskKey", "t.key");
+
+const STATES: &[(i64, &str)] = &[
+    (0, "CREATING"),
+    (1, "CREATED"),
+    (2, "ASSIGNING"),
+    (3, "UPDATING"),
+    (4, "COMPLETING"),
+    (5, "COMPLETED"),
+    (6, "CANCELING"),
+    (7, "CANCELED"),
+    (8, "FAILED"),
+];
+
+/// One matching list entry is enough.
+const IN_GROUPS: &str =
+    "EXISTS (SELECT 1 FROM json_each(iif(t.candidate_groups = '', '[]', t.candidate_groups)) c
+                         WHERE {})";
+const IN_USERS: &str =
+    "EXISTS (SELECT 1 FROM json_each(iif(t.candidate_users = '', '[]', t.candidate_users)) c
+                        WHERE {})";
+
+pub const USER_TASKS: Entity = Entity {
+    name: "user-tasks",
+    tag: "User task",
+    id: Some("userTaskKey"),
+    from: "user_task t LEFT JOIN d.process p ON p.key = t.definition
+           LEFT JOIN d.element_name n ON n.definition = t.definition AND n.element_id = t.element_id",
+    key: &KEY,
+    running_states: &[0, 1, 2, 3, 4, 6],
+    fields: &[
+        KEY,
+        text("name", "ifnull(n.name, '')"),
+        choice("state", "t.state", STATES),
+        text("assignee", "t.assignee"),
+        text("elementId", "t.element_id").required(),
+        key("elementInstanceKey", "t.element"),
+        json("candidateGroups", "t.candidate_groups", "[]"),
+        json("candidateUsers", "t.candidate_users", "[]"),
+        PROCESS_ID,
+        text("processName", "ifnull(p.name, '')").unfilterable(),
+        integer("processDefinitionVersion", "ifnull(p.version, 0)").unfilterable(),
+        key("processDefinitionKey", "t.definition"),
+        key("processInstanceKey", "t.instance"),
+        key("rootProcessInstanceKey", "ifnull((SELECT root FROM instance i WHERE i.key = t.instance), 0)")
+            .unfilterable()
+            .unsortable(),
+        date("creationDate", "t.created"),
+        date("completionDate", "t.ended"),
+        date("followUpDate", "t.follow_up"),
+        date("dueDate", "t.due"),
+        integer("priority", "t.priority"),
+        key("formKey", "t.form"),
+        text("externalFormReference", "t.external_form"),
+        json("customHeaders", "t.headers", "{}"),
+        TENANT,
+        json("tags", "ifnull((SELECT tags FROM instance i WHERE i.key = t.instance), '')", "[]"),
+        text("businessId", "ifnull((SELECT business_id FROM instance i WHERE i.key = t.instance), '')")
+            .unfilterable()
+            .unsortable(),
+        text("candidateGroup", "c.value").within(IN_GROUPS),
+        text("candidateUser", "c.value").within(IN_USERS),
+        variables(
+            "processInstanceVariables",
+            "t.instance IN (SELECT v.instance FROM variable v WHERE v.scope = v.instance AND {})",
+        ),
+        variables("localVariables", "t.element IN (SELECT v.scope FROM variable v WHERE {})"),
+    ],
+    ..Entity::DEFAULT
+};

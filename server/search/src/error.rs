@@ -1,0 +1,53 @@
+//! Errors of searches.
+
+use crate::Entity;
+
+/// The reason why a search failed.
+#[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
+pub enum SearchError {
+    /// The request is not JSON, or has an unknown field or a value of the wrong type.
+    #[error("{0}")]
+    Unreadable(String),
+    /// The request is well-formed, but a value is out of range.
+    #[error("{0}")]
+    Invalid(String),
+    /// No entity has the key.
+    #[error("{0}")]
+    NotFound(String),
+    /// The search took too long.
+    #[error("The search took longer than 2 s and was ended; narrow its filter")]
+    TimedOut,
+    /// No broker that has the data can be reached.
+    #[error("{0}")]
+    Unavailable(String),
+    /// A file of the store is corrupt.
+    #[error("The history is corrupt and is being rebuilt from the log: {0}")]
+    Corrupt(String),
+    /// The disk, the database or a peer failed.
+    #[error("{0}")]
+    Internal(String),
+}
+
+impl SearchError {
+    /// No item of `entity` has this key.
+    pub fn not_found(entity: &Entity, key: impl std::fmt::Display) -> Self {
+        Self::NotFound(format!("There is nothing with key '{:.100}' among {}", key.to_string(), entity.name))
+    }
+
+    /// The store cannot be read.
+    pub fn storage(cause: impl std::fmt::Display) -> Self {
+        Self::Internal(format!("The history cannot be read: {cause}"))
+    }
+
+    /// The status and title of the problem, for clients and for peers.
+    pub fn status(&self) -> (u16, &'static str) {
+        match self {
+            Self::Unreadable(_) => (400, "Bad Request"),
+            Self::Invalid(_) => (400, "INVALID_ARGUMENT"),
+            Self::NotFound(_) => (404, "NOT_FOUND"),
+            Self::TimedOut => (504, "DEADLINE_EXCEEDED"),
+            Self::Unavailable(_) => (503, "UNAVAILABLE"),
+            Self::Corrupt(_) | Self::Internal(_) => (500, "INTERNAL"),
+        }
+    }
+}

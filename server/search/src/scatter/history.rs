@@ -1,0 +1,213 @@
+//! Searches the histories of all brokers.
+//!
+//! Each partition is searched on its leader, whose history has everything that clients have seen acknowledged. If the
+//! leader does not respond, another replica is used, and the response marks the partition as incomplete.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use tidemill_cluster::BrokerId;
+use tidemill_core::ids::{Key, PartitionId};
+
+use super::PeerClient;
+use super::messages::{HistoryRequest, HistoryResponse, numbers, partition_ids};
+use crate::{
+    Coverage, Lookup, Part, Query, Request, Response, Scope, Search, SearchError, Searcher, Statistic,
+};
+
+/// Threads that serve the requests of peers.
+const THREAD_COUNT: usize = 2;
+
+/// The history of this broker. Searches wait for it to catch up with the log, so that clients can read their own writes.
+pub trait LocalHistory: Send + Sync + 'static {
+    /// The partitions that it has.
+    fn partitions(&self) -> Vec<PartitionId>;
+
+    /// Returns the part of the scope's partitions, and those of them that lag or have a gap.
+    ///
+    /// # Errors
+    /// The search timed out, or the store failed.
+    fn part(
+        &self,
+        query: &Query,
+        statistic: Option<&Statistic>,
+        scope: &Scope,
+    ) -> Result<(Part, Vec<PartitionId>), SearchError>;
+
+    /// Serves a lookup from the scope's partitions.
+    ///
+    /// # Errors
+    /// As for [`Self::part`], or there is no such key.
+    fn lookup(&self, lookup: &Lookup, scope: &Scope) -> Result<Response, SearchError>;
+}
+
+/// Searches the histories of all brokers.
+pub struct HistorySearch<H> {
+    local: H,
+    peers: Arc<PeerClient>,
+}
+
+/// Chooses the broker for each partition during one search.
+struct Replicas<'a> {
+    peers: &'a PeerClient,
+    leaders: BTreeMap<u32, (u32, u64)>,
+    local: Vec<PartitionId>,
+    failed: Vec<(PartitionId, BrokerId)>,
+}
+
+impl Replicas<'_> {
+    fn leader(&self, partition: PartitionId) -> Option<BrokerId> {
+        self.leaders.get(&partition.get()).map(|(node, _)| BrokerId::of_node(*node))
+    }
+
+    /// The leader, else this broker, else any other replica.
+    fn choose(&self, partition: PartitionId) -> Option<BrokerId> {
+        let own = self.peers.view.broker_id();
+        let members = self.peers.view.map().members(partition.get()).into_iter().map(BrokerId);
+        self.leader(partition).into_iter().chain([own]).chain(members).find(|broker| {
+            let is_available = if *broker == own {
+                self.local.contains(&partition)
+            } else {
+                self.peers.is_available(*broker)
+            };
+            is_available && !self.failed.contains(&(partition, *broker))
+        })
+    }
+
+    /// The partitions that `broker` does not lead. Its replicas may be missing the latest writes.
+    fn not_led_by(&self, broker: BrokerId, partitions: &[PartitionId]) -> Vec<PartitionId> {
+        partitions.iter().copied().filter(|partition| self.leader(*partition) != Some(broker)).collect()
+    }
+}
+
+impl<H: LocalHistory> HistorySearch<H> {
+    /// Also starts to serve the requests of peers.
+    ///
+    /// # Errors
+    /// A thread cannot be started.
+    pub fn start(local: H, peers: Arc<PeerClient>) -> std::io::Result<Arc<Self>> {
+        let search = Arc::new(Self { local, peers });
+        if let Some(rpc) = &search.peers.rpc {
+            let search = search.clone();
+            rpc.serve(THREAD_COUNT, move |request| search.serve_peer(request))?;
+        }
+        Ok(search)
+    }
+
+    fn replicas(&self) -> Replicas<'_> {
+        Replicas {
+            peers: &self.peers,
+            leaders: self.peers.view.live_leaders(),
+            local: self.local.partitions(),
+            failed: Vec::new(),
+        }
+    }
+
+    fn serve_peer(&self, request: HistoryRequest) -> Option<HistoryResponse> {
+        let ((request, mut scope), replicas) = (request.parse(), self.replicas());
+        scope.partitions.retain(|partition| replicas.local.contains(partition));
+        scope.partitions.first()?;
+        let response = request.and_then(|request| match &request.search {
+            Search::One(lookup) => Ok(HistoryResponse::of_result(self.local.lookup(lookup, &scope))),
+            Search::All(query, statistic) => {
+                let (mut part, mut incomplete) = self.local.part(query, statistic.as_ref(), &scope)?;
+                part.truncate_for_peer();
+                // The requester may not know yet that the leader has changed.
+                incomplete.extend(self.replicas().not_led_by(self.peers.view.broker_id(), &scope.partitions));
+                Ok(HistoryResponse::Part(numbers(&scope.partitions), part, numbers(&incomplete)))
+            }
+        });
+        Some(response.unwrap_or_else(|error| HistoryResponse::of_result(Err(error))))
+    }
+
+    fn lookup(&self, request: &Request, lookup: &Lookup, scope: &Scope) -> Result<Response, SearchError> {
+        let (mut replicas, deadline_ns) = (self.replicas(), self.peers.deadline_ns());
+        let partition = request.key.and_then(|key| Key::from_raw(key).partition());
+        let partition =
+            partition.filter(|it| scope.partitions.contains(it) && self.peers.view.map().contains(it.get()));
+        while let Some((partition, broker)) = partition.and_then(|it| Some((it, replicas.choose(it)?))) {
+            if broker == self.peers.view.broker_id() {
+                return self.local.lookup(lookup, &Scope { partitions: vec![partition], ..scope.clone() });
+            }
+            let request = HistoryRequest::new(request, &[partition], scope.visibility.as_ref());
+            match self.peers.send(broker, &request, deadline_ns)() {
+                Some(response) => return response.into_result(),
+                None => replicas.failed.push((partition, broker)),
+            }
+        }
+        // Every partition has the deployed resources.
+        replicas.local.retain(|partition| scope.partitions.contains(partition));
+        match (self.local.lookup(lookup, &Scope { partitions: replicas.local, ..scope.clone() }), partition) {
+            (Err(SearchError::NotFound(_)), Some(partition)) => Err(SearchError::Unavailable(format!(
+                "No broker that holds partition {partition} and has a history can be reached"
+            ))),
+            (result, _) => result,
+        }
+    }
+
+    /// Collects parts in rounds. A partition whose broker fails moves to its next replica in the next round.
+    fn gather(
+        &self,
+        request: &Request,
+        query: &Query,
+        statistic: Option<&Statistic>,
+        scope: &Scope,
+    ) -> Result<Response, SearchError> {
+        let (mut replicas, deadline_ns, own) =
+            (self.replicas(), self.peers.deadline_ns(), self.peers.view.broker_id());
+        let (mut parts, mut missing, mut incomplete) = (Vec::new(), scope.partitions.clone(), Vec::new());
+        loop {
+            let mut round: BTreeMap<BrokerId, Vec<PartitionId>> = BTreeMap::new();
+            for (partition, broker) in missing.iter().filter_map(|it| Some((*it, replicas.choose(*it)?))) {
+                round.entry(broker).or_default().push(partition);
+            }
+            if round.is_empty() {
+                break;
+            }
+            // Peers search while this broker does.
+            let send = |(broker, partitions): (&BrokerId, &Vec<PartitionId>)| {
+                let request = HistoryRequest::new(request, partitions, scope.visibility.as_ref());
+                (*broker, self.peers.send(*broker, &request, deadline_ns))
+            };
+            let calls: Vec<_> = round.iter().filter(|(broker, _)| **broker != own).map(send).collect();
+            let mut results = Vec::new();
+            if let Some(partitions) = round.get(&own) {
+                let scope = Scope { partitions: partitions.clone(), ..scope.clone() };
+                let (part, lagging) = self.local.part(query, statistic, &scope)?;
+                results.push((own, scope.partitions, part, lagging));
+            }
+            for (broker, wait) in calls {
+                match wait() {
+                    Some(HistoryResponse::Part(searched, part, lagging)) => {
+                        results.push((broker, partition_ids(searched), part, partition_ids(lagging)));
+                    }
+                    Some(problem @ HistoryResponse::Problem(..)) => return problem.into_result(),
+                    _ => {}
+                }
+                replicas.failed.extend(round[&broker].iter().map(|partition| (*partition, broker)));
+            }
+            for (broker, searched, part, lagging) in results {
+                parts.push(part);
+                incomplete.extend(lagging.into_iter().chain(replicas.not_led_by(broker, &searched)));
+                missing.retain(|partition| !searched.contains(partition));
+            }
+        }
+        incomplete.sort_unstable();
+        incomplete.dedup();
+        let coverage = Coverage {
+            missing_partitions: missing,
+            incomplete_partitions: incomplete,
+            ..Coverage::default()
+        };
+        Response::merge(query, statistic, parts, coverage)
+    }
+}
+
+impl<H: LocalHistory> Searcher for HistorySearch<H> {
+    fn search(&self, request: &Request, scope: &Scope) -> Result<Response, SearchError> {
+        match &request.search {
+            Search::All(query, statistic) => self.gather(request, query, statistic.as_ref(), scope),
+            Search::One(lookup) => self.lookup(request, lookup, scope),
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! The messages of searches between brokers. Release 0.2 uses the same ones.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+use serde_json::value::RawValue;
+use tidemill_cluster::peer_rpc::{PeerRequest, ServiceId};
+use tidemill_core::ids::PartitionId;
+
+use crate::{Part, Request, Response, Scope, SearchError, Visibility};
+
+/// A search in some partitions of a peer's history. It is encoded as one line of JSON, followed by the body.
+#[derive(Serialize, Deserialize)]
+pub(super) struct HistoryRequest {
+    method: String,
+    path: String,
+    query: String,
+    partitions: Vec<u32>,
+    processes: Option<Vec<String>>,
+    decisions: Option<Vec<String>>,
+    #[serde(skip)]
+    body: Vec<u8>,
+}
+
+impl PeerRequest for HistoryRequest {
+    const SERVICE: ServiceId = ServiceId::History;
+    type Response = HistoryResponse;
+
+    fn encode(&self, out: &mut Vec<u8>) {
+        serde_json::to_writer(&mut *out, self).expect("requests are plain data");
+        out.push(b'\n');
+        out.extend_from_slice(&self.body);
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let mut parts = bytes.splitn(2, |byte| *byte == b'\n');
+        let header = serde_json::from_slice(parts.next()?).ok()?;
+        Some(Self { body: parts.next().unwrap_or_default().to_vec(), ..header })
+    }
+}
+
+impl HistoryRequest {
+    pub(super) fn new(
+        request: &Request,
+        partitions: &[PartitionId],
+        visibility: Option<&Visibility>,
+    ) -> Self {
+        let patterns = visibility.map(|visibility| visibility.patterns().to_vec());
+        let is_decisions = matches!(visibility, Some(Visibility::Decisions(_)));
+        let (processes, decisions) = if is_decisions { (None, patterns) } else { (patterns, None) };
+        let Request { method, path, query_string: query, body, .. } = request.clone();
+        let body = without_page(&path, body);
+        Self {
+            method: method.to_owned(),
+            path,
+            query,
+            partitions: numbers(partitions),
+            processes,
+            decisions,
+            body,
+        }
+    }
+
+    pub(super) fn parse(self) -> (Result<Request, SearchError>, Scope) {
+        let processes = self.processes.map(|patterns| Visibility::Processes(patterns.into()));
+        let visibility = processes.or(self.decisions.map(|patterns| Visibility::Decisions(patterns.into())));
+        let scope = Scope { partitions: partition_ids(self.partitions), visibility, tenants: None };
+        (Request::parse(&self.method, &self.path, &self.query, &without_page(&self.path, self.body)), scope)
+    }
+}
+
+/// Removes the page from the request for a statistic. Peers return all their sums, and release 0.2 has other cursors.
+fn without_page(path: &str, body: Vec<u8>) -> Vec<u8> {
+    let is_statistic = path.contains("statistics/") || path.ends_with("variable-names/search");
+    let Some(Ok(Json::Object(mut fields))) = is_statistic.then(|| crate::parse::read(&body)) else {
+        return body;
+    };
+    fields.remove("page");
+    Json::Object(fields).to_string().into_bytes()
+}
+
+pub(super) fn numbers(partitions: &[PartitionId]) -> Vec<u32> {
+    partitions.iter().map(|partition| partition.get()).collect()
+}
+
+pub(super) fn partition_ids(numbers: Vec<u32>) -> Vec<PartitionId> {
+    numbers.into_iter().filter_map(PartitionId::new).collect()
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum HistoryResponse {
+    /// The partitions that were searched, their part, and those of them that are incomplete.
+    Part(Vec<u32>, Part, Vec<u32>),
+    Json(String),
+    Xml(String),
+    Nothing,
+    /// Status, title and detail.
+    Problem(u16, String, String),
+}
+
+impl HistoryResponse {
+    pub(super) fn of_result(result: Result<Response, SearchError>) -> Self {
+        match result {
+            Ok(Response::Page(page)) => {
+                Self::Json(serde_json::to_string(&page).expect("pages are plain data"))
+            }
+            Ok(Response::Json(json)) => Self::Json(json.get().to_owned()),
+            Ok(Response::Xml(text)) => Self::Xml(text),
+            Ok(Response::Empty) => Self::Nothing,
+            Err(error) => Self::Problem(error.status().0, error.status().1.to_owned(), error.to_string()),
+        }
+    }
+
+    pub(super) fn into_result(self) -> Result<Response, SearchError> {
+        match self {
+            Self::Json(text) => RawValue::from_string(text).map(Response::Json).map_err(SearchError::storage),
+            Self::Xml(text) => Ok(Response::Xml(text)),
+            Self::Nothing => Ok(Response::Empty),
+            Self::Part(..) => {
+                Err(SearchError::Internal("Another broker has sent a partial result for a lookup".into()))
+            }
+            Self::Problem(status, title, detail) => Err(match status {
+                400 if title == "Bad Request" => SearchError::Unreadable(detail),
+                400 => SearchError::Invalid(detail),
+                404 => SearchError::NotFound(detail),
+                503 => SearchError::Unavailable(detail),
+                504 => SearchError::TimedOut,
+                _ => SearchError::Internal(detail),
+            }),
+        }
+    }
+}
+
+/// A search in a peer's audit log.
+#[derive(Serialize, Deserialize)]
+pub(super) struct AuditRequest {
+    pub(super) method: String,
+    pub(super) path: String,
+    pub(super) body: String,
+    pub(super) tenants: Option<Vec<String>>,
+    /// Release 0.2 neither sends nor reads this.
+    pub(super) processes: Option<Vec<String>>,
+}
+
+impl PeerRequest for AuditRequest {
+    const SERVICE: ServiceId = ServiceId::Audit;
+    type Response = Part;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Found, Item, Value};
+
+    #[test]
+    fn a_peer_ignores_the_cursor_of_a_statistic() {
+        let header = r#"{"method":"POST","path":"process-definitions/statistics/process-instances","query":"","partitions":[1]}"#;
+        let request =
+            HistoryRequest::decode(format!("{header}\n{}", r#"{"page":{"after":"other"}}"#).as_bytes());
+        request.unwrap().parse().0.unwrap();
+    }
+
+    #[test]
+    fn messages_have_the_format_of_release_0_2() {
+        let sent = concat!(
+            r#"{"method":"POST","path":"jobs/search","query":"","partitions":[2],"processes":["a*"],"decisions":null}"#,
+            "\n{\n}"
+        );
+        let (request, scope) = HistoryRequest::decode(sent.as_bytes()).unwrap().parse();
+        let mut encoded = Vec::new();
+        HistoryRequest::new(&request.unwrap(), &scope.partitions, scope.visibility.as_ref())
+            .encode(&mut encoded);
+        assert_eq!(encoded, sent.as_bytes());
+
+        let item = Item { sort_key: vec![Value::Text("a".into()), Value::Integer(7)], json: "{}".into() };
+        let parts =
+            [Part::Found(Found { items: vec![item], ..Found::default() }), Part::Aggregates(Vec::new())];
+        let expected = r#"[{"Found":{"items":[{"place":["a",7],"json":"{}"}],"total":0,"has_more":false,"is_cut":false}},"#;
+        assert_eq!(serde_json::to_string(&parts).unwrap(), format!(r#"{expected}{{"Sums":[]}}]"#));
+    }
+}

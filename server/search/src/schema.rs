@@ -1,0 +1,229 @@
+//! Describes searchable entities: their fields, the types of these, and where a store finds them.
+
+use tidemill_identity::Permission;
+
+/// A kind of item that can be searched.
+#[derive(Debug)]
+pub struct Entity {
+    /// The name in the API's paths.
+    pub name: &'static str,
+    /// The tag of its routes in the OpenAPI document.
+    pub tag: &'static str,
+    /// The permission to read it.
+    pub permission: Permission,
+    /// The field by which one item is fetched; `None` if there is no such route.
+    pub id: Option<&'static str>,
+    /// All fields, in the order in which items have them.
+    pub fields: &'static [Field],
+    /// The SQL `FROM` clause, in which the entity's own table is `t`.
+    pub from: &'static str,
+    /// The unique field that breaks ties.
+    pub key: &'static Field,
+    /// Whether every partition has the same items.
+    pub is_deployed: bool,
+    /// Values of the field `state` that only items of running instances have.
+    pub running_states: &'static [i64],
+}
+
+impl Entity {
+    /// Defaults for entities of processes, and for lists in memory.
+    pub const DEFAULT: Self = Self::with_fields(&[]);
+
+    /// An entity that only has fields.
+    pub const fn with_fields(fields: &'static [Field]) -> Self {
+        const ROW: Field = key("", "t.key");
+        let permission = Permission::ProcessRead;
+        Self {
+            name: "",
+            tag: "",
+            permission,
+            id: None,
+            fields,
+            from: "",
+            key: &ROW,
+            is_deployed: false,
+            running_states: &[],
+        }
+    }
+
+    /// The field with this name.
+    pub fn field(&self, name: &str) -> Option<&'static Field> {
+        self.fields.iter().find(|field| field.name == name)
+    }
+}
+
+/// The type of a field.
+#[derive(Debug, Clone, Copy)]
+pub enum Kind {
+    /// An integer that clients see as text; 0 for none.
+    Key,
+    /// Text. If the flag is set, clients see an empty one as null.
+    Text(bool),
+    /// An integer.
+    Integer,
+    /// Epoch milliseconds that clients see as a date; 0 for none.
+    Date,
+    /// A boolean.
+    Flag,
+    /// An enumeration, stored as a number. 0 means none unless it has a name.
+    Choice(&'static [(i64, &'static str)]),
+    /// JSON text, and the JSON that an empty text stands for.
+    Json(&'static str),
+    /// A list of conditions on variables. The SQL has `{}` in the position of each.
+    Variables(&'static str),
+    /// The same JSON in every item.
+    Constant(&'static str),
+}
+
+impl Kind {
+    /// The value that stands for null, if the type has one.
+    pub fn null(self) -> Option<crate::Value> {
+        match self {
+            Self::Text(_) => Some(crate::Value::Text(String::new())),
+            Self::Key | Self::Date => Some(crate::Value::Integer(0)),
+            Self::Choice(names) if names.iter().all(|(number, _)| *number != 0) => {
+                Some(crate::Value::Integer(0))
+            }
+            _ => None,
+        }
+    }
+}
+
+/// A field of an entity.
+#[derive(Debug)]
+pub struct Field {
+    /// The name that clients use.
+    pub name: &'static str,
+    /// Its type.
+    pub kind: Kind,
+    /// An SQL expression that is never NULL. For a list in memory, the name of the item's property.
+    pub source: &'static str,
+    /// The SQL expression that conditions test.
+    pub filter_source: &'static str,
+    /// SQL with `{}` in the position of a condition; empty if the condition stands alone.
+    pub within: &'static str,
+    /// Whether items contain it.
+    pub is_returned: bool,
+    /// Whether a filter may name it.
+    pub is_filterable: bool,
+    /// Whether a search may be sorted by it.
+    pub is_sortable: bool,
+    /// Whether it is an argument of a statistic: one plain value at the top level of the filter.
+    pub is_parameter: bool,
+    /// Whether it is a flag that only items of running instances can have.
+    pub is_of_running: bool,
+}
+
+const fn field(name: &'static str, source: &'static str, kind: Kind) -> Field {
+    Field {
+        name,
+        kind,
+        source,
+        filter_source: source,
+        within: "",
+        is_returned: true,
+        is_filterable: true,
+        is_sortable: true,
+        is_parameter: false,
+        is_of_running: false,
+    }
+}
+
+/// A key.
+pub const fn key(name: &'static str, source: &'static str) -> Field {
+    field(name, source, Kind::Key)
+}
+
+/// Text that is null if it is empty.
+pub const fn text(name: &'static str, source: &'static str) -> Field {
+    field(name, source, Kind::Text(true))
+}
+
+/// An integer.
+pub const fn integer(name: &'static str, source: &'static str) -> Field {
+    field(name, source, Kind::Integer)
+}
+
+/// A date.
+pub const fn date(name: &'static str, source: &'static str) -> Field {
+    field(name, source, Kind::Date)
+}
+
+/// A boolean.
+pub const fn flag(name: &'static str, source: &'static str) -> Field {
+    field(name, source, Kind::Flag).unsortable()
+}
+
+/// An enumeration.
+pub const fn choice(
+    name: &'static str,
+    source: &'static str,
+    names: &'static [(i64, &'static str)],
+) -> Field {
+    field(name, source, Kind::Choice(names))
+}
+
+/// JSON that is only returned. `empty` is returned for an empty text.
+pub const fn json(name: &'static str, source: &'static str, empty: &'static str) -> Field {
+    field(name, source, Kind::Json(empty)).unfilterable().unsortable()
+}
+
+/// Conditions on variables. `owner` leads from a condition on the variable `v` to the entity.
+pub const fn variables(name: &'static str, owner: &'static str) -> Field {
+    field(name, "", Kind::Variables(owner)).hidden()
+}
+
+/// A field that clients expect and that this broker has no data for.
+pub const fn constant(name: &'static str, json: &'static str) -> Field {
+    field(name, "", Kind::Constant(json)).unfilterable().unsortable()
+}
+
+/// The value of the variable `v`, in a condition on variables.
+pub const VARIABLE_VALUE: Field = text("value", "v.value");
+
+impl Field {
+    /// Text that is never null.
+    pub const fn required(self) -> Self {
+        Self { kind: Kind::Text(false), ..self }
+    }
+
+    /// A list that must contain all entries that a filter names. `within` finds an entry, and `entry` is its value.
+    pub const fn all_of(self, within: &'static str, entry: &'static str) -> Self {
+        Self { is_filterable: true, ..self.filtered_by(within, entry) }
+    }
+
+    /// Only for filters.
+    pub const fn hidden(self) -> Self {
+        Self { is_returned: false, is_sortable: false, ..self }
+    }
+
+    /// See [`Self::is_parameter`].
+    pub const fn parameter(self) -> Self {
+        Self { is_parameter: true, ..self }
+    }
+
+    /// Not for sorting.
+    pub const fn unsortable(self) -> Self {
+        Self { is_sortable: false, ..self }
+    }
+
+    /// Not for filters.
+    pub const fn unfilterable(self) -> Self {
+        Self { is_filterable: false, ..self }
+    }
+
+    /// See [`Self::is_of_running`].
+    pub const fn of_running(self) -> Self {
+        Self { is_of_running: true, ..self }
+    }
+
+    /// Conditions test another expression than the returned one, so that they can use an index.
+    pub const fn filtered_by(self, within: &'static str, filter_source: &'static str) -> Self {
+        Self { within, filter_source, ..self }
+    }
+
+    /// A column of related rows, which `within` finds.
+    pub const fn within(self, within: &'static str) -> Self {
+        Self { within, ..self.hidden() }
+    }
+}
