@@ -236,7 +236,7 @@ def http_requests():
     """First line, expected status, word of the body."""
     yield "GET /nowhere", 404, "nothing here"
     yield "GET /../../etc/passwd", 404, "nothing here"
-    yield "DELETE /records", 404, ""
+    yield "DELETE /records", 405, ""
     yield "GET /records?partition=one", 400, "'partition'"
     yield "GET /records?partition=99", 404, "99"
     yield "GET /records?partition=0", 404, "0"
@@ -247,7 +247,7 @@ def http_requests():
     yield "GET /query/instance/123", (404, 503), ""
     yield "GET /query/instance/-1", (404, 503), ""
     yield "GET /query/digest?partition=99", (400, 404, 503), ""
-    yield "POST /records", 404, ""
+    yield "POST /records", 405, ""
 
 
 def http_answer(broker, line, codes, word):

@@ -49,9 +49,13 @@ def cancellations(cluster, _):
         status, answer = ask(left[1], f"batch-operations/{key}")
     counts = [answer[f"operations{what}Count"] for what in ("Total", "Completed", "Failed", "Skipped")]
     assert counts == [COUNT, COUNT, 0, 0], answer
-    found, page = set(), {"limit": 1_000}
+    found, page, until = set(), {"limit": 1_000}, time.monotonic() + PATIENCE_SECONDS
     while True:
         ended = done(left[0], "process-instances/search", {"filter": {"state": "TERMINATED"}, "page": page})
+        if ended["page"].get("incompletePartitions"):
+            # A history that lags behind its log says so.
+            assert time.monotonic() < until, ended["page"]
+            continue
         if not ended["items"]:
             break
         found |= {item["processInstanceKey"] for item in ended["items"]}

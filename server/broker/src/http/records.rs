@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
+use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::{Counter, Registry};
 use tidemill_journal::{DamagedRange, JournalHandle, ReadError};
 use tidemill_record::KeyForm;
@@ -106,7 +107,7 @@ impl Records {
 
 impl RecordSource for Records {
     fn read(&self, request: &RecordRequest, lines: &mut String) -> Result<(), String> {
-        let RecordRequest { partition_id, from, keys, .. } = *request;
+        let (RecordRequest { from, keys, .. }, partition_id) = (*request, request.partition_id.get());
         let journal = self.journal(partition_id).ok_or_else(|| self.elsewhere(partition_id))?;
         let told = |error: ReadError| {
             if let ReadError::Damaged(range) = &error {
@@ -128,14 +129,14 @@ impl RecordSource for Records {
     fn tail(&self, request: &TailRequest) -> Result<String, String> {
         let mut tail = Tail::new(request);
         for partition in &request.partitions {
-            let Some(journal) = self.journal(*partition) else { continue };
+            let Some(journal) = self.journal(partition.get()) else { continue };
             tail.read(*partition, &journal).map_err(|error| format!("partition {partition}: {error}"))?;
         }
         Ok(tail.json())
     }
 
-    fn mark(&self, partition_id: u32) -> u64 {
-        self.journal(partition_id).map_or(0, |journal| journal.readable_index())
+    fn mark(&self, partition_id: PartitionId) -> u64 {
+        self.journal(partition_id.get()).map_or(0, |journal| journal.readable_index())
     }
 }
 
@@ -214,7 +215,8 @@ mod tests {
     fn corruption_is_counted_once_per_range() {
         let registry = Registry::new();
         let records = Records::new(vec![(1, corrupt_journal())], view(), &registry);
-        let request = RecordRequest { partition_id: 1, from: 1, keys: KeyForm::Numbers };
+        let request =
+            RecordRequest { partition_id: PartitionId::new(1).unwrap(), from: 1, keys: KeyForm::Numbers };
         for _ in 0..3 {
             let error = records.read(&request, &mut String::new()).expect_err("it is damaged");
             assert!(error.contains("entries 1..=1"), "{error}");
@@ -229,7 +231,11 @@ mod tests {
     fn a_remote_partition_names_its_broker() {
         let records = Records::new(Vec::new(), view(), &Registry::new());
         let told = |partition_id| {
-            let request = RecordRequest { partition_id, from: 0, keys: KeyForm::Numbers };
+            let request = RecordRequest {
+                partition_id: PartitionId::new(partition_id).unwrap(),
+                from: 0,
+                keys: KeyForm::Numbers,
+            };
             records.read(&request, &mut String::new()).unwrap_err()
         };
         let none = "this broker holds no copy of partition 2: ";

@@ -5,6 +5,7 @@
 use std::collections::VecDeque;
 use std::fmt::Write;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_journal::{JournalHandle, ReadError};
 use tidemill_record::print::print_record_keys;
 use tidemill_record::{KeyForm, RecordView};
@@ -48,7 +49,7 @@ impl<'a> Tail<'a> {
     }
 
     /// Scans the end of a partition's log.
-    pub(super) fn read(&mut self, partition: u32, journal: &JournalHandle) -> Result<(), ReadError> {
+    pub(super) fn read(&mut self, partition: PartitionId, journal: &JournalHandle) -> Result<(), ReadError> {
         let end = journal.readable_index() + 1;
         let place = self.request.positions.iter().find(|place| place.partition == partition);
         let wanted = place.map_or(end.saturating_sub(FIRST_ENTRY_COUNT), |place| place.next_index.min(end));
@@ -62,7 +63,7 @@ impl<'a> Tail<'a> {
                 let position = record.header.position;
                 self.unread += next_position.map_or(0, |expected| (position - expected).max(0));
                 next_position = Some(position + 1);
-                self.look(partition, &record, &rest[..length]);
+                self.look(partition.get(), &record, &rest[..length]);
                 rest = &rest[length..];
             }
         }
@@ -175,12 +176,13 @@ mod tests {
 
     fn look(journal: &JournalHandle, request: &TailRequest) -> Json {
         let mut tail = Tail::new(request);
-        tail.read(1, journal).expect("it is readable");
+        tail.read(PartitionId::new(1).unwrap(), journal).expect("it is readable");
         serde_json::from_str(&tail.json()).expect("it is JSON")
     }
 
     fn place(next_index: u64, next_position: i64) -> TailRequest {
-        let positions = vec![TailPosition { partition: 1, next_index, next_position }];
+        let positions =
+            vec![TailPosition { partition: PartitionId::new(1).unwrap(), next_index, next_position }];
         TailRequest { positions, ..TailRequest::default() }
     }
 

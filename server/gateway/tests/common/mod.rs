@@ -202,7 +202,7 @@ struct Lines;
 
 impl RecordSource for Lines {
     fn read(&self, request: &RecordRequest, lines: &mut String) -> Result<(), String> {
-        if request.partition_id != 1 {
+        if request.partition_id.get() != 1 {
             return Err(format!("there is no partition {}", request.partition_id));
         }
         for position in request.from..request.from + 2 {
@@ -212,11 +212,11 @@ impl RecordSource for Lines {
     }
 
     fn tail(&self, request: &TailRequest) -> Result<String, String> {
-        Ok(format!("{:?}", request.partitions))
+        Ok(format!("{:?}", Vec::from_iter(request.partitions.iter().map(|partition| partition.get()))))
     }
 
-    fn mark(&self, partition_id: u32) -> u64 {
-        assert_ne!(partition_id, 2, "told to fail");
+    fn mark(&self, partition_id: tidemill_core::ids::PartitionId) -> u64 {
+        assert_ne!(partition_id.get(), 2, "told to fail");
         0
     }
 }

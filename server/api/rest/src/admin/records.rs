@@ -13,6 +13,7 @@ use std::time::Duration;
 use axum::extract::State;
 use tidemill_auth::declare::*;
 use tidemill_cluster::DEFAULT_TOPIC;
+use tidemill_core::ids::PartitionId;
 use tidemill_dispatch::error::excerpt;
 use tidemill_dispatch::topics;
 use tidemill_record::{KeyForm, ValueType};
@@ -44,14 +45,14 @@ pub trait RecordSource: Send + Sync {
     fn tail(&self, request: &TailRequest) -> Result<String, String>;
 
     /// A number that grows when a partition has new records. It does not block.
-    fn mark(&self, partition_id: u32) -> u64;
+    fn mark(&self, partition_id: PartitionId) -> u64;
 }
 
 /// Selects records of one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RecordRequest {
     /// The partition.
-    pub partition_id: u32,
+    pub partition_id: PartitionId,
     /// The first position.
     pub from: i64,
     /// The format of keys.
@@ -62,7 +63,7 @@ pub struct RecordRequest {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TailPosition {
     /// The partition.
-    pub partition: u32,
+    pub partition: PartitionId,
     /// The index of the next entry.
     pub next_index: u64,
     /// The position of that entry's first record.
@@ -73,7 +74,8 @@ impl TailPosition {
     fn parse(text: &str) -> Option<Self> {
         let [partition, index, position] = text.split(':').collect::<Vec<_>>()[..] else { return None };
         let (index, next_position): (i64, i64) = (index.parse().ok()?, position.parse().ok()?);
-        let partition = partition.parse().ok().filter(|_| index > 0 && next_position >= 0)?;
+        let partition =
+            PartitionId::new(partition.parse().ok()?).filter(|_| index > 0 && next_position >= 0)?;
         Some(Self { partition, next_index: index.unsigned_abs(), next_position })
     }
 }
@@ -88,7 +90,7 @@ impl std::fmt::Display for TailPosition {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TailRequest {
     /// The partitions to read.
-    pub partitions: Vec<u32>,
+    pub partitions: Vec<PartitionId>,
     /// The cursor. A partition without a position returns some of its latest records.
     pub positions: Vec<TailPosition>,
     /// Only records of this type.
@@ -120,8 +122,10 @@ async fn records(State(state): AppState, Caller(principal): Caller, query: Query
     let (wait, partition_id) = (wait_time(&query)?, query.number("partition")?.unwrap_or(1));
     let keys =
         if query.text("key_text") == Some("true") { KeyForm::NumbersAndTexts } else { KeyForm::Numbers };
-    let request = RecordRequest { partition_id, from: query.number("from")?.unwrap_or(0), keys };
-    check_partition(&principal, query.text("topic").unwrap_or(DEFAULT_TOPIC), partition_id)?;
+    let from = query.number("from")?.unwrap_or(0);
+    let partition_id =
+        check_partition(&principal, query.text("topic").unwrap_or(DEFAULT_TOPIC), partition_id)?;
+    let request = RecordRequest { partition_id, from, keys };
     let (source, mut deadline) = (&state.backends.records, pin!(sleep(wait)));
     loop {
         let (mark, reader, mut lines) = (source.mark(partition_id), source.clone(), String::new());
@@ -152,10 +156,7 @@ async fn tail(State(state): AppState, Caller(principal): Caller, query: QueryPar
         intent: query.text("intent").map(str::to_owned),
         process: query.text("process").map(str::to_owned),
         instance: query.number("instance")?,
-        partitions: topics::partitions(&principal, query.text("topic"))?
-            .iter()
-            .map(|partition| partition.get())
-            .collect(),
+        partitions: topics::partitions(&principal, query.text("topic"))?,
     };
     let source = state.backends.records.clone();
     let is_current = |position: &TailPosition| source.mark(position.partition) < position.next_index;

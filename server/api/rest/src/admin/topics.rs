@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use tidemill_auth::Principal;
 use tidemill_auth::declare::*;
 use tidemill_cluster::{Policy, Topic};
+use tidemill_core::ids::PartitionId;
 use tidemill_dispatch::commands::CreateTopic;
 use tidemill_dispatch::error::{excerpt, foreign_tenant, unreadable};
 use tidemill_dispatch::{CallOptions, ErrorCode, RequestContext, call, query, thread_local, topics};
@@ -30,9 +31,9 @@ pub(super) fn check_partition(
     principal: &Principal,
     topic: &str,
     partition: u32,
-) -> Result<(), HttpResponse> {
-    if topics::named(principal, topic)?.contains(partition) {
-        return Ok(());
+) -> Result<PartitionId, HttpResponse> {
+    if let Some(found) = topics::named(principal, topic)?.partitions().find(|it| it.get() == partition) {
+        return Ok(found);
     }
     Err(HttpResponse::error(
         404,

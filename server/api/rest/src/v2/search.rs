@@ -99,9 +99,9 @@ async fn serve(
         Store::History => (&state.backends.history, NO_HISTORY),
         Store::Audit => (&state.backends.audit, NO_AUDIT),
     };
-    let searcher = searcher.clone().ok_or_else(|| Problem::new(403, "FORBIDDEN", absent))?;
     let path = uri.path().strip_prefix("/v2/").expect("search routes are below it");
     let request = endpoint.request(path, uri.query().unwrap_or_default(), &body)?;
+    let searcher = searcher.clone().ok_or_else(|| Problem::new(403, "FORBIDDEN", absent))?;
     let principal = &context.principal;
     let scope = match endpoint.store {
         Store::History => Scope {

@@ -29,7 +29,7 @@ pub(super) fn routes(routes: &mut Routes) {
     ALL_MEMBERS.iter().for_each(|members| member_routes(routes, members));
     authorization_routes(routes);
     let roles = async |users: Users, Path(id): Path<String>, body| {
-        search(ALL_ROLES.entity, body, roles_of_group(&*users.directory()?, &id))
+        search(ALL_ROLES.entity, body, users.directory().map(|directory| roles_of_group(&directory, &id)))
     };
     let route = routes.add(
         "POST /v2/groups/{groupId}/roles/search",
@@ -48,8 +48,12 @@ pub(super) fn routes(routes: &mut Routes) {
     }
 }
 
-fn search(entity: &'static Entity, SearchBody(body): SearchBody, items: Vec<Value>) -> ApiResult<Found> {
-    Ok(memory::search(&Query::parse(entity, &body)?, items).into())
+fn search(
+    entity: &'static Entity,
+    SearchBody(body): SearchBody,
+    items: ApiResult<Vec<Value>>,
+) -> ApiResult<Found> {
+    Ok(memory::search(&Query::parse(entity, &body)?, items?).into())
 }
 
 /// A request body whose properties depend on the [`Kind`].
@@ -83,7 +87,9 @@ impl Describe for Created {
 
 #[rustfmt::skip]
 fn kind_routes(routes: &mut Routes, kind: &'static Kind) {
-    let list = move |users: Users, body| async move { search(kind.entity, body, kind.items(&*users.directory()?)) };
+    let list = move |users: Users, body| async move {
+        search(kind.entity, body, users.directory().map(|directory| kind.items(&directory)))
+    };
     let create = move |users: Users, Body(Properties(given))| async move { users.create(kind, given).await.map(Created) };
     let get = move |users: Users, Path(id): Path<String>| async move { users.find(kind, &id).map(Json) };
     let replace = move |users: Users, Path(id): Path<String>, Body(Properties(given))| async move {
@@ -109,10 +115,9 @@ fn member_routes(routes: &mut Routes, members: &'static Members) {
     let Members { owners, name, id, .. } = members;
     let path = format!("/v2/{}/{{{}}}/{name}", owners.name, owners.id);
     let label = format!("/v2/{}/{{id}}/{{members}}", owners.name);
-    let list = move |users: Users, Path(owner): Path<String>, SearchBody(body)| async move {
-        let query = Query::parse(members.entity(), &body)?;
-        users.find(members.owners, &owner)?;
-        ApiResult::Ok(Found::from(memory::search(&query, members.items(&*users.directory()?, &owner))))
+    let list = move |users: Users, Path(owner): Path<String>, body| async move {
+        let directory = users.find(members.owners, &owner).and_then(|_| users.directory());
+        search(members.entity(), body, directory.map(|directory| members.items(&directory, &owner)))
     };
     routes.add(&format!("POST {path}/search"), Full(SystemRead), list, &format!("Search {name} of one of the {}", owners.name))
         .metric_label(format!("{label}/search"));
@@ -128,7 +133,7 @@ fn member_routes(routes: &mut Routes, members: &'static Members) {
 
 #[rustfmt::skip]
 fn authorization_routes(routes: &mut Routes) {
-    let list = async |users: Users, body| search(&AUTHORIZATIONS, body, users.authorizations()?);
+    let list = async |users: Users, body| search(&AUTHORIZATIONS, body, users.authorizations());
     let create = async |users: Users, Body(request)| users.authorize(request).await.map(Created);
     let get = async |users: Users, Path(key): Path<String>| users.authorization_json(&key).map(Json);
     let replace =
