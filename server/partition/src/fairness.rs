@@ -30,7 +30,7 @@ const EVICTION_WAIT_NS: u64 = 2_000_000;
 const DEFERRED_COUNT_MAX: usize = 1_024;
 const DEFERRED_BYTES_MAX: usize = LARGE_REQUESTS_BYTES_MAX;
 /// A command that has waited this long is refused, so that it is not processed after its client has timed out, ns.
-const DEFERRED_NS_MAX: u64 = 5_000_000_000;
+const DEFERRED_NS_MAX: u64 = 10_000_000_000;
 
 const OVERLOADED: Refusal =
     Refusal { message: "too many expensive commands are waiting; slow down and try again", transient: true };

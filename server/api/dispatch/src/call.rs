@@ -45,8 +45,8 @@ impl Drop for PendingReply {
     }
 }
 
-/// How long a large request is retained after it is sent, in case the partition refuses it. Refusals are immediate, but a
-/// response may take hours.
+/// How long a large request that awaits a process result is retained after it is sent, in case the partition refuses it.
+/// Its response may take hours. Other large requests are retained until their response, which is their backpressure.
 const LARGE_REQUEST_RETENTION: Duration = Duration::from_secs(1);
 /// Delay before retrying a command that all partitions refused with a transient error.
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
@@ -61,13 +61,14 @@ struct RetainedRequest<T> {
     request: Option<T>,
     /// Its entry among the large requests, if it is one.
     large: Option<i64>,
+    awaits_result: bool,
 }
 
 impl<T> RetainedRequest<T> {
     /// Retains the request that was just read.
-    fn new(request: T) -> Self {
+    fn new(awaits_result: bool, request: T) -> Self {
         let large = thread_local::with(|requests| requests.large_requests.take_over());
-        Self { request: Some(request), large }
+        Self { request: Some(request), large, awaits_result }
     }
 
     fn release(&mut self) {
@@ -77,7 +78,7 @@ impl<T> RetainedRequest<T> {
         }
     }
 
-    /// Waits for the outcome. A large request is released as soon as no retry can follow.
+    /// Waits for the outcome.
     async fn outcome(&mut self, id: i64) -> Outcome {
         let mut pending = PendingReply::new(id);
         while self.large.is_some() {
@@ -86,7 +87,7 @@ impl<T> RetainedRequest<T> {
                 outcome = &mut pending => return outcome,
                 () = Box::pin(sleep(LARGE_REQUEST_RETENTION)) => {}
             }
-            if thread_local::with(|requests| requests.has_left(id)) {
+            if thread_local::with(|requests| requests.has_left(id)) & self.awaits_result {
                 self.release();
             }
         }
@@ -128,7 +129,7 @@ pub(crate) async fn call_attempt(
     if let Some(resource_key) = command.deleted_resource() {
         Box::pin(deletion::check_no_instances(resource_key, context)).await?;
     }
-    let mut retained = RetainedRequest::new(command);
+    let mut retained = RetainedRequest::new(command.awaits_result(), command);
     let (mut last_refusal, mut retries_end_at_ms) = (None, None);
     loop {
         let Some(command) = &retained.request else {

@@ -158,7 +158,7 @@ fn deferred_commands_are_refused_when_the_queue_is_full_they_expire_or_the_broke
     (0..10).for_each(|_| world.turn(0));
     assert_eq!(refusal_codes(&world), [RESOURCE_EXHAUSTED]);
     for _ in 0..2 {
-        world.now_ns += 5_000_000_000;
+        world.now_ns += 10_000_000_000;
         (0..10).for_each(|_| world.turn(0));
     }
     assert_eq!(refusal_codes(&world), [RESOURCE_EXHAUSTED; 1_025]);

@@ -57,6 +57,11 @@ pub trait Command: std::fmt::Debug + Send + Sync + 'static {
         None
     }
 
+    /// Whether the response comes only when a process instance completes.
+    fn awaits_result(&self) -> bool {
+        false
+    }
+
     /// How long the client waits for the response; `None` for the gateway's default.
     fn timeout_ms(&self) -> Option<u64> {
         None

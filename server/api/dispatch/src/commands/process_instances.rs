@@ -91,6 +91,10 @@ impl Command for CreateProcessInstance {
         self.process_definition_key
     }
 
+    fn awaits_result(&self) -> bool {
+        self.await_result.is_some()
+    }
+
     fn timeout_ms(&self) -> Option<u64> {
         u64::try_from(self.await_result.as_ref()?.request_timeout).ok().filter(|timeout_ms| *timeout_ms > 0)
     }
