@@ -149,7 +149,7 @@ fn non_empty(text: String) -> Option<String> {
 }
 
 fn by_process(aggregates: Aggregates) -> Json {
-    let mut processes: BTreeMap<[String; 2], Vec<_>> = BTreeMap::new();
+    let mut processes: BTreeMap<_, Vec<(i64, String, [i64; 2])>> = BTreeMap::new();
     for ([id, tenant, _, name, version], counts) in rows_of(aggregates) {
         processes.entry([id, tenant]).or_default().push((number(&version), name, counts));
     }
