@@ -6,7 +6,7 @@ from load import Load
 from records import ExactlyOnce
 
 # What an election may add to its timeout.
-ELECTION_TIMEOUT_SECONDS = 0.5
+ELECTION_TIMEOUT_SECONDS = 1.0
 BOUND = 1.5 * ELECTION_TIMEOUT_SECONDS
 
 

@@ -189,8 +189,8 @@ pub struct Settings {
     /// Certificates (PEM) of whoever signs those of the cluster's brokers: a broker without one is refused
     #[arg(long, env = "TIDEMILL_PEER_TLS_CA", value_name = "FILE", help_heading = CLUSTER)]
     pub peer_tls_ca: Option<PathBuf>,
-    /// Without a word of its leader for half of this to all of it, by chance, a partition elects another one, in
-    /// milliseconds [default: 500]
+    /// A follower starts an election after a random time without a heartbeat, between half of this and all of it, in
+    /// milliseconds [default: 1000]
     #[arg(long, env = "TIDEMILL_ELECTION_TIMEOUT_MS", value_name = "MS", help_heading = CLUSTER)]
     pub election_timeout_ms: Option<u64>,
     /// A leader shows itself so often, in milliseconds; at most a quarter of the election timeout [default: 50]

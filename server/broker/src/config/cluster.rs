@@ -8,7 +8,8 @@ use tidemill_net::gossip::{CONTACT_COUNT_MAX, TEXT_BYTES_MAX};
 use super::peer_tls::PeerTlsFiles;
 use super::{ConfigError, Settings, listening};
 
-const ELECTION_TIMEOUT_MS: u64 = 500;
+/// Half of this must exceed the time of the most expensive command, about 250 ms, during which no heartbeat is sent.
+const ELECTION_TIMEOUT_MS: u64 = 1_000;
 const HEARTBEAT_MS: u64 = 50;
 /// The shortest election timeout: below it a pause of the machine looks like a death.
 const ELECTION_TIMEOUT_MS_MIN: u64 = 50;

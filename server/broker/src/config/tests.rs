@@ -107,7 +107,7 @@ fn advertised_addresses_are_the_bound_ones_unless_said() {
     let config = cluster(|_| {}).unwrap();
     assert_eq!(config.advertised_peer_addr, "127.0.0.1:26502");
     assert_eq!(config.advertised_grpc_addr, "127.0.0.1:26500");
-    assert_eq!((config.election_timeout_ms, config.heartbeat_ms), (500, 50));
+    assert_eq!((config.election_timeout_ms, config.heartbeat_ms), (1_000, 50));
     let config = cluster(|settings| {
         settings.advertised_peer_addr = Some("broker-1.tidemill:9999".into());
         settings.contact_points = Some(vec!["a:1".into(), " b:2".into()]);
