@@ -81,13 +81,13 @@ impl<T> RetainedRequest<T> {
     /// Waits for the outcome.
     async fn outcome(&mut self, id: i64) -> Outcome {
         let mut pending = PendingReply::new(id);
-        while self.large.is_some() {
+        while self.awaits_result && self.large.is_some() {
             tokio::select! {
                 biased;
                 outcome = &mut pending => return outcome,
                 () = Box::pin(sleep(LARGE_REQUEST_RETENTION)) => {}
             }
-            if thread_local::with(|requests| requests.has_left(id)) & self.awaits_result {
+            if thread_local::with(|requests| requests.has_left(id)) {
                 self.release();
             }
         }
