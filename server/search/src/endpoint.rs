@@ -112,11 +112,11 @@ fn history_routes(routes: &mut Routes) {
     routes.lookup(&format!("POST {instance}/incidents/search"), "Search its incidents and those of called instances",
         |it| Ok(InstanceIncidents(it.key()?, it.query(&INCIDENTS)?)));
 
-    routes.tag = "Element instance";
+    (routes.tag, routes.requirement) = ("Element instance", ById(ProcessRead));
     routes.lookup("POST element-instances/{elementInstanceKey}/incidents/search", "Search incidents in its scope",
         |it| Ok(ElementIncidents(it.key()?, it.query(&INCIDENTS)?)));
 
-    routes.tag = "Job";
+    (routes.tag, routes.requirement) = ("Job", ById(ProcessRead));
     routes.add("GET jobs/statistics/global", "Count jobs", |it| {
         let pairs = form_urlencoded::parse(it.query_string.as_bytes());
         let filter = Json::from_iter(pairs.filter(|(name, _)| ["from", "to", "jobType"].contains(&&**name)));
@@ -134,7 +134,7 @@ fn history_routes(routes: &mut Routes) {
             move |_, query| Ok(Statistic::Jobs(statistic, TimeSpan::of(query, statistic)?)));
     }
 
-    routes.tag = "Incident";
+    (routes.tag, routes.requirement) = ("Incident", ById(ProcessRead));
     routes.statistic("POST incidents/statistics/process-instances-by-error", "Count running instances by incident message",
         &BY_ERROR, |_, _| Ok(Statistic::ByError));
     routes.statistic("POST incidents/statistics/process-instances-by-definition", "Count instances with one message",
@@ -143,7 +143,7 @@ fn history_routes(routes: &mut Routes) {
             _ => Err(SearchError::Invalid("No filter.errorHashCode provided.".into())),
         });
 
-    routes.tag = "User task";
+    (routes.tag, routes.requirement) = ("User task", ById(ProcessRead));
     routes.lookup("GET user-tasks/{userTaskKey}/form", "Get its form", |it| Ok(TaskForm(it.key()?)));
     routes.lookup("POST user-tasks/{userTaskKey}/variables/search", "Search the variables in its scopes",
         |it| Ok(TaskVariables(it.key()?, it.query(&VARIABLES)?)));
