@@ -80,3 +80,12 @@ async fn the_console_is_a_page_that_alone_may_change_something() {
     assert!(status == 403 && problem.contains("another site"), "{status} {problem}");
     assert_eq!(ask_with(&world, "origin: http://other", "GET", "/health", "").await.0, 200);
 }
+
+#[tokio::test]
+async fn only_public_routes_have_the_small_body_limit() {
+    let world = World::start(Setup::default());
+    let body = " ".repeat((64 << 10) + 1);
+    let (status, problem) = ask(&world, "GET", "/console/session", &body).await;
+    assert!(status == 413 && problem.contains("more than 65536 bytes"), "{status} {problem}");
+    assert_eq!(ask(&world, "POST", "/test/echo", &body).await.0, 200);
+}

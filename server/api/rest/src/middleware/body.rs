@@ -51,21 +51,25 @@ enum BodyError {
 }
 
 /// One request's part of the budget.
-struct Reservation<'a>(&'a BodyBudget, usize);
+struct Reservation<'a> {
+    budget: &'a BodyBudget,
+    bytes: usize,
+}
 
 impl Reservation<'_> {
     fn add(&mut self, count: usize) -> Result<(), BodyError> {
-        self.1 += count;
-        let used = self.0.used.fetch_add(count, Ordering::Relaxed) + count;
-        let used_max = if self.1 > SMALL_REQUEST_BYTES { self.0.large_bytes_max } else { RECEIVED_BYTES_MAX };
+        self.bytes += count;
+        let used = self.budget.used.fetch_add(count, Ordering::Relaxed) + count;
+        let used_max =
+            if self.bytes > SMALL_REQUEST_BYTES { self.budget.large_bytes_max } else { RECEIVED_BYTES_MAX };
         if used > used_max { Err(BodyError::Overloaded) } else { Ok(()) }
     }
 }
 
 impl Drop for Reservation<'_> {
     fn drop(&mut self) {
-        let before = self.0.used.fetch_sub(self.1, Ordering::Relaxed);
-        assert!(before >= self.1, "each reservation was counted");
+        let before = self.budget.used.fetch_sub(self.bytes, Ordering::Relaxed);
+        assert!(before >= self.bytes, "each reservation was counted");
     }
 }
 
@@ -86,7 +90,7 @@ pub(crate) async fn buffer_body(
     let (status, title, detail) = match receive(body, bytes_max, &budget).await {
         Ok((bytes, reservation)) => {
             let mut response = pin!(next.run(Request::from_parts(head, bytes.into())));
-            if is_long_lived && reservation.1 > SMALL_REQUEST_BYTES {
+            if is_long_lived && reservation.bytes > SMALL_REQUEST_BYTES {
                 if let Ok(response) = tokio::time::timeout(LONG_LIVED_RETENTION, &mut response).await {
                     return response;
                 }
@@ -148,10 +152,10 @@ async fn buffer<'a>(
     bytes_max: usize,
     budget: &'a BodyBudget,
 ) -> Result<(Bytes, Reservation<'a>), BodyError> {
-    let (mut reservation, mut parts) = (Reservation(budget, 0), Vec::new());
+    let (mut reservation, mut parts) = (Reservation { budget, bytes: 0 }, Vec::new());
     while let Some(frame) = body.frame().await {
         if let Ok(part) = frame.map_err(|error| BodyError::Broken(error.to_string()))?.into_data() {
-            if reservation.1 + part.len() > bytes_max {
+            if reservation.bytes + part.len() > bytes_max {
                 return Err(BodyError::TooLarge);
             }
             reservation.add(part.len())?;
