@@ -32,7 +32,7 @@ use crate::http_connection::HttpService;
 use crate::listen::{HandedSockets, listener, listeners};
 use crate::thread::{HttpListener, ThreadPlan, run};
 
-/// The same as in Zeebe's gateway.
+/// The default request timeout, which matches Zeebe's.
 const REQUEST_TIMEOUT_MS_DEFAULT: u64 = 15_000;
 
 /// Connections to the address for scrapers and probes.

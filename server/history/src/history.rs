@@ -35,7 +35,7 @@ pub struct History {
     selected: Option<Arc<[u32]>>,
     /// Steps of the database that searches have taken.
     steps: Arc<AtomicU64>,
-    /// What queries may see there; `None`: everything.
+    /// Limits queries to some processes or decisions; `None` for no limit.
     visibility: Option<Visibility>,
 }
 
@@ -46,12 +46,12 @@ impl History {
         Self { settings, clock, partitions: Arc::default(), selected, visibility, steps }
     }
 
-    /// The same, with nothing but what is in these partitions.
+    /// A view of only these partitions.
     pub fn only(&self, partitions: &[u32]) -> Self {
         Self { selected: Some(partitions.into()), ..self.clone() }
     }
 
-    /// The same, with nothing but what belongs to some processes or decisions.
+    /// A view that is limited to some processes or decisions.
     pub fn limited_to(&self, visibility: Option<Visibility>) -> Self {
         Self { visibility, ..self.clone() }
     }

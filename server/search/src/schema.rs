@@ -71,7 +71,7 @@ pub enum Kind {
     Json(&'static str),
     /// A list of conditions on variables. The SQL has `{}` in the position of each.
     Variables(&'static str),
-    /// The same JSON in every item.
+    /// A constant JSON value.
     Constant(&'static str),
 }
 

@@ -17,9 +17,9 @@ pub const PROCESS_ELEMENTS_MAX: usize = 100_000;
 pub const XML_NODE_STEPS: usize = 15;
 /// The memory that an XML element is charged to a deployment's budget, bytes.
 pub const XML_NODE_BYTES: usize = 256;
-/// The same for an attribute.
+/// The memory that an XML attribute is charged, bytes.
 pub const XML_ATTRIBUTE_BYTES: usize = 96;
-/// The same for an element of a process. It covers the element's compiled form in the engine.
+/// The memory that a process element is charged, including its compiled form in the engine, bytes.
 pub const PROCESS_ELEMENT_BYTES: usize = 3_000;
 /// The maximal number of processes in a resource.
 pub const PROCESSES_MAX: usize = 1_000;

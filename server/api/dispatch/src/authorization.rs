@@ -39,7 +39,7 @@ pub(crate) async fn check(
     ids: AllowedIds,
 ) -> Result<(), ApiError> {
     let (kind, name) = match command.subject() {
-        None => return Err(denied(&ids, "what any process may take")),
+        None => return Err(denied(&ids, "a command that may affect any process")),
         Some(Subject::Entities { id, keys }) => {
             return check_entities(&context.principal, &ids, id, keys).await;
         }
@@ -70,7 +70,7 @@ async fn check_entities(
         let owner = query_key(principal, "owner", key).await?.parse()?;
         let (Owner::ProcessId(id) | Owner::DecisionId(id)) = owner.ok_or_else(|| unknown_key(key))?;
         if !ids.contains(&id) {
-            return Err(denied(ids, &format!("what has the key '{key}'")));
+            return Err(denied(ids, &format!("the entity with the key '{key}'")));
         }
     }
     Ok(())
@@ -92,14 +92,14 @@ async fn check_receivers(
         let response = query(principal, partition, frame).await?;
         let receivers: Receivers = serde_json::from_str(&response.json).map_err(unreadable)?;
         if receivers.has_others {
-            return Err(denied(ids, &format!("the {kind} '{name}', which others take as well")));
+            return Err(denied(ids, &format!("the {kind} '{name}', which other processes also receive")));
         }
         is_received |= receivers.is_taken;
         match response.next {
             0.. => from = response.next,
             _ if is_received => return Ok(()),
-            _ => return Err(denied(ids, &format!("the {kind} '{name}', which none of them takes"))),
+            _ => return Err(denied(ids, &format!("the {kind} '{name}', which none of them receives"))),
         }
     }
-    Err(denied(ids, "what any of so many processes may take"))
+    Err(denied(ids, "a name whose receivers are too many to check"))
 }

@@ -73,7 +73,7 @@ fn received((key, job): (i64, JobValue<'_>)) -> ReceivedJob {
     ReceivedJob { key, job_type: job.job_type.to_owned(), retries: job.retries }
 }
 
-/// What a client receives.
+/// A response, a batch of jobs, or the end of a call.
 #[derive(Debug)]
 pub enum CallResult {
     /// The response, which ends the call.

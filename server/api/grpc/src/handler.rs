@@ -118,7 +118,7 @@ impl Rpc {
         let fast = move |message: &[u8], call| -> LocalFuture<FastResult> {
             match Q::decode(message) {
                 Ok(request) => Box::pin(handler(request, call).map_err(status)),
-                // The same status as tonic's.
+                // tonic also reports a decoding error as INTERNAL.
                 Err(error) => failed(status(ApiError::new(ErrorCode::Internal, error.to_string()))),
             }
         };

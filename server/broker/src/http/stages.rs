@@ -40,7 +40,7 @@ fn describe(view: &ClusterView, registry: &Registry) -> Value {
     let partitions = held.map(|partition| {
         let labels = crate::start::plan::labels(view, partition);
         let labels: Vec<(&str, &str)> = labels.iter().map(|(name, value)| (*name, value.as_str())).collect();
-        // The same histograms that the partition updates.
+        // Registering a name again returns the partition's existing histograms.
         let stages = StageHistograms::register(registry, &labels);
         let one = |(name, snapshot): (&str, HistogramSnapshot)| (name.to_owned(), buckets(&snapshot));
         let all = Stage::ALL.into_iter().map(|stage| (stage.name(), stages.of(stage).snapshot()));

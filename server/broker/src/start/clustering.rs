@@ -34,7 +34,7 @@ const _: () = {
 /// Transfers that wait for one shard.
 const TRANSFER_COUNT_MAX: usize = 64;
 
-/// What one shard gets: its way to others, its part in the cluster, and its queue of cluster changes.
+/// A shard's peer routing, cluster state and queue of membership changes.
 pub type Part = (PeerRouting, ShardClusterState, Receiver<(ClusterIntent, Vec<u8>)>);
 
 /// What the shards and endpoints of one broker get.

@@ -79,7 +79,7 @@ fn wanted_addresses(config: &Config) -> Vec<(&'static str, SocketAddr)> {
     wanted
 }
 
-/// What routes and searches read from.
+/// The backends of routes and searches.
 type Parts = (Records, Following, Option<Arc<PeerRpc>>, Arc<BrokerPart>);
 
 /// Opens the endpoints.

@@ -11,7 +11,7 @@ pub(super) enum Backpressure {
     /// All of them.
     #[default]
     Off,
-    /// Those of this work. Nothing is evicted.
+    /// Only this waiter's reads may start. Eviction is suspended.
     Finishing(WaiterId),
     /// None. Rows are evicted even if waiting work needs them.
     Evicting,
