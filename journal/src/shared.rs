@@ -150,6 +150,8 @@ pub(crate) struct Shared {
     pub(crate) base_position: AtomicI64,
     /// Position behind the block that was written last.
     pub(crate) written_position: AtomicI64,
+    /// A reader needs a snapshot that covers this entry, because the log before it is corrupt.
+    pub(crate) snapshot_needed: AtomicU64,
     pub(crate) segments: Mutex<Vec<Arc<SegmentView>>>,
     pub(crate) tail: Mutex<VecDeque<TailBlock>>,
     /// Earlier blocks for consumers that follow the end of the log.
@@ -199,6 +201,11 @@ impl JournalHandle {
     /// Last index that is durable and committed.
     pub fn readable_index(&self) -> u64 {
         self.durable_index().min(self.shared.committed_index.load(Ordering::Acquire))
+    }
+
+    /// Asks the owner of the log for a snapshot of entry `index` or a later one.
+    pub fn request_snapshot(&self, index: u64) {
+        self.shared.snapshot_needed.fetch_max(index, Ordering::Relaxed);
     }
 
     /// Last durable index.

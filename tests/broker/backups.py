@@ -313,6 +313,26 @@ def snapshots():
             return f"{first['sentBytes']}, then {second['sentBytes']}, restored {third['sentBytes']} bytes sent; {waited}"
 
 
+@suite.check("corrupt log fails one backup, and a snapshot replaces it in the next one")
+def corrupt_log():
+    with tempfile.TemporaryDirectory(prefix="tidemill-backup-") as folder:
+        store = f"file://{folder}/store"
+        with Broker(partitions=1, flags=["--backup-store", store]) as broker:
+            broker.run("deploy", str(PROCESS))
+            traffic = Traffic([broker.http])
+            traffic.until(300)
+            traffic.end()
+            with open(min(broker.data_dir.rglob("*.segment")), "r+b") as segment:
+                segment.seek(32768)
+                segment.write(bytes(4096))
+                os.fsync(segment.fileno())
+            failed = broker.run("backup", "create", check=False)
+            expect(failed.returncode and "takes a snapshot" in failed.stderr, failed.stderr)
+            eventually("a snapshot", lambda: list(broker.data_dir.rglob("*.snapshot")), seconds=PATIENCE_SECONDS)
+            with restored(broker, store, str(backup(broker)["id"]), f"{folder}/new") as new:
+                return check_waiting(new, traffic.waiting())
+
+
 @suite.check("a backup that was interrupted is told as such, never restored, and cleaned up")
 def interrupted():
     with tempfile.TemporaryDirectory(prefix="tidemill-backup-") as folder:

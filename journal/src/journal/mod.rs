@@ -173,6 +173,11 @@ impl Journal {
         JournalHandle { shared: Arc::clone(&self.shared), files: Arc::clone(&self.files) }
     }
 
+    /// The highest index given to [`JournalHandle::request_snapshot`]; 0 without a request.
+    pub fn requested_snapshot(&self) -> u64 {
+        self.shared.snapshot_needed.load(std::sync::atomic::Ordering::Relaxed)
+    }
+
     /// Counters and state.
     pub fn status(&self) -> &JournalStatus {
         &self.status

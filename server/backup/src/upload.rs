@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use tidemill_core::io::Files;
 use tidemill_engine::table::SnapshotRows;
-use tidemill_journal::{FORMAT_VERSION as LOG_FORMAT, Identity, JournalHandle, LogHold, checksum};
+use tidemill_journal::{FORMAT_VERSION as LOG_FORMAT, Identity, JournalHandle, LogHold, ReadError, checksum};
 use tidemill_partition::snapshot::{OpenSnapshot, ROWS_VERSION as SNAPSHOT_FORMAT, open_up_to};
 
 pub use crate::chunk::Progress;
@@ -62,6 +62,17 @@ impl Source {
 
     fn failed(&self, what: &dyn std::fmt::Display) -> BackupError {
         BackupError::Local(format!("partition {}: {what}", self.cut.partition))
+    }
+
+    /// Corrupt log would fail every backup until the next snapshot, so this requests one.
+    fn unreadable(&self, error: &ReadError) -> BackupError {
+        if !matches!(error, ReadError::Damaged(_)) {
+            return self.failed(error);
+        }
+        self.journal.request_snapshot(self.cut.index);
+        self.failed(&format!(
+            "{error}; the partition now takes a snapshot that replaces these entries, so try again"
+        ))
     }
 }
 
@@ -176,10 +187,10 @@ fn send_log(
     send_all(store, progress, |sender| {
         let (mut cutter, mut head) = (Cutter::default(), Vec::new());
         let mut reader = source.journal.reader();
-        reader.seek_index(first).map_err(|error| source.failed(&error))?;
+        reader.seek_index(first).map_err(|error| source.unreadable(&error))?;
         for index in first..=cut.index {
             progress.check()?;
-            let entry = reader.next().map_err(|error| source.failed(&error))?;
+            let entry = reader.next().map_err(|error| source.unreadable(&error))?;
             let entry = entry.ok_or_else(|| source.failed(&format!("entry {index} is not there")))?;
             if index == cut.index && (entry.header.term, entry.header.checksum) != (cut.term, cut.chain) {
                 return Err(source.failed(&format!("entry {index} is not the one that was agreed on")));

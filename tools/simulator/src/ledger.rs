@@ -98,6 +98,8 @@ pub struct Ledger {
     keys: BTreeMap<i64, (ValueType, u32)>,
     /// Keys that clusters generated before the last restore.
     earlier_keys: BTreeSet<i64>,
+    /// Keys of elements whose activation is in the log as a command, and has not been processed.
+    pending_elements: BTreeSet<i64>,
     /// By key.
     pub instances: BTreeMap<i64, Instance>,
     /// The instance that each client operation created.
@@ -151,6 +153,11 @@ impl Ledger {
     pub fn take(&mut self, partition: u32, record: &RecordView<'_>) {
         self.record_count += 1;
         if record.header.record_type != RecordType::Event {
+            let is_activation = record.header.value_type == ValueType::ProcessInstance
+                && record.header.intent == ProcessInstanceIntent::ActivateElement.into();
+            if is_activation && record.header.record_type == RecordType::Command {
+                self.pending_elements.insert(record.header.key);
+            }
             return;
         }
         match record.header.value_type {
@@ -178,9 +185,11 @@ impl Ledger {
         }
     }
 
-    /// From now on, no key that `before` has seen may be generated.
+    /// From now on, no key that `before` has seen may be generated. An element whose activation is pending in the restored
+    /// log already has its key, and is the same element in both clusters.
     pub fn reserve_keys_of(&mut self, before: &Self) {
-        self.earlier_keys.extend(before.earlier_keys.iter().chain(before.keys.keys()));
+        let seen = before.earlier_keys.iter().chain(before.keys.keys()).chain(&before.pending_elements);
+        self.earlier_keys.extend(seen.filter(|key| !self.pending_elements.contains(key)));
     }
 
     /// Records a new key.
@@ -199,6 +208,7 @@ impl Ledger {
     fn on_element(&mut self, partition: u32, record: &RecordView<'_>) {
         let Some(intent) = ProcessInstanceIntent::from_intent(record.header.intent) else { return };
         if intent == ProcessInstanceIntent::ElementActivating {
+            self.pending_elements.remove(&record.header.key);
             self.name(partition, record);
         }
         let value = ProcessInstanceValue::take(record.body).expect("committed records can be read");

@@ -56,6 +56,7 @@ impl SnapshotDriver {
         let committed = log.stored_commit();
         let configuration = |out: &mut Vec<u8>| membership.encode_as_of(applied, out);
         let point = SnapshotPoint { log_position, committed, configuration: &configuration, rows };
+        self.snapshots.request_from(log.journal().requested_snapshot());
         let is_cut = self.snapshots.drive(io, engine, log.journal_mut(), point, now_ns);
         if let Some(superfluous) = self.snapshots.superfluous().filter(|_| is_cut) {
             raft.compacted(entry_id(superfluous));

@@ -84,13 +84,15 @@ impl Backups {
         let mut brokers = SimulatedBrokers { world, view, outcome: Ok(()) };
         let cuts = cut(&mut brokers);
         brokers.outcome?;
-        let is_complete = match cuts.map(|cuts| self.upload(world, id, &creation, &cuts)) {
-            Ok(Ok(())) => true,
+        let failure = match cuts.map(|cuts| self.upload(world, id, &creation, &cuts)) {
+            Ok(Ok(())) => None,
             // The backup stays unfinished, as after a crash of its coordinator.
-            Err(_) | Ok(Err(BackupError::Local(_))) => false,
+            Err(reason) | Ok(Err(BackupError::Local(reason))) => Some(reason),
             Ok(Err(error)) => return Err(failed(error)),
         };
-        world.trace.event(world.now_ns, "backup", &[id.get() as i64, i64::from(is_complete)], String::new);
+        let is_complete = failure.is_none();
+        let numbers = [id.get() as i64, i64::from(is_complete)];
+        world.trace.event(world.now_ns, "backup", &numbers, || failure.unwrap_or_default());
         world.counts.backups += u64::from(is_complete);
         world.counts.failed_backups += u64::from(!is_complete);
         if is_complete {

@@ -64,7 +64,11 @@ fn operate(world: &mut World) -> Result<(), String> {
 /// Whatever happened before, the cluster can be backed up, archives its log, can be restored, and replaces a disk.
 fn restore_latest_and_replace_disk(world: &mut World, backups: &mut Backups) -> Result<(), String> {
     wait_until(world, "a complete cluster", |world| Ok(world.common.is_deployed && world.is_whole()))?;
-    wait_until(world, "a backup", |world| backups.create(world))?;
+    wait_until(world, "a backup", |world| {
+        // A broker's log shipping begins with its start, and retains the log after the backup.
+        backups.archive_logs(world);
+        backups.create(world)
+    })?;
     world.run_until(world.now_ns + ACTION_NS)?;
     let time_ms = world.wall_ms(0);
     wait_until(world, "archived log", |world| {
