@@ -78,14 +78,9 @@ impl Journal {
         segments.iter().zip(segments.iter().skip(1)).take_while(is_removable).count()
     }
 
-    /// Whether a strict hold exceeds its limit, so that the partition must refuse new work.
+    /// Whether a strict hold exceeds its limit, so that the partition must refuse new commands.
     pub fn is_hold_exceeded(&self) -> bool {
-        self.shared.holds.is_any_exceeded(self.shared.written_position.load(Ordering::Relaxed))
-    }
-
-    /// Whether a consumer is restoring entries that it has missed.
-    pub fn has_recovering_consumer(&self) -> bool {
-        self.shared.holds.is_any_recovering.load(Ordering::Relaxed)
+        self.shared.holds.is_any_exceeded()
     }
 
     pub(super) fn drive_removals(&mut self, io: &mut dyn Io) {

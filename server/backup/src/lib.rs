@@ -25,7 +25,6 @@ mod copies;
 mod creation;
 mod directory;
 mod error;
-mod files;
 mod http;
 mod key;
 pub mod limits;

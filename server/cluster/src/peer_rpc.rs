@@ -38,10 +38,6 @@ pub enum ServiceId {
     Backup,
     /// Searches in the audit log. Its requests start with the byte 2.
     Audit,
-    /// Copies of a partition's history. Its requests start with the byte 3.
-    HistoryCopy,
-    /// The replication of the audit log. Its requests start with the byte 4.
-    AuditCopy,
 }
 
 impl ServiceId {
@@ -50,13 +46,11 @@ impl ServiceId {
             Self::History => &[],
             Self::Backup => &[1],
             Self::Audit => &[2],
-            Self::HistoryCopy => &[3],
-            Self::AuditCopy => &[4],
         }
     }
 
     fn of(request: &[u8]) -> Self {
-        [Self::Backup, Self::Audit, Self::HistoryCopy, Self::AuditCopy]
+        [Self::Backup, Self::Audit]
             .into_iter()
             .find(|id| request.starts_with(id.prefix()))
             .unwrap_or(Self::History)

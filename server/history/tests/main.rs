@@ -7,7 +7,5 @@ mod streams;
 mod crashes;
 mod filters;
 mod parts;
-mod replication;
-mod retention;
 mod scale;
 mod searches;

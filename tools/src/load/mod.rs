@@ -26,7 +26,6 @@ mod rest;
 mod run;
 mod stop;
 mod variables;
-mod verification;
 mod worker;
 
 pub use error::LoadError;

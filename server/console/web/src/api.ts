@@ -109,17 +109,9 @@ export async function deploy(files: File[]): Promise<Deployment> {
   return (await (await checked(await send("POST", "deployments", form))).json()) as Deployment;
 }
 
-/** What a response of the history may lack. */
-export interface Coverage {
-  missingPartitions?: number[];
-  incompletePartitions?: number[];
-  completeSince?: string | null;
-  isSampled?: boolean;
-}
-
 export interface Page<T> {
   items: T[];
-  page: { totalItems: number; hasMoreTotalItems: boolean; endCursor: string | null } & Coverage;
+  page: { totalItems: number; hasMoreTotalItems: boolean; endCursor: string | null; missingPartitions?: number[] };
 }
 
 export type Filter = { [name: string]: Json };

@@ -29,10 +29,7 @@ impl Projector {
                 };
                 definitions.processes.push((row, model.element_names));
             }
-            // The event of a deletion has a key of its own.
-            Some(ProcessIntent::Deleted) => {
-                definitions.deleted.push(ProcessValue::take(record.body)?.process_definition_key)
-            }
+            Some(ProcessIntent::Deleted) => definitions.deleted.push(header.key),
             _ => {}
         }
         Ok(())
@@ -51,7 +48,7 @@ impl Projector {
                 tenant: value.tenant_id.into(),
                 state: 0,
             }),
-            Some(DecisionIntent::Deleted) => self.draft.definitions.deleted.push(value.decision_key),
+            Some(DecisionIntent::Deleted) => self.draft.definitions.deleted.push(header.key),
             None => {}
         }
         Ok(())
@@ -73,9 +70,7 @@ impl Projector {
                     state: 0,
                 });
             }
-            Some(DecisionRequirementsIntent::Deleted) => {
-                self.draft.definitions.deleted.push(value.decision_requirements_key)
-            }
+            Some(DecisionRequirementsIntent::Deleted) => self.draft.definitions.deleted.push(header.key),
             None => {}
         }
         Ok(())
@@ -93,7 +88,7 @@ impl Projector {
                 tenant: value.tenant_id.into(),
                 state: 0,
             }),
-            Some(FormIntent::Deleted) => self.draft.definitions.deleted.push(value.form_key),
+            Some(FormIntent::Deleted) => self.draft.definitions.deleted.push(header.key),
             None => {}
         }
         Ok(())

@@ -1,6 +1,6 @@
 //! Open and correlated message subscriptions.
 
-use super::{BUSINESS_ID, PROCESS_ID, ROOT, TENANT};
+use super::{PROCESS_ID, TENANT};
 use crate::schema::{Entity, Field, choice, constant, date, integer, key, text};
 
 pub(super) const ALL: &[&Entity] = &[&MESSAGE_SUBSCRIPTIONS, &CORRELATED_MESSAGE_SUBSCRIPTIONS];
@@ -25,7 +25,9 @@ pub const MESSAGE_SUBSCRIPTIONS: Entity = Entity {
         text("processDefinitionName", "ifnull(p.name, '')"),
         integer("processDefinitionVersion", "ifnull(p.version, 0)"),
         key("processInstanceKey", "t.instance"),
-        ROOT,
+        key("rootProcessInstanceKey", "ifnull((SELECT root FROM instance i WHERE i.key = t.instance), 0)")
+            .unfilterable()
+            .unsortable(),
         text("elementId", "t.element_id").required(),
         key("elementInstanceKey", "t.element"),
         choice("messageSubscriptionState", "t.state", STATES),
@@ -34,10 +36,10 @@ pub const MESSAGE_SUBSCRIPTIONS: Entity = Entity {
         text("messageName", "t.message_name").required(),
         text("correlationKey", "t.correlation_key"),
         TENANT,
-        BUSINESS_ID,
+        constant("businessId", "null"),
         constant("toolProperties", "{}"),
-        text("toolName", "''"),
-        text("inboundConnectorType", "''"),
+        constant("toolName", "null"),
+        constant("inboundConnectorType", "null"),
     ],
     ..Entity::DEFAULT
 };
@@ -57,11 +59,13 @@ pub const CORRELATED_MESSAGE_SUBSCRIPTIONS: Entity = Entity {
         PROCESS_ID,
         key("processDefinitionKey", "t.definition"),
         key("processInstanceKey", "t.instance"),
-        ROOT,
+        key("rootProcessInstanceKey", "ifnull((SELECT root FROM instance i WHERE i.key = t.instance), 0)")
+            .unfilterable()
+            .unsortable(),
         text("elementId", "t.element_id").required(),
         key("elementInstanceKey", "t.element"),
         TENANT,
-        BUSINESS_ID,
+        constant("businessId", "null"),
     ],
     ..Entity::DEFAULT
 };

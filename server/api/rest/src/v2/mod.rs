@@ -5,7 +5,6 @@ mod clock;
 mod decisions;
 mod deployments;
 mod expressions;
-mod history_deletion;
 mod identity;
 mod jobs;
 mod messages;
@@ -30,7 +29,6 @@ pub(crate) fn routes(routes: &mut Routes) {
     decisions::routes(routes);
     deployments::routes(routes);
     expressions::routes(routes);
-    history_deletion::routes(routes);
     identity::routes(routes);
     jobs::routes(routes);
     messages::routes(routes);

@@ -1,0 +1,175 @@
+//! Computes the aggregates of statistics in SQL. [`Statistic`] documents their names and numbers.
+
+use rusqlite::types::Value;
+use serde_json::json;
+use tidemill_search::entity::{MESSAGE_SUBSCRIPTIONS, PROCESS_INSTANCES, VARIABLES};
+use tidemill_search::{
+    Aggregates, Condition, HOUR_MS, JobStatistic, Query, Response, SearchError, Statistic, TimeSpan, rows_of,
+};
+
+use crate::History;
+use crate::search::{Scope, scope};
+use crate::sql::{Sql, condition};
+
+const ELEMENTS: &str = "SELECT t.element_id, sum(t.state = 0 AND t.incident = 0), sum(t.state = 2),
+                          sum(t.state = 0 AND t.incident > 0), sum(t.state = 1) FROM element t WHERE ";
+
+const RUNNING: &str = "SELECT ifnull(p.process_id, ''), ifnull(p.tenant, '<default>'), CAST(t.definition AS TEXT),
+                         ifnull(p.name, ''), CAST(ifnull(p.version, 0) AS TEXT), t.running - t.stopped, t.stopped
+                       FROM now t LEFT JOIN d.process p ON p.key = t.definition
+                       WHERE t.element_id = '' AND t.running > 0";
+
+const DURATIONS: &str =
+    "sum(c.activated), sum(c.completed), sum(c.terminated), sum(c.incidents), sum(c.total_ms)
+                         FROM count c WHERE c.definition = ?1 AND c.hour >= ?2";
+
+/// Created, completed and failed jobs in a time span, which is bound three times.
+const JOB_COUNTS: &str = "sum(t.created >= ? AND t.created < ?),
+                          sum(t.state = 2 AND t.ended >= ? AND t.ended < ?),
+                          sum(t.state IN (4, 6, 12) AND t.updated >= ? AND t.updated < ?)";
+
+/// `start`, then a filter, then `end`.
+fn filtered(mut start: Sql, filter: &Condition, end: &str) -> Sql {
+    start.append(&condition(filter));
+    start.append(&Sql::new(end, []));
+    start
+}
+
+impl History {
+    /// Sums the rows of statements over all files in a scope. Each row has `name_count` names, then its numbers.
+    fn sum(&self, scope: Scope, name_count: usize, statements: &[Sql]) -> Result<Aggregates, SearchError> {
+        let mut aggregates = Aggregates::new();
+        for reader in self.readers(scope)? {
+            statements.iter().try_for_each(|sql| reader.add_up(sql, name_count, &mut aggregates))?;
+        }
+        Ok(aggregates)
+    }
+
+    pub(crate) fn aggregate(&self, statistic: &Statistic, query: &Query) -> Result<Aggregates, SearchError> {
+        match *statistic {
+            Statistic::ByProcess | Statistic::ByVersion(_) => {
+                self.sum(Scope::Running, 5, &[Sql::new(RUNNING, [])])
+            }
+            Statistic::ByError => {
+                let sql = "SELECT CAST(message_hash AS TEXT), message, count(DISTINCT instance) FROM incident
+                           WHERE state = 0 GROUP BY message_hash, message";
+                self.sum(Scope::Running, 2, &[Sql::new(sql, [])])
+            }
+            Statistic::ByDefinition(hash) => {
+                let sql = "SELECT ifnull(p.process_id, ''), CAST(t.definition AS TEXT), ifnull(p.name, ''),
+                             CAST(ifnull(p.version, 0) AS TEXT), ifnull(p.tenant, '<default>'), count(DISTINCT t.instance)
+                           FROM incident t LEFT JOIN d.process p ON p.key = t.definition
+                           WHERE t.state = 0 AND t.message_hash = ? GROUP BY t.definition";
+                self.sum(Scope::Running, 5, &[Sql::new(sql, [hash.into()])])
+            }
+            // Without a filter, the counters include ended instances that were not stored.
+            Statistic::Elements(key) if query.filter.is_empty() => {
+                let running = "SELECT element_id, running - stopped, 0, stopped, 0 FROM now
+                               WHERE definition = ? AND element_id <> ''";
+                let ended = "SELECT c.element_id, 0, sum(c.terminated), 0, sum(c.completed) FROM count c
+                             LEFT JOIN d.process p ON p.key = c.definition
+                             WHERE c.definition = ? AND c.element_id <> ifnull(p.process_id, '') GROUP BY c.element_id";
+                self.sum(Scope::Running, 1, &[running, ended].map(|sql| Sql::new(sql, [key.into()])))
+            }
+            Statistic::Elements(key) => {
+                let from = PROCESS_INSTANCES.from;
+                let sql =
+                    format!("{ELEMENTS} t.definition = ? AND t.instance IN (SELECT t.key FROM {from} WHERE ");
+                self.sum(
+                    Scope::ALL,
+                    1,
+                    &[filtered(Sql::new(sql, [key.into()]), &query.filter, ") GROUP BY t.element_id")],
+                )
+            }
+            Statistic::Durations { definition, since_ms } => {
+                let elements = format!("SELECT 'element', c.element_id, {DURATIONS} GROUP BY c.element_id");
+                // Counts that are older than the retention period are summed up at hour 0.
+                let hours = format!(
+                    "SELECT 'hour', CAST(c.hour AS TEXT), {DURATIONS}
+                       AND c.element_id = (SELECT process_id FROM d.process WHERE key = ?1) GROUP BY c.hour"
+                );
+                let parameters = [definition, since_ms.div_euclid(HOUR_MS)];
+                self.sum(
+                    Scope::Running,
+                    2,
+                    &[elements, hours].map(|sql| Sql::new(sql, parameters.map(Value::Integer))),
+                )
+            }
+            Statistic::VariableNames(key) => {
+                let sql =
+                    format!("SELECT t.name, count(*) FROM {} WHERE t.definition = ? AND ", VARIABLES.from);
+                self.sum(
+                    Scope::ALL,
+                    1,
+                    &[filtered(Sql::new(sql, [key.into()]), &query.filter, " GROUP BY t.name")],
+                )
+            }
+            Statistic::Subscriptions => {
+                let sql = format!(
+                    "SELECT ifnull(p.process_id, ''), ifnull(p.tenant, '<default>'), CAST(t.definition AS TEXT),
+                       count(DISTINCT nullif(t.instance, 0)), count(*) FROM {} WHERE t.state = 0 AND ",
+                    MESSAGE_SUBSCRIPTIONS.from
+                );
+                self.sum(
+                    scope(query),
+                    3,
+                    &[filtered(Sql::new(sql, []), &query.filter, " GROUP BY t.definition")],
+                )
+            }
+            Statistic::Jobs(statistic, span) => self.jobs(statistic, span, &query.filter),
+        }
+    }
+
+    /// Counts the jobs of running instances, and of ended ones that were stored completely.
+    fn jobs(
+        &self,
+        statistic: JobStatistic,
+        span: TimeSpan,
+        filter: &Condition,
+    ) -> Result<Aggregates, SearchError> {
+        let TimeSpan { from, to, step_ms } = span;
+        let (names, groups, also) = match statistic {
+            JobStatistic::Global => ("''", "1", ""),
+            JobStatistic::Types => ("t.job_type, t.worker", "1, 2", ""),
+            JobStatistic::Workers => ("t.worker", "1", ""),
+            JobStatistic::Series => {
+                ("CAST((t.created - ?) / ? AS TEXT)", "1", "t.created >= ? AND t.created < ? AND ")
+            }
+            JobStatistic::Errors => {
+                ("t.error_code, t.error_message, t.worker", "1, 2, 3", "t.error_message <> '' AND ")
+            }
+        };
+        let parameters = match statistic {
+            JobStatistic::Series => [vec![from, step_ms], [from, to].repeat(4)].concat(),
+            _ => [from, to].repeat(3),
+        };
+        let sql = Sql::new(
+            format!("SELECT {names}, {JOB_COUNTS} FROM job t WHERE {also}"),
+            parameters.into_iter().map(Value::Integer),
+        );
+        self.sum(
+            Scope::ALL,
+            groups.split(',').count(),
+            &[filtered(sql, filter, &format!(" GROUP BY {groups}"))],
+        )
+    }
+
+    pub(crate) fn element_counts(&self, instance: i64) -> Result<Response, SearchError> {
+        let sql = Sql::new(format!("{ELEMENTS} t.instance = ? GROUP BY t.element_id"), [instance.into()]);
+        Ok(Response::json(&Statistic::Elements(instance).render(self.sum(Scope::ALL, 1, &[sql])?)))
+    }
+
+    pub(crate) fn sequence_flows(&self, key: i64) -> Result<Response, SearchError> {
+        let sql = "SELECT DISTINCT t.element_id, CAST(t.definition AS TEXT), ifnull(p.process_id, ''),
+                     CAST(ifnull((SELECT root FROM instance i WHERE i.key = t.instance), 0) AS TEXT),
+                     ifnull(p.tenant, '<default>'), 0
+                   FROM flow t LEFT JOIN d.process p ON p.key = t.definition WHERE t.instance = ?";
+        let flows = rows_of(self.sum(Scope::ALL, 5, &[Sql::new(sql, [key.into()])])?);
+        let items = flows.map(|([element, definition, process, root, tenant], [_])| {
+            json!({"sequenceFlowId": format!("{key}_{element}"), "processInstanceKey": key.to_string(),
+                   "rootProcessInstanceKey": root, "processDefinitionKey": definition, "processDefinitionId": process,
+                   "elementId": element, "tenantId": tenant})
+        });
+        Ok(Response::json(&json!({"items": items.collect::<Vec<_>>()})))
+    }
+}
