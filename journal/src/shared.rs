@@ -151,7 +151,7 @@ pub(crate) struct Shared {
     /// Position behind the block that was written last.
     pub(crate) written_position: AtomicI64,
     /// A reader needs a snapshot that covers this entry, because the log before it is corrupt.
-    pub(crate) snapshot_needed: AtomicU64,
+    pub(crate) requested_snapshot: AtomicU64,
     pub(crate) segments: Mutex<Vec<Arc<SegmentView>>>,
     pub(crate) tail: Mutex<VecDeque<TailBlock>>,
     /// Earlier blocks for consumers that follow the end of the log.
@@ -205,7 +205,7 @@ impl JournalHandle {
 
     /// Asks the owner of the log for a snapshot of entry `index` or a later one.
     pub fn request_snapshot(&self, index: u64) {
-        self.shared.snapshot_needed.fetch_max(index, Ordering::Relaxed);
+        self.shared.requested_snapshot.fetch_max(index, Ordering::Relaxed);
     }
 
     /// Last durable index.

@@ -8,6 +8,7 @@ title.
 """
 
 import collections
+import contextlib
 import datetime
 import http.client
 import json
@@ -164,6 +165,16 @@ def check_waiting(broker, waiting):
     return f"{len(waiting)} instances waited"
 
 
+@contextlib.contextmanager
+def broker_with_store(partitions, *flags):
+    """A running broker with PROCESS deployed, its backup store's URL, and the temporary directory of that store."""
+    with tempfile.TemporaryDirectory(prefix="tidemill-backup-") as folder:
+        store = f"file://{folder}/store"
+        with Broker(partitions=partitions, flags=["--backup-store", store, *flags]) as broker:
+            broker.run("deploy", str(PROCESS))
+            yield broker, store, folder
+
+
 def restored(broker, store, number, folder, *words):
     """A new broker with what the backup holds."""
     new = Broker(folder, partitions=broker.partitions, flags=["--backup-store", store])
@@ -181,27 +192,24 @@ def listed(broker):
 
 @suite.check("a backup under load is one cut, and restored after kill -9")
 def cut():
-    with tempfile.TemporaryDirectory(prefix="tidemill-backup-") as folder:
-        store = f"file://{folder}/store"
-        with Broker(partitions=3, flags=["--backup-store", store]) as broker:
-            broker.run("deploy", str(PROCESS))
-            traffic = Traffic([broker.http])
-            try:
-                traffic.until(300)
-                created, published = traffic.seen()
-                first = backup(broker)
-                traffic.until(len(traffic.created) + 100)
-                later = traffic.seen()
-                second = backup(broker)
-                broker.kill()
-            finally:
-                traffic.end()
-            said = []
-            for number, (made, acknowledged) in enumerate([(first, (created, published)), (second, later)]):
-                broker.run("backup", "verify", str(made["id"]), "--backup-store", store)
-                with restored(broker, store, str(made["id"]), f"{folder}/{number}") as new:
-                    said.append(check_restored(new, *acknowledged))
-            return "; ".join(said)
+    with broker_with_store(3) as (broker, store, folder):
+        traffic = Traffic([broker.http])
+        try:
+            traffic.until(300)
+            created, published = traffic.seen()
+            first = backup(broker)
+            traffic.until(len(traffic.created) + 100)
+            later = traffic.seen()
+            second = backup(broker)
+            broker.kill()
+        finally:
+            traffic.end()
+        said = []
+        for number, (made, acknowledged) in enumerate([(first, (created, published)), (second, later)]):
+            broker.run("backup", "verify", str(made["id"]), "--backup-store", store)
+            with restored(broker, store, str(made["id"]), f"{folder}/{number}") as new:
+                said.append(check_restored(new, *acknowledged))
+        return "; ".join(said)
 
 
 def text_of(seconds):
@@ -292,81 +300,71 @@ def jobs_in(broker, name):
 
 @suite.check("snapshots and the log behind them come back, and only what is new is sent")
 def snapshots():
-    with tempfile.TemporaryDirectory(prefix="tidemill-backup-") as folder:
-        store = f"file://{folder}/store"
-        flags = ["--backup-store", store, "--snapshot-log-bytes", "65536", "--log-retention-bytes", "0"]
-        with Broker(partitions=2, flags=flags) as broker:
-            broker.run("deploy", str(PROCESS))
-            traffic = Traffic([broker.http])
-            traffic.until(1000)
-            traffic.end()
-            eventually("snapshots", lambda: len({path.parent for path in broker.data_dir.rglob("*.snapshot")}) == 2,
-                       seconds=PATIENCE_SECONDS)
-            waiting = traffic.waiting()
-            first, second = backup(broker), backup(broker)
-            expect(second["sentBytes"] < first["sentBytes"] / 2, f"{second['sentBytes']} bytes again: {first}")
-            broker.kill()
-            with restored(broker, store, str(second["id"]), f"{folder}/new") as new:
-                waited = check_waiting(new, waiting)
-                # A restored broker makes backups of its own, also in the same store.
-                third = backup(new)
-            return f"{first['sentBytes']}, then {second['sentBytes']}, restored {third['sentBytes']} bytes sent; {waited}"
+    with broker_with_store(2, "--snapshot-log-bytes", "65536", "--log-retention-bytes", "0") as (broker, store, folder):
+        traffic = Traffic([broker.http])
+        traffic.until(1000)
+        traffic.end()
+        eventually("snapshots", lambda: len({path.parent for path in broker.data_dir.rglob("*.snapshot")}) == 2,
+                   seconds=PATIENCE_SECONDS)
+        waiting = traffic.waiting()
+        first, second = backup(broker), backup(broker)
+        expect(second["sentBytes"] < first["sentBytes"] / 2, f"{second['sentBytes']} bytes again: {first}")
+        broker.kill()
+        with restored(broker, store, str(second["id"]), f"{folder}/new") as new:
+            waited = check_waiting(new, waiting)
+            # A restored broker makes backups of its own, also in the same store.
+            third = backup(new)
+        return f"{first['sentBytes']}, then {second['sentBytes']}, restored {third['sentBytes']} bytes sent; {waited}"
 
 
 @suite.check("corrupt log fails one backup, and a snapshot replaces it in the next one")
 def corrupt_log():
-    with tempfile.TemporaryDirectory(prefix="tidemill-backup-") as folder:
-        store = f"file://{folder}/store"
-        with Broker(partitions=1, flags=["--backup-store", store]) as broker:
-            broker.run("deploy", str(PROCESS))
-            traffic = Traffic([broker.http])
-            traffic.until(300)
-            traffic.end()
-            with open(min(broker.data_dir.rglob("*.segment")), "r+b") as segment:
-                segment.seek(32768)
-                segment.write(bytes(4096))
-                os.fsync(segment.fileno())
-            failed = broker.run("backup", "create", check=False)
-            expect(failed.returncode and "takes a snapshot" in failed.stderr, failed.stderr)
-            eventually("a snapshot", lambda: list(broker.data_dir.rglob("*.snapshot")), seconds=PATIENCE_SECONDS)
-            with restored(broker, store, str(backup(broker)["id"]), f"{folder}/new") as new:
-                return check_waiting(new, traffic.waiting())
+    with broker_with_store(1) as (broker, store, folder):
+        traffic = Traffic([broker.http])
+        traffic.until(300)
+        traffic.end()
+        with open(min(broker.data_dir.rglob("*.segment")), "r+b") as segment:
+            segment.seek(32768)
+            segment.write(bytes(4096))
+            os.fsync(segment.fileno())
+        failed = broker.run("backup", "create", check=False)
+        expect(failed.returncode and "takes a snapshot" in failed.stderr, failed.stderr)
+        eventually("a snapshot", lambda: list(broker.data_dir.rglob("*.snapshot")), seconds=PATIENCE_SECONDS)
+        with restored(broker, store, str(backup(broker)["id"]), f"{folder}/new") as new:
+            return check_waiting(new, traffic.waiting())
 
 
 @suite.check("a backup that was interrupted is told as such, never restored, and cleaned up")
 def interrupted():
-    with tempfile.TemporaryDirectory(prefix="tidemill-backup-") as folder:
-        store = f"file://{folder}/store"
-        with Broker(partitions=2, flags=["--backup-store", store]) as broker:
-            broker.run("deploy", str(PROCESS))
-            traffic = Traffic([broker.http])
-            traffic.until(200)
-            made = backup(broker, "5")
-            # As a kill between two steps leaves it.
-            half = pathlib.Path(folder) / "store" / "backups" / "7"
-            shutil.copytree(half.parent / "5", half)
-            (half / "complete").unlink()
-            expect(listed(broker) == {"5": "complete", "7": "unfinished"}, listed(broker))
-            refused = broker.run("backup", "restore", "7", "--backup-store", store, "--data-dir", f"{folder}/x", check=False)
-            expect(refused.returncode == 1 and "not complete" in refused.stderr, refused.stderr)
-            for number in range(8, 12):
-                command = [str(TIDEMILL), "backup", "create", str(number)]
-                making = subprocess.Popen(command, env=broker.environment(), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-                time.sleep(random.uniform(0, 0.4))
-                broker.kill()
-                making.wait(timeout=PATIENCE_SECONDS)
-                broker.start()
-            last = backup(broker, "20")
-            traffic.end()
-            states = listed(broker)
-            expect(set(states.values()) == {"complete"} and {"5", "20"} <= set(states), f"{states}")
-            for number in states:
-                broker.run("backup", "verify", number, "--backup-store", store)
-            for number in states:
-                broker.run("backup", "delete", number)
-            left = [path for path in (pathlib.Path(folder) / "store" / "chunks").rglob("*") if path.is_file()]
-            expect(not left and not listed(broker), f"left over: {left[:3]} {listed(broker)}")
-            return f"{made['bytes']} and {last['bytes']} bytes; complete in spite of a kill: {len(states) - 2}"
+    with broker_with_store(2) as (broker, store, folder):
+        traffic = Traffic([broker.http])
+        traffic.until(200)
+        made = backup(broker, "5")
+        # As a kill between two steps leaves it.
+        half = pathlib.Path(folder) / "store" / "backups" / "7"
+        shutil.copytree(half.parent / "5", half)
+        (half / "complete").unlink()
+        expect(listed(broker) == {"5": "complete", "7": "unfinished"}, listed(broker))
+        refused = broker.run("backup", "restore", "7", "--backup-store", store, "--data-dir", f"{folder}/x", check=False)
+        expect(refused.returncode == 1 and "not complete" in refused.stderr, refused.stderr)
+        for number in range(8, 12):
+            command = [str(TIDEMILL), "backup", "create", str(number)]
+            making = subprocess.Popen(command, env=broker.environment(), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+            time.sleep(random.uniform(0, 0.4))
+            broker.kill()
+            making.wait(timeout=PATIENCE_SECONDS)
+            broker.start()
+        last = backup(broker, "20")
+        traffic.end()
+        states = listed(broker)
+        expect(set(states.values()) == {"complete"} and {"5", "20"} <= set(states), f"{states}")
+        for number in states:
+            broker.run("backup", "verify", number, "--backup-store", store)
+        for number in states:
+            broker.run("backup", "delete", number)
+        left = [path for path in (pathlib.Path(folder) / "store" / "chunks").rglob("*") if path.is_file()]
+        expect(not left and not listed(broker), f"left over: {left[:3]} {listed(broker)}")
+        return f"{made['bytes']} and {last['bytes']} bytes; complete in spite of a kill: {len(states) - 2}"
 
 
 @suite.check("clusters that are restored from one backup have ids of their own, the brokers of each the same")

@@ -74,7 +74,7 @@ impl Recovered {
             base_index: AtomicU64::new(self.last.index),
             base_position: AtomicI64::new(self.last.next_position),
             written_position: AtomicI64::new(self.last.next_position),
-            snapshot_needed: AtomicU64::new(0),
+            requested_snapshot: AtomicU64::new(0),
             segments: Mutex::new(segments),
             tail: Mutex::new(VecDeque::new()),
             backlog: Default::default(),

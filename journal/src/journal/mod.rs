@@ -175,7 +175,7 @@ impl Journal {
 
     /// The highest index given to [`JournalHandle::request_snapshot`]; 0 without a request.
     pub fn requested_snapshot(&self) -> u64 {
-        self.shared.snapshot_needed.load(std::sync::atomic::Ordering::Relaxed)
+        self.shared.requested_snapshot.load(Ordering::Relaxed)
     }
 
     /// Counters and state.

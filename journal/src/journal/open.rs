@@ -97,7 +97,7 @@ impl Journal {
             base_index: AtomicU64::new(last.index),
             base_position: AtomicI64::new(last.next_position),
             written_position: AtomicI64::new(last.next_position),
-            snapshot_needed: AtomicU64::new(0),
+            requested_snapshot: AtomicU64::new(0),
             segments: Mutex::new(segments),
             tail: Mutex::new(VecDeque::with_capacity(options.buffer_count)),
             backlog: Default::default(),

@@ -64,7 +64,7 @@ impl Source {
         BackupError::Local(format!("partition {}: {what}", self.cut.partition))
     }
 
-    /// Corrupt log would fail every backup until the next snapshot, so this requests one.
+    /// Corrupt entries would fail every backup until the next snapshot, so this requests one.
     fn unreadable(&self, error: &ReadError) -> BackupError {
         if !matches!(error, ReadError::Damaged(_)) {
             return self.failed(error);
