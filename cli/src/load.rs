@@ -43,7 +43,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     } else {
         output::line(report.to_text().trim_end());
     }
-    match report.shortfall().or(report.unwritten) {
+    match report.shortfall().or(report.unwritten).or(report.history_fault) {
         None => Ok(()),
         Some(problem) => Err(CliError::Other(problem)),
     }

@@ -1,5 +1,6 @@
 //! `tidemill search`: finds active and ended entities by the fields of Camunda's API.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
@@ -131,8 +132,8 @@ struct Found {
     items: Vec<Value>,
     /// Number of matches; the API stops counting at a limit.
     total: Value,
-    /// Partitions that no reachable broker could search.
-    missing: Value,
+    /// What the results may lack.
+    limits: BTreeSet<String>,
 }
 
 /// Runs the subcommand.
@@ -171,12 +172,13 @@ fn find(arguments: &Arguments, filter: &Map<String, Value>) -> Result<Found, Cli
         let mut answer = arguments.connection.post_body(path, &request)?;
         let Value::Array(items) = answer["items"].take() else { break };
         (after, found.total) = (answer["page"]["endCursor"].take(), answer["page"]["totalItems"].take());
-        found.missing = answer["page"]["missingPartitions"].take();
+        found.limits.extend(limits(&answer["page"]));
         if items.is_empty() {
             break;
         }
         found.items.extend(items);
-        let is_last = found.total.as_u64().is_some_and(|total| found.items.len() as u64 >= total);
+        let is_exact = answer["page"]["hasMoreTotalItems"] != true;
+        let is_last = is_exact && found.total.as_u64().is_some_and(|total| found.items.len() as u64 >= total);
         if after.is_null() || is_last {
             break;
         }
@@ -184,12 +186,24 @@ fn find(arguments: &Arguments, filter: &Map<String, Value>) -> Result<Found, Cli
     Ok(found)
 }
 
+/// Describes what a page may lack.
+fn limits(page: &Value) -> impl Iterator<Item = String> {
+    let notes = [
+        ("missingPartitions", "partitions {} are missing: no broker that holds them can be reached"),
+        ("incompletePartitions", "the history of partitions {} is catching up, so items may be missing"),
+        ("isSampled", "the history does not keep every ended instance; see --history of `tidemill start`"),
+        ("completeSince", "the history is complete for instances that started since {}"),
+    ];
+    let present = notes.into_iter().filter(|(field, _)| !page[*field].is_null());
+    present.map(|(field, note)| {
+        note.replace("{}", &page[field].as_str().map_or_else(|| page[field].to_string(), str::to_owned))
+    })
+}
+
 /// Prints the results as a table, or those that are new or changed as JSON lines.
 fn show(arguments: &Arguments, found: &Found, before: &[Value]) {
-    let Found { items, total, missing } = found;
-    if !missing.is_null() {
-        output::note(&format!("partitions {missing} are missing: no broker that holds them can be reached"));
-    }
+    let Found { items, total, limits } = found;
+    limits.iter().for_each(|limit| output::note(limit));
     if arguments.connection.json {
         let news = items.iter().filter(|item| !before.contains(item));
         news.for_each(|item| output::line(&item.to_string()));
@@ -237,10 +251,15 @@ fn add(condition: &str, filter: &mut Map<String, Value>) -> Result<(), String> {
     };
     let (field, text) = (&condition[..place], &condition[place + sign.len()..]);
     if let Some(name) = field.strip_prefix("var.") {
-        // A value that is valid JSON keeps its type; any other value is a text.
-        let is_json = serde_json::from_str::<Value>(text).is_ok();
-        let value = if is_json || operator == "$like" { text.to_owned() } else { json!(text).to_string() };
-        return require(filter, "variables", &json!([{"name": name, "value": {operator: value}}]));
+        let as_text = json!(text).to_string();
+        let test = match (serde_json::from_str::<Value>(text), operator) {
+            // The shell has removed any quotes, so `12345` can mean the number or the text.
+            (Ok(Value::Number(_) | Value::Bool(_)), "$eq") => json!({"$in": [text, as_text]}),
+            (Ok(Value::Number(_) | Value::Bool(_)), "$neq") => json!({"$notIn": [text, as_text]}),
+            (Ok(_), _) | (_, "$like") => json!({operator: text}),
+            (Err(_), _) => json!({operator: as_text}),
+        };
+        return require(filter, "variables", &json!([{"name": name, "value": test}]));
     }
     let value = match field {
         _ if NUMBERS.contains(&field) => {
@@ -363,7 +382,7 @@ mod tests {
         let dates = json!({"startDate": {"$gte": "2026-01-01T00:00:00Z", "$lt": "2026-02-01T00:00:00Z"}});
         check(&["startDate>=2026-01-01T00:00:00Z", "startDate<2026-02-01T00:00:00Z"], dates);
         let variables = json!({"variables": [
-            {"name": "orderId", "value": {"$eq": "\"A=17\""}}, {"name": "total", "value": {"$eq": "12"}}
+            {"name": "orderId", "value": {"$eq": "\"A=17\""}}, {"name": "total", "value": {"$in": ["12", "\"12\""]}}
         ]});
         check(&["var.orderId=A=17", "var.total=12"], variables);
         check(

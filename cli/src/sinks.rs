@@ -25,7 +25,12 @@ enum Verb {
         #[arg(long, value_name = "N", default_value_t = 3600)]
         seconds: u64,
     },
-    /// Resume a paused sink
+    /// End a sink's backpressure; it loses the records beyond its limit, until it is resumed or the broker restarts
+    Skip {
+        /// Name of the sink
+        name: String,
+    },
+    /// Resume a paused sink, and undo `skip`
     Resume {
         /// Name of the sink
         name: String,
@@ -46,6 +51,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
             connection.post_json(&format!("/sinks/{}/pause?seconds={seconds}", in_query(name)))
         }
         Some(Verb::Resume { name }) => connection.post_json(&format!("/sinks/{}/resume", in_query(name))),
+        Some(Verb::Skip { name }) => connection.post_json(&format!("/sinks/{}/skip", in_query(name))),
         Some(Verb::Remove { name }) => connection.post_json(&format!("/sinks/{}/remove", in_query(name))),
     }?;
     if connection.json {
@@ -60,6 +66,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         "lagSeconds",
         "heldLogBytes",
         "skippedRecords",
+        "appliesBackpressure",
         "reason",
     ];
     let row = |sink: &Value| fields.iter().map(|field| output::cell(&sink[*field])).collect();
@@ -72,6 +79,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         "LAG SECONDS",
         "HELD LOG BYTES",
         "SKIPPED RECORDS",
+        "BACKPRESSURE",
         "REASON",
     ];
     output::table(&heads, &sinks.iter().map(row).collect::<Vec<_>>());

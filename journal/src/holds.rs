@@ -2,9 +2,9 @@
 //!
 //! Each hold has the next index that its consumer needs, and a maximum length of retained log. Beyond this length the
 //! journal deletes segments even if the consumer needs them. A strict hold always keeps them. Beyond its length the
-//! partition refuses new commands instead.
+//! partition refuses new work instead. Its consumer can also set a position in the log beyond which that happens.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use crate::shared::JournalHandle;
@@ -15,7 +15,10 @@ struct Hold {
     /// The next entry that the consumer will read; 0 unless it follows the end of the log.
     unread: AtomicU64,
     bytes_max: u64,
-    is_strict: bool,
+    is_strict: AtomicBool,
+    /// New work is refused while the log is written beyond this position.
+    admitted: AtomicI64,
+    is_recovering: AtomicBool,
 }
 
 /// Keeps segments for one consumer until it is dropped.
@@ -28,7 +31,14 @@ pub struct LogHold {
 
 impl LogHold {
     pub(crate) fn new(journal: JournalHandle, next_index: u64, bytes_max: u64, is_strict: bool) -> Self {
-        let hold = Arc::new(Hold { next_index: next_index.into(), unread: 0.into(), bytes_max, is_strict });
+        let hold = Arc::new(Hold {
+            next_index: next_index.into(),
+            unread: 0.into(),
+            bytes_max,
+            is_strict: is_strict.into(),
+            admitted: i64::MAX.into(),
+            is_recovering: false.into(),
+        });
         let mut holds = journal.shared.holds.lock();
         holds.retain(|other| other.strong_count() > 0);
         holds.push(Arc::downgrade(&hold));
@@ -53,8 +63,46 @@ impl LogHold {
         let next_index = self.hold.next_index.load(Ordering::Acquire);
         let is_behind = next_index <= self.journal.readable_index();
         let bytes = if is_behind { self.journal.bytes_from(next_index) } else { 0 };
-        self.set_exceeded(self.hold.is_strict && bytes > self.hold.bytes_max);
+        // A consumer can hold log that it has read already.
+        let unread = self.hold.unread.load(Ordering::Relaxed).max(next_index);
+        let is_long = bytes > self.hold.bytes_max && self.journal.bytes_from(unread) > self.hold.bytes_max;
+        self.set_exceeded(self.hold.is_strict.load(Ordering::Relaxed) && is_long);
         bytes
+    }
+
+    /// Makes the hold strict or not.
+    pub fn set_strict(&self, is_strict: bool) {
+        self.hold.is_strict.store(is_strict, Ordering::Relaxed);
+        if !is_strict {
+            self.admit_up_to(i64::MAX);
+        }
+        self.check();
+    }
+
+    /// Makes the partition refuse new work while its log is written beyond this position.
+    pub fn admit_up_to(&self, position: i64) {
+        if self.hold.admitted.load(Ordering::Relaxed) != position {
+            self.journal.shared.holds.change(|_| self.hold.admitted.store(position, Ordering::Relaxed));
+        }
+    }
+
+    /// Tells whether the consumer is restoring entries that it has missed. A strict one that needs entries before the start
+    /// of the log counts as doing so.
+    pub fn set_recovering(&self, is_recovering: bool) {
+        let lacks_entries = || self.hold.next_index.load(Ordering::Acquire) < self.journal.first_index();
+        let is_recovering = is_recovering || (self.hold.is_strict.load(Ordering::Relaxed) && lacks_entries());
+        if self.hold.is_recovering.load(Ordering::Relaxed) != is_recovering {
+            self.journal
+                .shared
+                .holds
+                .change(|_| self.hold.is_recovering.store(is_recovering, Ordering::Relaxed));
+        }
+    }
+
+    /// Whether the partition refuses new work because of this hold.
+    pub fn applies_backpressure(&self) -> bool {
+        self.is_exceeded.load(Ordering::Acquire)
+            || self.journal.written_position() > self.hold.admitted.load(Ordering::Relaxed)
     }
 
     fn set_exceeded(&self, is_exceeded: bool) {
@@ -69,16 +117,31 @@ impl LogHold {
 
 impl Drop for LogHold {
     fn drop(&mut self) {
-        self.set_exceeded(false);
+        self.set_strict(false);
+        self.set_recovering(false);
     }
 }
 
 /// All holds on one log.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Holds {
     all: Mutex<Vec<Weak<Hold>>>,
     /// Number of strict holds that exceed their limit.
     exceeded: AtomicUsize,
+    /// The lowest position up to which the holds admit new work.
+    admitted: AtomicI64,
+    pub(crate) is_any_recovering: AtomicBool,
+}
+
+impl Default for Holds {
+    fn default() -> Self {
+        Self {
+            all: Mutex::default(),
+            exceeded: 0.into(),
+            admitted: i64::MAX.into(),
+            is_any_recovering: false.into(),
+        }
+    }
 }
 
 impl Holds {
@@ -90,7 +153,7 @@ impl Holds {
     pub(crate) fn protects(&self, last_index: u64, bytes: u64) -> bool {
         self.lock().iter().filter_map(Weak::upgrade).any(|hold| {
             let is_needed = hold.next_index.load(Ordering::Acquire) <= last_index;
-            is_needed && (hold.is_strict || bytes <= hold.bytes_max)
+            is_needed && (hold.is_strict.load(Ordering::Relaxed) || bytes <= hold.bytes_max)
         })
     }
 
@@ -101,7 +164,31 @@ impl Holds {
         unread.filter(|unread| *unread >= index.max(1)).min()
     }
 
-    pub(crate) fn is_any_exceeded(&self) -> bool {
-        self.exceeded.load(Ordering::Relaxed) > 0
+    /// The log restarts after a snapshot, so all its followers will miss entries.
+    pub(crate) fn note_gap(&self) {
+        let follows = |hold: &Arc<Hold>| {
+            hold.unread.load(Ordering::Relaxed) > 0 && hold.is_strict.load(Ordering::Relaxed)
+        };
+        self.change(|holds| {
+            holds
+                .iter()
+                .filter(|hold| follows(hold))
+                .for_each(|it| it.is_recovering.store(true, Ordering::Relaxed))
+        });
+    }
+
+    /// Changes holds, and updates the summaries that the partition reads without a lock.
+    fn change(&self, change: impl FnOnce(&[Arc<Hold>])) {
+        let locked = self.lock();
+        let holds: Vec<Arc<Hold>> = locked.iter().filter_map(Weak::upgrade).collect();
+        change(&holds);
+        let lowest = holds.iter().map(|hold| hold.admitted.load(Ordering::Relaxed)).min();
+        self.admitted.store(lowest.unwrap_or(i64::MAX), Ordering::Relaxed);
+        self.is_any_recovering
+            .store(holds.iter().any(|hold| hold.is_recovering.load(Ordering::Relaxed)), Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_any_exceeded(&self, written_position: i64) -> bool {
+        self.exceeded.load(Ordering::Relaxed) > 0 || written_position > self.admitted.load(Ordering::Relaxed)
     }
 }

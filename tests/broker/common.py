@@ -21,6 +21,8 @@ TIDEMILL = pathlib.Path(os.environ.get("TEST_BINARY", TARGET / "debug" / "tidemi
 PORT_IN_USE = 12
 # For what takes a moment, on machines that stand still at times.
 PATIENCE_SECONDS = 120
+# The history is slow in the development build, so only the suites that pass --history have one.
+os.environ.setdefault("TIDEMILL_HISTORY", "off")
 
 
 class Broker:

@@ -152,7 +152,7 @@ def main():
     with Broker(io=arguments.io, flags=["--history", "full"]) as broker:
         check(broker)
         assert (pathlib.Path(broker.data_dir) / "history").is_dir()
-    with Broker(io=arguments.io) as broker:
+    with Broker(io=arguments.io, flags=["--history", "off"]) as broker:
         status, answer = ask(broker, "process-instances/search", {})
         assert status == 403 and "--history" in answer["detail"], answer
     flags = ["--history", "full", "--snapshot-log-bytes", str(1 << 20), "--log-retention-bytes", "0"]

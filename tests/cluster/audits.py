@@ -1,4 +1,4 @@
-"""The audit log over several brokers: each keeps what it was asked for, and each of them answers for all."""
+"""The audit log over several brokers: each has the entries of all."""
 import base64
 import json
 import subprocess
@@ -85,9 +85,10 @@ def audits(cluster, _):
     (there,) = search(asked, {"result": "FAIL"})["items"]
     gone.kill()
     left = until(asked, [gone.node])["items"]
-    assert left == [it for it in answers[0]["items"] if it["brokerId"] != gone.node], left
-    status, answer = ask(asked, "eye", "GET", f"audit-logs/{there['auditLogKey']}")
-    assert status == 503, answer
+    assert left == answers[0]["items"], f"the others lack a copy: {left}"
+    assert ask(asked, "eye", "GET", f"audit-logs/{there['auditLogKey']}") == (200, there)
+    status, answer = ask(asked, "eye", "GET", f"audit-logs/{int(there['auditLogKey']) + 1}")
+    assert status == 503, f"only the missing broker knows whether this entry exists: {answer}"
     gone.start()
     assert until(asked, [])["items"] == answers[0]["items"], "a killed broker has forgotten what was changed"
     assert ask(asked, "eye", "GET", f"audit-logs/{there['auditLogKey']}") == (200, there)

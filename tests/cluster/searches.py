@@ -95,7 +95,7 @@ def searches(cluster, _):
 
 
 def behind(cluster, _):
-    """A broker that got a snapshot instead of the log knows what runs, and not what ended meanwhile as running."""
+    """A broker that got a snapshot instead of the log copies the history, including what has ended meanwhile."""
     away, asked = cluster.brokers[2], cluster.brokers[0]
     asked.run("deploy", ORDER)
     ended = [create(asked, number) for number in range(5)]
@@ -111,8 +111,8 @@ def behind(cluster, _):
         keys.add(answer["processInstanceKey"])
     away.start()
     until = time.monotonic() + PATIENCE_SECONDS
-    while not away.log_lines("the history knows again what runs"):
-        assert time.monotonic() < until, f"nothing was filled in\n{cluster.logs()}"
+    while not away.log_lines("copying the history from"):
+        assert time.monotonic() < until, f"nothing was copied\n{cluster.logs()}"
         time.sleep(0.1)
     # What it leads it answers itself.
     cluster.until_led()
@@ -120,4 +120,6 @@ def behind(cluster, _):
     assert cluster.until_led()[1] == away.node, "it does not lead"
     found, answer = all_pages(away, {"filter": {"state": "ACTIVE"}}, 500)
     assert set(found) == keys and len(found) == len(keys), f"{len(found)} of {len(keys)}: {answer['page']}"
+    found, answer = all_pages(away, {"filter": {"state": "TERMINATED"}})
+    assert found == ended and answer["page"]["completeSince"] is None, f"{found}: {answer['page']}"
     return f"{len(keys)} instances"

@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""Opens the data of each earlier release, and runs its instances to completion."""
+"""Opens the data of each release, and runs its instances to completion."""
 
 import json
 import pathlib
 import sys
 import tempfile
 
-from released import RELEASES, ArchivedBroker, backup_flags, check_data, finish_instances, unpack
+from released import RELEASES, ArchivedBroker, backup_flags, check_data, check_searches, finish_instances, unpack
 
 from checks import Suite  # isort: skip
 
@@ -27,6 +27,8 @@ def backup_restores(release):
             "backup", "restore", expected["backup"], *backup_flags(directory), "--data-dir", str(broker.data_dir)
         )
         with broker:
+            if release != "0.2":
+                check_searches(broker, expected["searches"])
             finish_instances(broker, expected["instances"])
 
 

@@ -17,7 +17,7 @@ sys.path.insert(0, str(HERE.parent / "broker"))
 from checks import eventually, expect  # noqa: E402
 from common import PATIENCE_SECONDS, Broker  # noqa: E402
 
-RELEASES = ["0.1", "0.2"]
+RELEASES = ["0.1", "0.2", "0.3"]
 USER, PASSWORD = "keeper", "password-of-the-archive"
 TOPICS = ["default", "second"]
 SEARCHES = ["process-instances", "element-instances", "variables", "jobs", "incidents", "audit-logs", "users"]
@@ -133,6 +133,13 @@ def check_data(directory):
     with ArchivedBroker(directory) as broker:
         if broker.has_stores:
             check_searches(broker, expected["searches"])
+            # The migrated history does not depend on the files of release 0.2.
+            broker.run("cluster", "upgrade", "--finish")
+            expect(broker.stop() == 0, broker.log())
+            broker.start()
+            broker.run("deploy", str(HERE.parent / "processes" / "one_task.bpmn"))
+            check_searches(broker, expected["searches"])
+            expect(not list(broker.data_dir.glob("history/1/2*.db")), "the day files of release 0.2 are removed")
         finish_instances(broker, expected["instances"])
         key = broker.json("create", "shipping")["processInstanceKey"]
         expect(broker.stop() == 0, broker.log())

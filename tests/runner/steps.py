@@ -90,6 +90,12 @@ def clients() -> Iterator[Step]:
             yield optimised(step)
 
 
+def history_oracle(name: str, *arguments: str) -> Step:
+    """It validates responses with the models of Camunda's Python SDK."""
+    python = ROOT / ".cache" / "clients" / "rest_python" / "venv" / "bin" / "python"
+    return Step(name, ALL, [python, "tests/history/oracle.py", *arguments], ["build", "install/rest_python"], cores=0.8)
+
+
 def broker_suites() -> Iterator[Step]:
     yield suite("kills", "broker/kills.py", "--kills", "14", cores=0.8)
     yield suite("cluster/quick", "cluster/run.py", "--seconds", "5", "quick", cores=1)
@@ -105,6 +111,9 @@ def broker_suites() -> Iterator[Step]:
         for name in ("topics", "history", "fairness"):
             yield suite(f"{name}/{io}", f"broker/{name}.py", "--io", io)
         yield suite(f"crash/{io}", "broker/crash.py", "--io", io, "--rounds", "3")
+    yield suite("history/lifecycle", "history/lifecycle.py")
+    yield suite("history/durability", "history/durability.py")
+    yield history_oracle("history/oracle", "--seeds", "0..16", "--per-cluster", "8")
     yield suite("parallel", "broker/parallel.py", cores=0.6)
     for name in ("verbs", "dashboards", "batches", "selection", "search_filters", "isolation", "memory"):
         yield suite(name, f"broker/{name}.py")
@@ -217,7 +226,9 @@ def release_checks() -> Iterator[Step]:
     yield Step("packages", RELEASE, packages, ["release-build"], ["root", "debootstrap", "go"])
     yield optimised(suite("rolling-restart", "packages/rolling_upgrade.py", "--tidemill", RELEASE_BINARY))
     yield optimised(suite("idle-memory", "broker/start_stop.py", "restart"))
-    yield optimised(suite("cluster/full", "cluster/run.py", cores=1.5))
+    yield optimised(history_oracle("history-oracle-long", "--seeds", "0..2000"))
+    # Checking the records of an optimised broker takes much longer than writing them.
+    yield replace(optimised(suite("cluster/full", "cluster/run.py", "--seconds", "5", cores=1.5)), seconds_max=3600)
     yield optimised(suite("cluster/topics", "cluster/topics.py", cores=1))
     for release, commit in EARLIER_RELEASES.items():
         install = f"install/release-{release}"

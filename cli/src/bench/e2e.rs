@@ -49,6 +49,7 @@ fn options(broker: &Measured, load: Load, seconds: f64) -> LoadOptions {
         connections: 1,
         ledger: None,
         history: None,
+        verify_history: None,
         json: false,
         quiet: true,
     }

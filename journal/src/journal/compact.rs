@@ -78,9 +78,14 @@ impl Journal {
         segments.iter().zip(segments.iter().skip(1)).take_while(is_removable).count()
     }
 
-    /// Whether a strict hold exceeds its limit, so that the partition must refuse new commands.
+    /// Whether a strict hold exceeds its limit, so that the partition must refuse new work.
     pub fn is_hold_exceeded(&self) -> bool {
-        self.shared.holds.is_any_exceeded()
+        self.shared.holds.is_any_exceeded(self.shared.written_position.load(Ordering::Relaxed))
+    }
+
+    /// Whether a consumer is restoring entries that it has missed.
+    pub fn has_recovering_consumer(&self) -> bool {
+        self.shared.holds.is_any_recovering.load(Ordering::Relaxed)
     }
 
     pub(super) fn drive_removals(&mut self, io: &mut dyn Io) {

@@ -19,6 +19,7 @@ impl Journal {
     /// When a write ([`Journal::is_writing`]) or a rebuild ([`Journal::is_rebuilding`]) is in progress, or the chain
     /// value is unknown.
     pub fn reset_to(&mut self, log_position: LogPosition) {
+        self.shared.holds.note_gap();
         assert!(!self.is_writing(), "a reset during a write");
         assert!(!self.is_rebuilding(), "a reset during a rebuild");
         self.repairs.forget();

@@ -130,7 +130,7 @@ impl Target for Nowhere {
     }
 }
 
-fn chunk(store: &Store, chunk: &Chunk, progress: &Progress) -> Result<Vec<u8>, BackupError> {
+pub(crate) fn chunk(store: &Store, chunk: &Chunk, progress: &Progress) -> Result<Vec<u8>, BackupError> {
     progress.check()?;
     let name = chunk.object();
     let bytes = store.get(&name)?.ok_or_else(|| BackupError::damaged(&name, "it is missing"))?;

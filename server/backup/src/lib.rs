@@ -25,6 +25,7 @@ mod copies;
 mod creation;
 mod directory;
 mod error;
+mod files;
 mod http;
 mod key;
 pub mod limits;

@@ -151,6 +151,15 @@ pub(crate) struct KeptSnapshot {
     pub(crate) rows: Vec<Chunk>,
 }
 
+/// A file that is stored with a partition.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredFile {
+    pub(crate) name: String,
+    /// Files with the same name and fingerprint have the same content.
+    pub(crate) fingerprint: Option<u64>,
+    pub(crate) chunks: Vec<Chunk>,
+}
+
 /// One partition of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -164,16 +173,20 @@ pub struct PartitionManifest {
     pub(crate) snapshot: Option<KeptSnapshot>,
     /// The entries behind the snapshot.
     pub(crate) log: Vec<Chunk>,
+    /// The history of the partition, and with partition 1 the audit log. Release 0.2 has none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) files: Vec<StoredFile>,
     /// Bytes that were sent, because the store did not have them.
     pub sent_bytes: u64,
 }
 
 impl PartitionManifest {
     pub(crate) fn chunks(&self) -> impl Iterator<Item = &Chunk> {
-        self.snapshot.iter().flat_map(|snapshot| &snapshot.rows).chain(&self.log)
+        let files = self.files.iter().flat_map(|file| &file.chunks);
+        self.snapshot.iter().flat_map(|snapshot| &snapshot.rows).chain(&self.log).chain(files)
     }
 
-    /// Bytes of snapshot and log.
+    /// Bytes of the snapshot, the log and the files.
     pub fn bytes(&self) -> u64 {
         self.chunks().map(|chunk| chunk.bytes).sum()
     }

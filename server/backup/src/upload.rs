@@ -25,7 +25,7 @@ pub struct Source {
     cut: Cut,
     /// Newest first.
     snapshots: Vec<OpenSnapshot>,
-    _hold: LogHold,
+    hold: LogHold,
 }
 
 impl Source {
@@ -52,7 +52,18 @@ impl Source {
             return Err(told(&"there is no snapshot whose log is whole; try again"));
         }
         hold.move_to(snapshots.last().map_or(1, |snapshot| snapshot.index() + 1));
-        Ok(Self { files, journal, cluster_id, cut, snapshots, _hold: hold })
+        Ok(Self { files, journal, cluster_id, cut, snapshots, hold })
+    }
+
+    /// Includes the log after this entry, if the partition still has it. A restored history continues from there.
+    pub fn include_log_after(&mut self, index: u64) {
+        let has_snapshot = self.snapshots.iter().any(|snapshot| snapshot.index() <= index);
+        if !has_snapshot {
+            self.hold.move_to(self.journal.first_index());
+        }
+        if has_snapshot || self.journal.first_index() == 1 {
+            self.snapshots.retain(|snapshot| snapshot.index() <= index);
+        }
     }
 
     /// The partition.
@@ -113,6 +124,7 @@ pub fn upload(
         cut: source.cut,
         snapshot,
         log,
+        files: Vec::new(),
         sent_bytes: progress.sent_bytes.load(Ordering::Relaxed) - before,
     })
 }
@@ -154,7 +166,7 @@ fn send_snapshot(
     Ok(KeptSnapshot { index, head, format: SNAPSHOT_FORMAT, rows: rows? })
 }
 
-fn has_all(store: &Store, chunks: &[Chunk]) -> Result<bool, BackupError> {
+pub(crate) fn has_all(store: &Store, chunks: &[Chunk]) -> Result<bool, BackupError> {
     for chunk in chunks {
         if store.find(&chunk.object())?.is_none() {
             return Ok(false);

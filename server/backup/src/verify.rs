@@ -69,6 +69,7 @@ pub fn verify(
     for partition in restored.iter().copied().chain(archive.partitions()).collect::<BTreeSet<u32>>() {
         let identity = Identity { cluster: cluster_id, partition };
         let end = if restored.contains(&partition) {
+            moment.restore_files(store, partition, &|_| Ok(None), progress)?;
             moment.read_partition(store, partition, &mut Nowhere, progress)?
         } else {
             log_start(identity)

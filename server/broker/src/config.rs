@@ -29,7 +29,7 @@ use tidemill_partition::snapshot::CheckpointSettings;
 
 use crate::backup::StoreSettings;
 pub use cluster::ClusterConfig;
-pub use history::{HistoryChoice, HistoryConfig};
+pub use history::{BYTES_MIN as HISTORY_BYTES_MIN, HistoryChoice, HistoryConfig};
 pub use log_filter::{LEVELS, LogFilter};
 pub use may_lose::FlushDelay;
 pub use nearest::nearest;
@@ -289,12 +289,10 @@ pub struct Settings {
     /// none left; what runs goes on [default: half of the machine's, or of what its container or service may use]
     #[arg(long, env = "TIDEMILL_MEMORY", value_name = "BYTES")]
     pub memory: Option<ByteCount>,
-    /// Keep what runs and what ran, for searches: nothing, what runs with counts of all that ended, or instances that
-    /// have ended as well [default: off]
+    /// What is kept for searches; a data directory remembers its mode, and keeps it without this setting [default: full]
     #[arg(long, env = "TIDEMILL_HISTORY", value_enum, help_heading = HISTORY)]
     pub history: Option<HistoryChoice>,
-    /// Disk that the history may take over all partitions; the oldest days go first, and more of the healthy instances
-    /// are left out as more of them end [default: 10737418240, 10 GiB]
+    /// Disk space for the history of all partitions; the oldest data is removed first [default: a fifth of the disk]
     #[arg(long, env = "TIDEMILL_HISTORY_BYTES", value_name = "BYTES", help_heading = HISTORY)]
     pub history_bytes: Option<ByteCount>,
     /// Days that the history reaches back at most [default: 30]

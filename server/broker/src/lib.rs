@@ -4,6 +4,7 @@
 pub mod backup;
 pub mod config;
 pub mod disk_space;
+mod history;
 mod http;
 pub mod memory;
 pub mod shard;

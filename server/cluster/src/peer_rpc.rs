@@ -38,6 +38,10 @@ pub enum ServiceId {
     Backup,
     /// Searches in the audit log. Its requests start with the byte 2.
     Audit,
+    /// Copies of a partition's history. Its requests start with the byte 3.
+    HistoryCopy,
+    /// The replication of the audit log. Its requests start with the byte 4.
+    AuditCopy,
 }
 
 impl ServiceId {
@@ -46,11 +50,13 @@ impl ServiceId {
             Self::History => &[],
             Self::Backup => &[1],
             Self::Audit => &[2],
+            Self::HistoryCopy => &[3],
+            Self::AuditCopy => &[4],
         }
     }
 
     fn of(request: &[u8]) -> Self {
-        [Self::Backup, Self::Audit]
+        [Self::Backup, Self::Audit, Self::HistoryCopy, Self::AuditCopy]
             .into_iter()
             .find(|id| request.starts_with(id.prefix()))
             .unwrap_or(Self::History)

@@ -1,55 +1,68 @@
-//! All that the files of a partition hold: histories of the same log hold the same.
+//! Dumps the history of a partition. Histories of the same log have the same contents.
 
 use std::collections::BTreeMap;
 
 use rusqlite::Connection;
-use rusqlite::types::Value;
+use rusqlite::types::{Value, ValueRef};
 
-use crate::History;
-use crate::store::OWNERS;
+use crate::archive::Segment;
+use crate::tables::{TABLES, table_number};
+use crate::{History, database};
 
-/// A row: the process instance that it belongs to, 0 for none, and its values.
+/// A row: the process instance that it belongs to, or 0, and its values.
 pub type ContentRow = (i64, String);
 
-/// Rows in order, by file and table.
+/// Sorted rows, by file and table. All segments count as the file `ended`.
 pub type Contents = BTreeMap<String, Vec<ContentRow>>;
 
 impl History {
-    /// What is stored of a partition, for whoever compares it with another history.
+    /// Everything that is stored of a partition, for comparisons in tests.
     ///
     /// # Errors
     /// A file cannot be read.
     pub fn contents(&self, partition: u32) -> Result<Contents, Box<dyn std::error::Error>> {
-        let mut contents = Contents::new();
-        for entry in std::fs::read_dir(self.settings.partition_folder(partition))? {
-            let path = entry?.path();
-            if path.extension().is_none_or(|extension| extension != "db") {
-                continue;
-            }
-            let connection = Connection::open(&path)?;
-            let names = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite%'";
-            let mut names = connection.prepare(names)?;
-            let names = names.query_map([], |row| row.get(0))?.collect::<rusqlite::Result<Vec<String>>>()?;
-            for name in names {
-                let rows = rows_of(&connection, &name)?;
-                contents.insert(format!("{}/{name}", path.file_name().unwrap_or_default().display()), rows);
+        let (files, mut contents) = (self.settings.files(partition), Contents::new());
+        for (file, path) in [("open.db", files.running()), ("definitions.db", files.definitions())] {
+            let connection = database::open_existing(&path)?;
+            let mut names = connection
+                .prepare("SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite%'")?;
+            for name in names.query_map([], |row| row.get::<_, String>(0))? {
+                let name = name?;
+                contents.insert(format!("{file}/{name}"), rows_of(&connection, &name)?);
             }
         }
+        for number in files.segments()? {
+            let connection = database::open_existing(&files.segment(number))?;
+            contents.entry("ended/index".to_owned()).or_default().extend(rows_of(&connection, "instance")?);
+            for block in 0..=Segment(&connection).last_block()? {
+                for chunk in Segment(&connection).block(block).into_chunks()? {
+                    let rows = chunk
+                        .owners()
+                        .iter()
+                        .enumerate()
+                        .map(|(row, owner)| (*owner, text_of(chunk.cells(row))));
+                    contents.entry(format!("ended/{}", TABLES[chunk.table].name)).or_default().extend(rows);
+                }
+            }
+        }
+        contents.values_mut().for_each(|rows| rows.sort_unstable());
         Ok(contents)
     }
 }
 
+fn text_of<'a>(cells: impl Iterator<Item = ValueRef<'a>>) -> String {
+    format!("{:?}", cells.map(Value::try_from).collect::<Vec<_>>())
+}
+
 fn rows_of(connection: &Connection, table: &str) -> rusqlite::Result<Vec<ContentRow>> {
     let mut statement = connection.prepare(&format!("SELECT * FROM {table}"))?;
-    let owner = OWNERS.iter().find(|(name, _)| *name == table);
-    let owner = owner.map(|(_, column)| statement.column_index(column)).transpose()?;
+    let owner = table_number(table).map(|table| statement.column_index(TABLES[table].owner)).transpose()?;
     let count = statement.column_count();
     let rows = statement.query_map([], |row| {
-        let values = (0..count).map(|at| row.get::<_, Value>(at)).collect::<rusqlite::Result<Vec<_>>>()?;
-        let instance = owner.map_or(Ok(0), |owner| row.get(owner))?;
-        Ok((instance, format!("{values:?}")))
-    })?;
-    let mut rows = rows.collect::<rusqlite::Result<Vec<_>>>()?;
-    rows.sort_unstable();
-    Ok(rows)
+        Ok((
+            owner.map_or(Ok(0), |owner| row.get(owner))?,
+            text_of((0..count).map(|at| row.get_ref_unwrap(at))),
+        ))
+    });
+    rows?.collect()
 }

@@ -7,6 +7,7 @@ use rusqlite::{Connection, params};
 
 use crate::draft::KeyHasher;
 use crate::row::Text;
+use crate::tables::{BODY, Element, state};
 
 pub use tidemill_search::HOUR_MS;
 /// Stands for the instances of a definition where the id of an element is expected.
@@ -32,6 +33,16 @@ pub struct Count {
 }
 
 impl Count {
+    /// Counts an end. `started_ms` is 0 if the start is unknown.
+    pub fn end(&mut self, ended_as: i64, started_ms: i64, ended_ms: i64) {
+        if ended_as == state::COMPLETED {
+            self.completed += 1;
+            self.total_ms += if started_ms > 0 { (ended_ms - started_ms).max(0) } else { 0 };
+        } else {
+            self.terminated += 1;
+        }
+    }
+
     /// One more runs.
     pub fn join(&mut self, is_stopped: bool) {
         self.running += 1;
@@ -75,6 +86,15 @@ impl Counts {
             self.waiting.len() - 1
         });
         &mut self.waiting[at].count
+    }
+
+    /// Adds an element to the running ones (1), or removes it (-1).
+    pub fn add_running(&mut self, element: &Element, change: i64, time_ms: i64) {
+        if element.state == state::ACTIVE && (!element.is_body() || element.incidents > 0) {
+            let count = self.of(element.definition, &element.element_id, time_ms);
+            count.running += change;
+            count.stopped += if element.incidents > 0 { change } else { 0 };
+        }
     }
 
     /// That of the instances of a definition, of which only those that run are counted here.
@@ -132,15 +152,27 @@ impl Counts {
         Ok(())
     }
 
-    /// Counts anew what runs. After a gap in the log, changes alone do not tell it any more.
+    /// Recomputes the open incidents and the counters of running instances from the rows, after a gap in the log.
     pub fn recount_running(connection: &Connection) -> rusqlite::Result<()> {
-        connection.execute_batch(
-            "BEGIN; DELETE FROM main.now;
-             INSERT INTO main.now SELECT definition, element_id, count(*), sum(incident > 0) FROM main.element
-               WHERE state = 0 GROUP BY definition, element_id;
+        connection.execute_batch(&format!(
+            "SAVEPOINT recount;
+             CREATE TEMP TABLE affected AS WITH RECURSIVE chain (instance, element) AS (
+               SELECT instance, element FROM main.incident WHERE state = 0 UNION ALL
+               SELECT parent, parent_element FROM chain JOIN main.instance i ON i.key = chain.instance WHERE parent > 0
+             ) SELECT * FROM chain;
+             UPDATE main.instance SET incidents = 0 WHERE incidents > 0;
+             UPDATE main.element SET incidents = 0 WHERE incidents > 0;
+             UPDATE main.instance SET incidents = a.total FROM (SELECT instance, count(*) total FROM affected GROUP BY 1) a
+               WHERE key = a.instance AND state = 0;
+             UPDATE main.element SET incidents = a.total FROM (SELECT element, count(*) total FROM affected GROUP BY 1) a
+               WHERE key = a.element AND state = 0;
+             DROP TABLE affected; DELETE FROM main.now;
+             INSERT INTO main.now SELECT definition, element_id, count(*), sum(incidents > 0) FROM main.element
+               WHERE state = 0 AND (element_type <> {BODY} OR incidents > 0) GROUP BY definition, element_id;
              INSERT INTO main.now SELECT definition, '', count(*), sum(incidents > 0) FROM main.instance
-               WHERE state = 0 GROUP BY definition; COMMIT",
-        )
+               WHERE state = 0 GROUP BY definition;
+             RELEASE recount"
+        ))
     }
 
     /// Forgets what was counted from the hour of this time on: the log is read again.

@@ -1,12 +1,16 @@
-//! Rows that wait to be written, and how those that were written come back when a record changes them.
+//! The changes since the last write. A stored row is loaded when a record changes it.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
-use rusqlite::{Connection, OptionalExtension};
+use rusqlite::{Connection, ErrorCode, OptionalExtension};
+use serde_json::value::RawValue;
+use tidemill_record::HistoryDeletionType;
 
+use crate::archive::Chunk;
 use crate::counts::Counts;
 use crate::row::{Row, Text};
+use crate::sampling::Level;
 use crate::tables::*;
 use crate::with_instance_rows;
 
@@ -32,9 +36,12 @@ impl Hasher for KeyHasher {
     }
 }
 
+/// A map by the engine's keys.
+pub type KeyMap<T> = HashMap<i64, T, BuildHasherDefault<KeyHasher>>;
+
 /// Rows of one table by key.
 #[derive(Debug)]
-pub struct Rows<T>(pub HashMap<i64, T, BuildHasherDefault<KeyHasher>>);
+pub struct Rows<T>(pub KeyMap<T>);
 
 impl<T> Default for Rows<T> {
     fn default() -> Self {
@@ -70,29 +77,112 @@ impl<T: Row> Rows<T> {
         Ok(self.0.get_mut(&key))
     }
 
-    /// Adds a row, or takes it for the one of the same key.
+    /// Adds or replaces a row.
     pub fn put(&mut self, row: T) {
         self.0.insert(row.key(), row);
     }
+
+    fn write(&self, stored: &Stored<'_>) -> rusqlite::Result<()> {
+        if self.0.is_empty() {
+            return Ok(());
+        }
+        let mut replacing = stored.connection.prepare_cached(&T::insertion())?;
+        // A statement that replaces needs a journal of its own, which costs more than the row.
+        let mut adding = stored.connection.prepare_cached(&T::insertion().replacen(" OR REPLACE", "", 1))?;
+        let mut rows: Vec<&T> = self.0.values().collect();
+        rows.sort_unstable_by_key(|row| row.key());
+        for row in rows {
+            match row.put(if row.key() <= stored.key_max { &mut replacing } else { &mut adding }) {
+                Err(error) if error.sqlite_error_code() == Some(ErrorCode::ConstraintViolation) => {
+                    row.put(&mut replacing)?
+                }
+                result => result?,
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Adds the rows that a statement returns for an instance, and sorts by key. Rows that are already there are newer.
+fn add_stored<T: Row>(
+    rows: &mut Vec<T>,
+    connection: &Connection,
+    sql: &str,
+    instance: i64,
+) -> rusqlite::Result<()> {
+    for row in connection.prepare_cached(sql)?.query_map([instance], T::take)? {
+        rows.push(row?);
+    }
+    rows.sort_by_key(T::key);
+    rows.dedup_by_key(|row| row.key());
+    Ok(())
 }
 
 macro_rules! draft {
     ($($rows:ident: $row:ident),+) => {
-        /// All that waits.
+        /// All changes.
         #[derive(Debug, Default)]
-        #[allow(missing_docs, reason = "the names are those of the tables")]
         pub struct Draft {
             $(pub $rows: Rows<$row>,)+
-            /// What is added to the counts.
+            /// Changed items of list variables, by the variable's key: index and JSON.
+            pub items: KeyMap<Vec<(usize, String)>>,
+            /// What has ended, in the order of the log.
+            pub ended: Vec<Ended>,
+            /// What is deleted from the history.
+            pub deletions: Vec<(HistoryDeletionType, i64)>,
+            /// Additions to the counters.
             pub counts: Counts,
-            /// Definitions that were deployed.
+            /// Deployed and deleted resources.
             pub definitions: Definitions,
         }
 
+        /// All rows of one instance.
+        #[derive(Debug, Default)]
+        pub struct Document {
+            $(pub $rows: Vec<$row>,)+
+        }
+
         impl Draft {
-            /// How many rows wait.
+            /// The number of changed rows.
             pub fn row_count(&self) -> usize {
-                0 $(+ self.$rows.0.len())+
+                self.ended.len() $(+ self.$rows.0.len())+
+            }
+
+            /// Moves the rows of the instances in `documents` there.
+            pub fn move_rows(&mut self, documents: &mut KeyMap<Box<Document>>) {
+                $(for (key, row) in std::mem::take(&mut self.$rows.0) {
+                    match documents.get_mut(&row.owner()) {
+                        Some(document) => document.$rows.push(row),
+                        None => drop(self.$rows.0.insert(key, row)),
+                    }
+                })+
+                for document in documents.values_mut() {
+                    $(document.$rows.sort_unstable_by_key(|row| row.key);)+
+                }
+            }
+
+            /// Writes the rows to the tables of running instances.
+            pub fn write_rows(&self, stored: &Stored<'_>) -> rusqlite::Result<()> {
+                $(self.$rows.write(stored)?;)+
+                Ok(())
+            }
+        }
+
+        impl Document {
+            /// Adds the stored rows of an instance. `statements` select them, one for each of the [`TABLES`].
+            pub fn load(&mut self, connection: &Connection, statements: &[String], instance: i64) -> rusqlite::Result<()> {
+                let mut statements = statements.iter();
+                $(add_stored(&mut self.$rows, connection, statements.next().expect("one for each table"), instance)?;)+
+                Ok(())
+            }
+
+            /// Appends the rows to the chunks of a block.
+            pub fn append_to(&self, position: i64, chunks: &mut [Chunk]) {
+                let mut chunks = chunks.iter_mut();
+                $(
+                    let chunk = chunks.next().expect("one for each table");
+                    self.$rows.iter().for_each(|row| chunk.push(position, row.cells()));
+                )+
             }
         }
     };
@@ -100,10 +190,40 @@ macro_rules! draft {
 with_instance_rows!(draft);
 
 impl Draft {
-    /// Whether an instance is known and has not ended.
-    pub fn runs(&mut self, instance: i64, stored: &Stored<'_>) -> rusqlite::Result<bool> {
-        Ok(self.instances.get(instance, stored)?.is_some_and(|instance| instance.state == state::ACTIVE))
+    /// An instance that is known and has not ended.
+    pub fn running(&mut self, instance: i64, stored: &Stored<'_>) -> rusqlite::Result<Option<&mut Instance>> {
+        Ok(self.instances.get(instance, stored)?.filter(|instance| instance.state == state::ACTIVE))
     }
+
+    /// Applies the changed items. Each list is parsed once, however many of its items have changed.
+    pub fn apply_items(&mut self) {
+        for (key, changes) in self.items.drain() {
+            let variable =
+                self.variables.0.get_mut(&key).expect("the variable was loaded with its first item");
+            let Ok(mut items) = serde_json::from_str::<Vec<&RawValue>>(&variable.value) else { continue };
+            for (index, json) in &changes {
+                if let (Some(item), Ok(json)) = (items.get_mut(*index), serde_json::from_str(json)) {
+                    *item = json;
+                }
+            }
+            variable.value = serde_json::to_string(&items).expect("parts of JSON are JSON").into();
+        }
+    }
+}
+
+/// An instance that has ended, or an evaluation of a decision without an instance.
+#[derive(Debug)]
+pub struct Ended {
+    /// The position of its last record.
+    pub position: i64,
+    /// The time of that record.
+    pub time_ms: i64,
+    /// How much of it is kept.
+    pub level: Level,
+    /// The instance; 0 for an evaluation.
+    pub instance: i64,
+    /// The rows of an evaluation.
+    pub decisions: Vec<DecisionInstance>,
 }
 
 /// What was deployed or deleted.

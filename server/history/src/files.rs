@@ -1,136 +1,115 @@
 //! The files of one partition's history.
 //!
 //! ```text
-//! history/PARTITION/definitions.db   what was deployed
-//!                   open.db          instances that run; counts; the place in the log
-//!                   2026-12-22.db    instances that ended on that day; removed whole
-//!                   *.damaged        a file that could not be read, the last one of its name
+//! history/PARTITION/definitions.db     deployed resources
+//!                   open.db            running instances, counters, and the position in the log
+//!                   ended/000017.db    a segment of the archive
+//!                   incoming/          a copy from another replica
+//!                   2026-12-22.db      release 0.2: the instances that ended on that day
+//!                   *.damaged          the last corrupt file of its name
 //! ```
 
+use std::io;
 use std::path::{Path, PathBuf};
 
-use jiff::civil::Date;
-use jiff::tz::TimeZone;
-use jiff::{Timestamp, ToSpan};
+/// The name of the file with deployed resources.
+pub const DEFINITIONS: &str = "definitions.db";
+/// The name of the file with running instances.
+pub const RUNNING: &str = "open.db";
+const ENDED: &str = "ended";
 
-/// Endings of files that SQLite keeps beside a database.
-const COMPANIONS: [&str; 2] = ["-wal", "-shm"];
-
-/// A day on which instances ended, UTC.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Day(Date);
-
-impl Day {
-    /// The day of a time, epoch ms.
-    pub fn of(time_ms: i64) -> Self {
-        let time = Timestamp::from_millisecond(time_ms).unwrap_or(Timestamp::UNIX_EPOCH);
-        Self(time.to_zoned(TimeZone::UTC).date())
-    }
-
-    /// The earliest one.
-    pub const MIN: Self = Self(Date::MIN);
-
-    /// When it is over, epoch ms.
-    pub fn end_ms(self) -> i64 {
-        let next = self.0.checked_add(1.days()).unwrap_or(Date::MAX);
-        next.to_zoned(TimeZone::UTC).map_or(i64::MAX, |start| start.timestamp().as_millisecond())
-    }
-
-    /// So many days earlier.
-    pub fn minus(self, days: u32) -> Self {
-        Self(self.0.checked_sub(i64::from(days).days()).unwrap_or(Date::MIN))
-    }
-
-    /// The same as a number, for names that SQL takes.
-    pub fn number(self) -> i64 {
-        (i64::from(self.0.year()) * 100 + i64::from(self.0.month())) * 100 + i64::from(self.0.day())
-    }
-
-    fn of_file(name: &str) -> Option<Self> {
-        name.strip_suffix(".db")?.parse().ok().map(Self)
-    }
-}
-
-/// The folder.
+/// The directory of a partition's history.
 #[derive(Clone, Debug)]
 pub struct Files {
     folder: PathBuf,
 }
 
 impl Files {
-    /// Makes the folder where it is missing.
-    pub fn open(folder: &Path) -> std::io::Result<Self> {
-        std::fs::create_dir_all(folder)?;
-        Ok(Self { folder: folder.to_owned() })
+    /// The directory need not exist.
+    pub fn new(folder: PathBuf) -> Self {
+        Self { folder }
     }
 
-    /// What was deployed.
+    /// Creates the directories.
+    pub fn create(&self) -> io::Result<()> {
+        std::fs::create_dir_all(self.ended())
+    }
+
+    /// The directory.
+    pub fn folder(&self) -> &Path {
+        &self.folder
+    }
+
+    /// The directory of the segments.
+    pub fn ended(&self) -> PathBuf {
+        self.folder.join(ENDED)
+    }
+
+    /// Deployed resources.
     pub fn definitions(&self) -> PathBuf {
-        self.folder.join("definitions.db")
+        self.folder.join(DEFINITIONS)
     }
 
-    /// What runs.
+    /// Running instances.
     pub fn running(&self) -> PathBuf {
-        self.folder.join("open.db")
+        self.folder.join(RUNNING)
     }
 
-    /// What ended on a day.
-    pub fn day(&self, day: Day) -> PathBuf {
-        self.folder.join(format!("{}.db", day.0))
+    /// A copy from another replica.
+    pub fn incoming(&self) -> Self {
+        Self::new(self.folder.join("incoming"))
     }
 
-    /// The days that there are, the newest first.
-    pub fn days(&self) -> std::io::Result<Vec<Day>> {
-        let mut days = Vec::new();
-        for entry in std::fs::read_dir(&self.folder)? {
-            days.extend(entry?.file_name().to_str().and_then(Day::of_file));
-        }
-        days.sort_unstable_by(|one, other| other.cmp(one));
-        Ok(days)
+    /// The name of a segment, relative to the directory.
+    pub fn segment_name(number: i64) -> String {
+        format!("{ENDED}/{number:06}.db")
     }
 
-    /// Bytes of a database with what stands beside it.
-    pub fn byte_count(path: &Path) -> u64 {
-        let length = |path: &Path| path.metadata().map_or(0, |metadata| metadata.len());
-        length(path) + COMPANIONS.iter().map(|ending| length(&with(path, ending))).sum::<u64>()
+    /// A segment.
+    pub fn segment(&self, number: i64) -> PathBuf {
+        self.folder.join(Self::segment_name(number))
     }
 
-    /// The write-ahead log of a database.
-    pub fn log_of(path: &Path) -> PathBuf {
-        with(path, COMPANIONS[0])
+    /// The path of a name from a peer or a backup; `None` unless it is a file of a history.
+    pub fn path_of(&self, name: &str) -> Option<PathBuf> {
+        let number = name.strip_prefix(ENDED).and_then(|rest| segment_number(rest.strip_prefix('/')?));
+        ([DEFINITIONS, RUNNING].contains(&name) || number.is_some()).then(|| self.folder.join(name))
     }
 
-    /// Removes a database. One that is being read stays until its reader is done.
-    pub fn remove(path: &Path) -> std::io::Result<()> {
-        for ending in COMPANIONS {
-            remove_if_there(&with(path, ending))?;
-        }
-        remove_if_there(path)
+    /// The numbers of the segments, ascending.
+    pub fn segments(&self) -> io::Result<Vec<i64>> {
+        let mut numbers: Vec<i64> =
+            names(&self.ended())?.iter().filter_map(|name| segment_number(name)).collect();
+        numbers.sort_unstable();
+        Ok(numbers)
     }
 
-    /// Puts a damaged database aside, in place of an earlier one.
-    pub fn put_aside(path: &Path) -> std::io::Result<()> {
-        for ending in COMPANIONS {
-            remove_if_there(&with(path, ending))?;
-        }
-        match std::fs::rename(path, with(path, ".damaged")) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
-        }
+    /// The day files of release 0.2, oldest first.
+    pub fn day_files(&self) -> io::Result<Vec<PathBuf>> {
+        self.matching(|name| name.starts_with(|first: char| first.is_ascii_digit()) && name.ends_with(".db"))
+    }
+
+    /// The paths in the directory whose names match, sorted.
+    pub fn matching(&self, matches: impl Fn(&str) -> bool) -> io::Result<Vec<PathBuf>> {
+        let mut names = names(&self.folder)?;
+        names.sort_unstable();
+        Ok(names.iter().filter(|name| matches(name)).map(|name| self.folder.join(name)).collect())
+    }
+
+    /// Flushes the entries of the directories.
+    pub fn sync(&self) -> io::Result<()> {
+        [&self.ended(), &self.folder]
+            .into_iter()
+            .try_for_each(|folder| std::fs::File::open(folder)?.sync_all())
     }
 }
 
-fn with(path: &Path, ending: &str) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(ending);
-    name.into()
+fn segment_number(name: &str) -> Option<i64> {
+    name.strip_suffix(".db")?.parse::<u32>().ok().map(i64::from)
 }
 
-fn remove_if_there(path: &Path) -> std::io::Result<()> {
-    match std::fs::remove_file(path) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
+fn names(folder: &Path) -> io::Result<Vec<String>> {
+    std::fs::read_dir(folder)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
 }
 
 #[cfg(test)]
@@ -138,12 +117,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn days_are_those_of_the_calendar() {
-        let day = Day::of(1_798_761_599_000);
-        assert_eq!(day.0.to_string(), "2026-12-31");
-        assert_eq!(day.minus(31).0.to_string(), "2026-11-30");
-        assert_eq!(Day::of_file("2026-12-31.db"), Some(day));
-        assert_eq!((day.end_ms(), Day::of(day.end_ms() - 1)), (1_798_761_600_000, day));
-        assert_eq!(Day::of_file("open.db"), None);
+    fn a_foreign_name_cannot_leave_the_directory() {
+        let files = Files::new("h".into());
+        assert_eq!(files.path_of(&Files::segment_name(17)), Some(files.segment(17)));
+        assert_eq!(files.path_of(RUNNING), Some(files.running()));
+        for name in ["../open.db", "ended/../../1.db", "/etc/passwd", "ended1.db", ""] {
+            assert_eq!(files.path_of(name), None, "{name}");
+        }
     }
 }

@@ -1,49 +1,61 @@
-//! The history of a broker: opens its stores for the sinks and serves searches.
+//! The history of a broker: opens its stores for the sinks, and serves searches.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tidemill_core::time::Clock;
-use tidemill_search::{Part, Query, SearchError, Statistic, Visibility, rfc3339};
+use tidemill_record::DEFAULT_TENANT;
+use tidemill_search::{Completeness, Part, Query, SearchError, Statistic, Visibility};
 use tidemill_sinks::{Failure, OpenSink, Sink};
 
-use crate::files::Files;
-use crate::lookup::first_row;
+use crate::gate::Gate;
 use crate::masks::Masks;
-use crate::search::{self, Reader, Scope};
-use crate::settings::Settings;
-use crate::sql::Sql;
-use crate::store::{Gate, Store};
+use crate::query::{Limits, Sources, View};
+use crate::replication::{Export, Replica};
+use crate::settings::{Mode, Settings};
+use crate::store::Store;
 
-/// When an instance ran, epoch ms; 0 for what is not known or has not happened.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Span {
-    /// When it began.
-    pub started: i64,
-    /// When it ended.
-    pub ended: i64,
+/// What the history needs to know about its cluster.
+pub trait Cluster: Send + Sync {
+    /// The tenant that owns a partition's topic; `None` for the default tenant.
+    fn tenant(&self, partition: u32) -> Option<String>;
+    /// The other brokers that may have the history of a partition.
+    fn replicas(&self, partition: u32) -> Vec<Box<dyn Replica>>;
+    /// Whether no broker can return to release 0.2.
+    fn is_upgrade_finished(&self) -> bool;
 }
 
-/// The history. Cheap to clone.
+/// The history. Clones share their state.
 #[derive(Clone)]
 pub struct History {
     pub(crate) settings: Settings,
-    clock: Clock,
+    pub(crate) clock: Clock,
+    cluster: Option<Arc<dyn Cluster>>,
     partitions: Arc<Mutex<BTreeMap<u32, Arc<Gate>>>>,
-    /// The partitions that queries are about; `None`: all.
+    /// The partitions that queries cover; `None` for all.
     selected: Option<Arc<[u32]>>,
-    /// Steps of the database that searches have taken.
+    /// See [`Self::step_count`].
     steps: Arc<AtomicU64>,
     /// Limits queries to some processes or decisions; `None` for no limit.
     visibility: Option<Visibility>,
 }
 
 impl History {
-    /// Of a broker that has opened no partition yet.
+    /// A history that has not opened any partition, and knows no other brokers.
     pub fn new(settings: Settings, clock: Clock) -> Self {
         let (selected, visibility, steps) = (None, None, Arc::default());
-        Self { settings, clock, partitions: Arc::default(), selected, visibility, steps }
+        Self { settings, clock, cluster: None, partitions: Arc::default(), selected, visibility, steps }
+    }
+
+    /// Connects it to its cluster.
+    pub fn with_cluster(self, cluster: Arc<dyn Cluster>) -> Self {
+        Self { cluster: Some(cluster), ..self }
+    }
+
+    pub(crate) fn cluster(&self) -> Option<&dyn Cluster> {
+        self.cluster.as_deref()
     }
 
     /// A view of only these partitions.
@@ -60,47 +72,62 @@ impl History {
         self.partitions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Partitions that it knows.
-    pub fn partitions(&self) -> Vec<u32> {
-        self.lock().keys().copied().collect()
+    pub(crate) fn gates(&self) -> Vec<(u32, Arc<Gate>)> {
+        let is_selected = |id: &u32| self.selected.as_ref().is_none_or(|selected| selected.contains(id));
+        self.lock()
+            .iter()
+            .filter(|(id, _)| is_selected(id))
+            .map(|(id, gate)| (*id, Arc::clone(gate)))
+            .collect()
     }
 
-    /// What searches have cost until now, whatever else the machine did: steps of the database.
+    fn partitions_where(&self, holds: impl Fn(&Gate) -> bool) -> Vec<u32> {
+        self.gates().into_iter().filter(|(_, gate)| holds(gate)).map(|(id, _)| id).collect()
+    }
+
+    /// The partitions that it follows.
+    pub fn partitions(&self) -> Vec<u32> {
+        self.partitions_where(|_| true)
+    }
+
+    /// The partitions whose running instances are not all known, because the log has a gap or the files are not open.
+    pub fn incomplete(&self) -> Vec<u32> {
+        self.partitions_where(|gate| {
+            let catalog = gate.read();
+            catalog.is_incomplete || !catalog.is_open
+        })
+    }
+
+    /// The partitions whose history is being copied from another replica.
+    pub fn copying(&self) -> Vec<u32> {
+        self.partitions_where(|gate| gate.is_copying.load(Ordering::Acquire))
+    }
+
+    /// What the selected partitions may lack.
+    pub fn completeness(&self) -> Completeness {
+        let since_ms = self.gates().iter().map(|(_, gate)| gate.read().complete_since_ms).max().unwrap_or(0);
+        Completeness { since_ms, is_sampled: self.settings.mode != Mode::Full }
+    }
+
+    /// The work of all searches so far, in steps of SQLite's virtual machine. It does not depend on the machine's speed.
     pub fn step_count(&self) -> u64 {
         self.steps.load(Ordering::Relaxed)
     }
 
-    /// Since when all is known, where log was gone before it was read: what was deployed or began earlier may be
-    /// missing.
-    pub fn known_since(&self) -> Option<String> {
-        let partitions = self.lock();
-        let is_selected = |id: &u32| self.selected.as_ref().is_none_or(|selected| selected.contains(id));
-        let gates = partitions.iter().filter(|(id, _)| is_selected(id));
-        gates.filter_map(|(_, gate)| gate.known_since_ms()).max().map(rfc3339)
-    }
-
-    /// Those among them whose running instances are not all known, because the log has a gap.
-    pub fn incomplete(&self) -> Vec<u32> {
-        self.lock().iter().filter(|(_, gate)| gate.is_incomplete()).map(|(id, _)| *id).collect()
-    }
-
-    /// The files of all partitions, each as of now.
-    pub(crate) fn readers(&self, scope: Scope) -> Result<Vec<Reader>, SearchError> {
-        let is_selected = |id: &u32| self.selected.as_ref().is_none_or(|selected| selected.contains(id));
-        let partitions: Vec<_> = self
-            .lock()
-            .iter()
-            .filter(|(id, _)| is_selected(id))
-            .map(|(id, gate)| (*id, Arc::clone(gate)))
-            .collect();
-        let mut readers = Vec::new();
-        for (partition, gate) in partitions {
-            let files =
-                Files::open(&self.settings.partition_folder(partition)).map_err(SearchError::storage)?;
-            let visibility = self.visibility.as_ref();
-            readers.extend(Reader::open_all(&files, &gate, scope, visibility, &self.clock, &self.steps)?);
-        }
-        Ok(readers)
+    /// The files of the selected partitions, each as of its last write.
+    pub(crate) fn sources(&self) -> Result<Sources, SearchError> {
+        let limits = Limits::new(&self.clock, &self.steps, self.visibility.clone());
+        let open = |(partition, gate): (u32, Arc<Gate>)| {
+            let tenant = self.cluster().and_then(|cluster| cluster.tenant(partition));
+            View::open(
+                self.settings.files(partition),
+                gate,
+                tenant.unwrap_or_else(|| DEFAULT_TENANT.to_owned()),
+                &limits,
+            )
+        };
+        let views = self.gates().into_iter().map(open).filter_map(Result::transpose);
+        views.collect::<Result<_, _>>().map(Sources)
     }
 
     /// Evaluates a list search or a statistic on the selected partitions.
@@ -108,39 +135,39 @@ impl History {
     /// # Errors
     /// The search timed out, or the disk failed.
     pub fn part(&self, query: &Query, statistic: Option<&Statistic>) -> Result<Part, SearchError> {
-        self.check_corruption(match statistic {
-            None => self
-                .readers(search::scope(query))
-                .and_then(|readers| search::find(query, &readers))
-                .map(Part::Found),
+        self.check_corruption(self.sources().and_then(|sources| match statistic {
+            None => sources.find(query).map(Part::Found),
             Some(statistic) => {
-                self.aggregate(statistic, query).map(|sums| Part::Aggregates(sums.into_iter().collect()))
+                sources.aggregate(statistic, query).map(|sums| Part::Aggregates(sums.into_iter().collect()))
             }
-        })
+        }))
     }
 
     /// Makes the stores verify their files if a search has found corruption.
     pub(crate) fn check_corruption<T>(&self, result: Result<T, SearchError>) -> Result<T, SearchError> {
         if matches!(result, Err(SearchError::Corrupt(_))) {
-            self.lock().values().for_each(|gate| gate.suspect());
+            self.gates().iter().for_each(|(_, gate)| gate.suspect());
         }
         result
     }
 
-    /// Variables that it does not show.
+    /// The variables that it does not show.
     pub fn masks(&self) -> &Masks {
         &self.settings.masks
     }
 
-    /// When a process instance ran; `None` where it is not known.
+    /// Starts a copy of a partition's history. Returns `None` if this broker has none.
     ///
     /// # Errors
-    /// The disk fails.
-    pub fn span_of(&self, instance: i64) -> Result<Option<Span>, SearchError> {
-        let sql = Sql::new("SELECT started, ended FROM instance WHERE key = ?", [instance.into()]);
-        first_row(&self.readers(Scope::ALL)?, &sql, |row| {
-            Ok(Span { started: row.get(0)?, ended: row.get(1)? })
-        })
+    /// The disk failed.
+    pub fn export(&self, partition: u32) -> io::Result<Option<Export>> {
+        Export::begin(self.settings.files(partition))
+    }
+
+    /// The partitions that have files, including those that have moved to other brokers.
+    pub fn stored_partitions(&self) -> Vec<u32> {
+        let entries = std::fs::read_dir(&self.settings.folder).into_iter().flatten().flatten();
+        entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect()
     }
 }
 
@@ -149,14 +176,20 @@ impl OpenSink for History {
         let gate = {
             let mut partitions = self.lock();
             let gate = Arc::clone(partitions.entry(partition).or_default());
-            self.settings.set_partition_count(partitions.len() as u64);
+            self.settings.note_partition_count(partitions.len() as u64);
             gate
         };
-        Ok(Box::new(Store::open(partition, self.settings.clone(), gate)?))
+        Ok(Box::new(Store::open(partition, self.clone(), gate)?))
+    }
+
+    fn close(&self, partition: u32) {
+        let mut partitions = self.lock();
+        partitions.remove(&partition);
+        self.settings.set_partition_count(partitions.len() as u64);
     }
 
     fn remove(&self, partition: u32) -> Result<(), Failure> {
-        self.lock().remove(&partition);
-        std::fs::remove_dir_all(self.settings.partition_folder(partition)).map_err(Failure::of)
+        self.close(partition);
+        std::fs::remove_dir_all(self.settings.files(partition).folder()).map_err(Failure::of)
     }
 }

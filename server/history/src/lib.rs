@@ -1,45 +1,47 @@
-//! Keeps what ran and what runs in SQLite, projected from the committed log, and evaluates search queries.
+//! Stores running and ended instances, projected from the committed log, and evaluates search queries.
 //!
 //! ```text
-//! log ─▶ sinks ─▶ Projector: rows that wait ─▶ Store: open.db, a file for each day ─▶ SQL ◀─ Query
+//! log ─▶ sinks ─▶ Projector ─▶ Draft ─▶ Store ─┬▶ open.db: running instances, as rows     ─┬▶ SQL ◀─ Query
+//!                                              └▶ archive: ended ones, in compressed blocks ─┘
 //! ```
 //!
 //! Invariants
-//! 1. The rows and the place in the log up to which they speak become durable together: a crash neither loses nor
-//!    doubles anything, and the same log gives the same rows.
-//! 2. How much is kept of an instance is decided when it ends. Counts of elements are kept of all.
-//! 3. The files stay within their share of the disk; they are removed whole, the oldest day first.
-//! 4. Who changed what is no part of the log: it has a file of its own ([`audit`]), which is never built anew.
-//! 5. What a client asks for reaches SQL as a bound parameter, never as text.
+//! 1. The rows and their position in the log become durable together. A crash neither loses nor duplicates anything, and
+//!    the same log gives the same rows.
+//! 2. Whatever is left out or removed moves the time from which searches report the history as complete.
+//! 3. Retention removes whole segments, the oldest first.
+//! 4. The [`audit`] log is not derived from the log, so it has a file of its own and is never rebuilt.
+//! 5. A client's values reach SQL as bound parameters, never as text.
 //!
-//! This crate knows nothing of HTTP and of the engine's tables.
+//! A broker uses the history through two interfaces: [`tidemill_sinks::OpenSink`] to write, and typed queries to read
+//! ([`History::part`], [`History::lookup`]). This crate knows nothing about HTTP or the engine's tables.
 
+mod archive;
 pub mod audit;
-mod budget;
-mod connections;
 mod contents;
 mod counts;
+mod database;
 mod draft;
 mod files;
+mod gate;
 mod history;
 pub mod limits;
-mod lookup;
 mod masks;
 mod projector;
-mod render;
+mod query;
+mod replication;
 mod row;
-mod search;
+mod sampling;
 mod settings;
-mod sql;
-mod statistics;
 mod store;
 mod tables;
 mod usage;
-mod visibility;
+mod values;
 
 pub use contents::{ContentRow, Contents};
-pub use history::{History, Span};
+pub use history::{Cluster, History};
 pub use masks::{MASKED_VALUE, Masks, Shown};
-pub use settings::Settings;
-pub use store::{Gate, Store};
+pub use query::Span;
+pub use replication::{Export, HistoryFile, Import, Replica, Status};
+pub use settings::{Mode, Settings};
 pub use usage::Usage;

@@ -1,24 +1,31 @@
 //! Limits of the history.
 
-/// Rows that wait in memory before they are written; a second is the usual bound.
+/// Rows that wait in memory before they are written.
 pub const HISTORY_ROWS_PENDING_MAX: usize = 100_000;
-/// Disk that the history takes unless its settings say otherwise, bytes.
-pub const HISTORY_BYTES_DEFAULT: u64 = 10 << 30;
-/// Days that the history reaches back unless its settings say otherwise.
+/// The size of the records whose rows wait in memory.
+pub const HISTORY_BYTES_PENDING_MAX: usize = 16 << 20;
+/// By default the history may take the size of the disk divided by this.
+pub const HISTORY_DISK_DIVISOR: u64 = 5;
+/// The default retention period.
 pub const HISTORY_DAYS_DEFAULT: u32 = 30;
-/// Records of instances that are no rows yet, bytes; a second at 5,000 instances/s with 3 KB each takes so much.
-pub const HISTORY_FRESH_BYTES_MAX: usize = 16 << 20;
-/// Values of variables and messages of errors are cut behind so many bytes.
-pub const HISTORY_TEXT_BYTES_MAX: usize = 8191;
-/// Decisions of one evaluation that are kept: their keys have room for so many.
-pub const HISTORY_DECISIONS_MAX: usize = 64;
-/// Files of a day that are open for writing beside the running instances.
-pub const HISTORY_SLICES_WRITTEN_MAX: usize = 4;
+/// Lists show at most this many bytes of a variable's value.
+pub const PREVIEW_BYTES_MAX: usize = 8191;
 
-/// Entries of the audit log; the oldest ones make room for others. Each takes some 400 bytes on the disk.
+/// A block of the archive is closed when it has this many rows.
+pub const BLOCK_ROWS: usize = 2048;
+/// A block is also closed when it has this many bytes of text.
+pub const BLOCK_TEXT_BYTES: usize = 256 << 10;
+/// A larger instance is not archived, because a block must fit into memory. It stays with the running ones until it expires.
+pub const ARCHIVED_INSTANCE_BYTES_MAX: i64 = 16 << 20;
+/// A partition's share of the disk is divided into about this many segments.
+pub const SEGMENTS_PER_SHARE: u64 = 32;
+/// The bounds of a segment's size.
+pub const ARCHIVE_SEGMENT_BYTES: (u64, u64) = (1 << 20, 256 << 20);
+
+/// Entries of the audit log. The oldest ones are removed first. Each takes about 400 bytes on disk.
 pub const AUDIT_ENTRIES_MAX: u64 = 1_000_000;
-/// Entries that wait to be written. Behind that they are missing there, and stand in the broker's own log alone.
+/// Entries that wait to be written. Further ones appear only in the broker's own log.
 pub const AUDIT_WAITING_MAX: usize = 10_000;
 
-/// Connections of a partition that stay open between searches. A search needs one per day.
+/// Connections of a partition that stay open between searches. A search needs one for each segment that it reads.
 pub const SEARCH_CONNECTIONS_KEPT_MAX: usize = 128;

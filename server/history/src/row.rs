@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use rusqlite::types::ValueRef;
 use rusqlite::{Connection, Statement};
 
 /// Text of a row.
@@ -24,6 +25,8 @@ pub trait Row: Sized {
     fn owner(&self) -> i64;
     /// Runs an insertion of it.
     fn put(&self, statement: &mut Statement<'_>) -> rusqlite::Result<()>;
+    /// Its values, in the order of the columns.
+    fn cells(&self) -> impl Iterator<Item = ValueRef<'_>>;
     /// Reads it.
     fn take(row: &rusqlite::Row<'_>) -> rusqlite::Result<Self>;
 
@@ -32,9 +35,9 @@ pub trait Row: Sized {
         Self::COLUMNS.len() * 4 + Self::INDEXES.len() * 20
     }
 
-    /// Makes its table in a database.
-    fn create(connection: &Connection, database: &str) -> rusqlite::Result<()> {
-        let mut sql = format!("CREATE TABLE IF NOT EXISTS {database}.{} (", Self::TABLE);
+    /// Creates its table and indexes, unless they exist.
+    fn create(connection: &Connection) -> rusqlite::Result<()> {
+        let mut sql = format!("CREATE TABLE IF NOT EXISTS main.{} (", Self::TABLE);
         for (at, (name, kind)) in Self::COLUMNS.iter().enumerate() {
             let kind = if at == 0 { "INTEGER PRIMARY KEY" } else { kind };
             write!(sql, "{}{name} {kind} NOT NULL", if at == 0 { "" } else { ", " }).expect("text grows");
@@ -42,8 +45,7 @@ pub trait Row: Sized {
         sql.push_str(") STRICT;");
         for (at, columns) in Self::INDEXES.iter().enumerate() {
             let table = Self::TABLE;
-            write!(sql, "CREATE INDEX IF NOT EXISTS {database}.{table}_by_{at} ON {table} ")
-                .expect("text grows");
+            write!(sql, "CREATE INDEX IF NOT EXISTS main.{table}_by_{at} ON {table} ").expect("text grows");
             match columns.split_once(" WHERE ") {
                 Some((columns, part)) => write!(sql, "({columns}) WHERE {part};"),
                 None => write!(sql, "({columns});"),
@@ -54,9 +56,9 @@ pub trait Row: Sized {
     }
 
     /// The statement that [`Row::put`] runs; it takes the place of a row of the same key.
-    fn insertion(database: &str) -> String {
+    fn insertion() -> String {
         let marks = vec!["?"; Self::COLUMNS.len()].join(",");
-        format!("INSERT OR REPLACE INTO {database}.{} VALUES ({marks})", Self::TABLE)
+        format!("INSERT OR REPLACE INTO main.{} VALUES ({marks})", Self::TABLE)
     }
 }
 
@@ -64,18 +66,33 @@ pub trait Row: Sized {
 pub trait Cell {
     /// Its SQL type.
     const TYPE: &'static str;
+
+    /// The value.
+    fn cell(&self) -> ValueRef<'_>;
 }
 
 impl Cell for i64 {
     const TYPE: &'static str = "INTEGER";
+
+    fn cell(&self) -> ValueRef<'_> {
+        ValueRef::Integer(*self)
+    }
 }
 
 impl Cell for Text {
     const TYPE: &'static str = "TEXT";
+
+    fn cell(&self) -> ValueRef<'_> {
+        ValueRef::Text(self.as_bytes())
+    }
 }
 
 impl Cell for Box<[u8]> {
     const TYPE: &'static str = "BLOB";
+
+    fn cell(&self) -> ValueRef<'_> {
+        ValueRef::Blob(self)
+    }
 }
 
 /// Declares a row: a struct, its table and the way between them.
@@ -105,6 +122,10 @@ macro_rules! rows {
 
             fn put(&self, statement: &mut rusqlite::Statement<'_>) -> rusqlite::Result<()> {
                 statement.execute(rusqlite::params![$(self.$field),+]).map(drop)
+            }
+
+            fn cells(&self) -> impl Iterator<Item = rusqlite::types::ValueRef<'_>> {
+                [$($crate::row::Cell::cell(&self.$field)),+].into_iter()
             }
 
             fn take(row: &rusqlite::Row<'_>) -> rusqlite::Result<Self> {

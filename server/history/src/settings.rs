@@ -4,15 +4,27 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crate::files::Files;
 use crate::masks::Masks;
+
+/// What is kept of instances that have ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mode {
+    /// Only counters.
+    Counts,
+    /// Unusual instances, and as many of the others as a budget allows.
+    Sampled,
+    /// Everything.
+    Full,
+}
 
 /// Settings, shared by all partitions of a broker.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// Where all of it lies.
     pub folder: PathBuf,
-    /// Whether instances that have ended are kept; else only what runs, and counts.
-    pub keeps_ended: bool,
+    /// What is kept of instances that have ended.
+    pub mode: Mode,
     /// Days that it reaches back.
     pub days: u32,
     /// Variables that it must not show.
@@ -24,9 +36,9 @@ pub struct Settings {
 
 impl Settings {
     /// For a history that takes at most `bytes` over all partitions.
-    pub fn new(folder: &Path, keeps_ended: bool, bytes: u64, days: u32, masks: Masks) -> Self {
+    pub fn new(folder: &Path, mode: Mode, bytes: u64, days: u32, masks: Masks) -> Self {
         let partition_count = Arc::new(AtomicU64::new(1));
-        Self { folder: folder.to_owned(), keeps_ended, days, masks, bytes, partition_count }
+        Self { folder: folder.to_owned(), mode, days, masks, bytes, partition_count }
     }
 
     /// So many partitions share the space now.
@@ -34,13 +46,18 @@ impl Settings {
         self.partition_count.store(count.max(1), Ordering::Relaxed);
     }
 
+    /// At least this many partitions share the space. The others may not be open yet.
+    pub(crate) fn note_partition_count(&self, count: u64) {
+        self.partition_count.fetch_max(count, Ordering::Relaxed);
+    }
+
     /// What one partition may take, bytes.
     pub fn share(&self) -> u64 {
         self.bytes / self.partition_count.load(Ordering::Relaxed)
     }
 
-    /// Where the files of a partition lie.
-    pub fn partition_folder(&self, partition: u32) -> PathBuf {
-        self.folder.join(partition.to_string())
+    /// The files of a partition.
+    pub(crate) fn files(&self, partition: u32) -> Files {
+        Files::new(self.folder.join(partition.to_string()))
     }
 }

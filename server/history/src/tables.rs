@@ -1,14 +1,10 @@
-//! The tables: what is known of instances, and of what was deployed.
+//! The tables of instances, of deployed resources and of the audit log.
 //!
-//! All of an instance stands in one file: `open.db` while it runs, the file of the day on which it ended afterwards.
-//! Keys and times are numbers, times epoch ms; 0 and empty text stand for "none". Names of enumerations stand as the
-//! numbers that records have.
+//! Keys and times are integers, times in epoch milliseconds. 0 and empty text mean "none". Enumerations have the numbers
+//! of records. New columns go last, because archived blocks identify columns by their position.
 
 use crate::row::{Row, Text};
 use crate::rows;
-
-/// The version of the files. The store upgrades earlier ones, and creates missing tables when it opens them.
-pub const FORM: i64 = 4;
 
 rows! {
     /// A process instance.
@@ -24,11 +20,11 @@ rows! {
         parent: i64,
         parent_element: i64,
         root: i64,
-        /// Incidents that are open.
+        /// Open incidents, including those of called instances.
         incidents: i64,
-        /// Whether something happened that a person may ask about later.
+        /// Whether sampling keeps it because something unusual happened.
         is_remarkable: i64,
-        /// About how much its rows take.
+        /// The estimated size of its rows.
         bytes: i64,
         /// JSON list.
         tags: Text,
@@ -45,11 +41,13 @@ rows! {
         started: i64,
         ended: i64,
         scope: i64,
-        /// The incident that is open; 0 for none.
+        /// The latest open incident; 0 for none.
         incident: i64,
+        /// Open incidents, including those of called instances.
+        incidents: i64,
     }
     /// A variable of a scope, as it is now or was at the end.
-    Variable "variable" of instance ["instance", "substr(value, 1, 100), name"] {
+    Variable "variable" of instance ["instance", "hash, name"] {
         key: i64,
         instance: i64,
         definition: i64,
@@ -57,7 +55,10 @@ rows! {
         name: Text,
         /// JSON.
         value: Text,
+        /// Release 0.2 stored only the start of long values.
         is_truncated: i64,
+        /// See [`crate::values::hash`].
+        hash: i64,
     }
     /// An incident.
     Incident "incident" of instance ["instance", "state, message_hash"] {
@@ -180,6 +181,13 @@ rows! {
         definition: i64,
         element_id: Text,
     }
+    /// An instance that a batch operation has selected.
+    BatchItem "batch_item" of instance ["instance", "batch"] {
+        key: i64,
+        instance: i64,
+        definition: i64,
+        batch: i64,
+    }
 }
 
 rows! {
@@ -255,6 +263,17 @@ rows! {
     }
 }
 
+impl Element {
+    /// Whether it is the body of a multi-instance activity. Statistics count the items in it instead, unless the body
+    /// itself has an incident.
+    pub fn is_body(&self) -> bool {
+        self.element_type == BODY
+    }
+}
+
+/// The element type of multi-instance bodies.
+pub const BODY: i64 = tidemill_record::BpmnElementType::MultiInstanceBody as i64;
+
 /// States of instances and elements.
 pub mod state {
     pub const ACTIVE: i64 = 0;
@@ -295,13 +314,38 @@ macro_rules! with_instance_rows {
         $do! {
             instances: Instance, elements: Element, variables: Variable, incidents: Incident, jobs: Job,
             user_tasks: UserTask, decisions: DecisionInstance, subscriptions: Subscription,
-            correlations: Correlation, flows: Flow
+            correlations: Correlation, flows: Flow, batch_items: BatchItem
         }
     };
 }
 
-macro_rules! indexes {
+/// A table whose rows belong to instances.
+#[derive(Debug)]
+pub struct Table {
+    /// Its name in SQL.
+    pub name: &'static str,
+    /// Names and SQL types.
+    pub columns: &'static [(&'static str, &'static str)],
+    /// The column with the key of the process instance.
+    pub owner: &'static str,
+}
+
+/// The position of a table in [`TABLES`].
+pub fn table_number(name: &str) -> Option<usize> {
+    TABLES.iter().position(|table| table.name == name)
+}
+
+macro_rules! instance_tables {
     ($($rows:ident: $row:ident),+) => {
+        /// The tables of instances. Archived blocks identify them by their position, so new ones go last.
+        pub const TABLES: &[Table] = &[$(Table { name: $row::TABLE, columns: $row::COLUMNS, owner: $row::OWNER }),+];
+
+        /// Creates the tables of instances, with their indexes.
+        pub fn create_tables(connection: &rusqlite::Connection) -> rusqlite::Result<()> {
+            $($row::create(connection)?;)+
+            Ok(())
+        }
+
         /// The index by which the rows of a table, with which `from` begins, are in the order of a column.
         pub fn index_of(from: &str, column: &str) -> Option<String> {
             let column = column.strip_prefix("t.")?;
@@ -319,4 +363,4 @@ fn index_in<R: Row>(column: &str) -> Option<String> {
     let at = R::INDEXES.iter().position(begins)?;
     Some(format!("{}_by_{at}", R::TABLE))
 }
-with_instance_rows!(indexes);
+with_instance_rows!(instance_tables);

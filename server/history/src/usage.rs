@@ -1,7 +1,8 @@
 //! What the history takes of its space and of its days.
 
 use crate::History;
-use crate::files::Files;
+use crate::archive::DAY_MS;
+use crate::database::file_bytes;
 
 /// Over all partitions of the broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -10,7 +11,7 @@ pub struct Usage {
     pub bytes: u64,
     /// Bytes that it may take.
     pub bytes_max: u64,
-    /// Days of which something is kept, in the partition that reaches back the furthest.
+    /// The days on which stored instances have ended.
     pub days: usize,
     /// Days that it may reach back.
     pub days_max: u32,
@@ -22,15 +23,23 @@ impl History {
     /// # Errors
     /// The disk fails.
     pub fn usage(&self) -> std::io::Result<Usage> {
-        let (mut bytes, mut days) = (0, 0);
+        let mut days = std::collections::BTreeSet::new();
+        for (_, gate) in self.gates() {
+            days.extend(
+                gate.read()
+                    .segments
+                    .iter()
+                    .filter_map(|segment| segment.times())
+                    .map(|(_, last_ms)| last_ms / DAY_MS),
+            );
+        }
+        let (mut bytes, days) = (0, days.len());
         let partitions = self.partitions();
         for partition in &partitions {
-            let files = Files::open(&self.settings.partition_folder(*partition))?;
-            let of_days = files.days()?;
-            days = days.max(of_days.len());
-            let paths = of_days.into_iter().map(|day| files.day(day));
-            let paths = paths.chain([files.definitions(), files.running()]);
-            bytes += paths.map(|path| Files::byte_count(&path)).sum::<u64>();
+            let files = self.settings.files(*partition);
+            let segments = files.segments()?.into_iter().map(|number| files.segment(number));
+            let paths = segments.chain(files.day_files()?).chain([files.definitions(), files.running()]);
+            bytes += paths.map(|path| file_bytes(&path)).sum::<u64>();
         }
         let bytes_max = self.settings.share() * partitions.len().max(1) as u64;
         Ok(Usage { bytes, bytes_max, days, days_max: self.settings.days })

@@ -11,7 +11,7 @@ use tidemill_history::audit::AuditLog;
 use tidemill_identity::audit::{
     ActorType, AuditWriter, Category, EntityType, Entry, Location, OperationType, Outcome,
 };
-use tidemill_search::scatter::{AuditSearch, LocalAuditLog, PeerClient};
+use tidemill_search::scatter::{AuditReplication, AuditSearch, LocalAuditLog, PeerClient};
 use tidemill_search::{Coverage, Part, Request, Response, Scope, Search, SearchError, Searcher};
 
 /// A folder that is gone with its test.
@@ -62,7 +62,10 @@ fn serve(log: &Arc<AuditLog>, request: &Request, tenants: Option<&[String]>) -> 
     let map = PartitionMap::new(Distribution::new(1, 1, 1).unwrap(), 0, 1);
     let peers = PeerClient::new(Arc::new(ClusterView::new(1, String::new(), map)), Clock::system(), None);
     let scope = Scope { tenants: tenants.map(<[String]>::to_vec), ..Scope::default() };
-    AuditSearch::start(log.clone(), Arc::new(peers)).unwrap().search(request, &scope).map(json_of)
+    AuditSearch::start(AuditReplication::start(log.clone(), Arc::new(peers)).unwrap())
+        .unwrap()
+        .search(request, &scope)
+        .map(json_of)
 }
 
 fn search(logs: &[&Arc<AuditLog>], body: &Value, tenants: Option<&[String]>) -> Value {

@@ -14,16 +14,17 @@ use crate::streams::{Folder, Log, START_MS, all_streams, history};
 /// Set for the process that is to be killed: the folder that it writes to.
 const VICTIM: &str = "TIDEMILL_HISTORY_VICTIM";
 
-fn log() -> Log {
+pub fn log() -> Log {
     let mut log = Log::new(1);
     all_streams().iter().step_by(2).for_each(|name| log.append(name));
     log
 }
 
-fn assert_same(one: &Path, other: &Path) {
+pub fn assert_same(one: &Path, other: &Path) {
     let [one, other] = [one, other].map(|folder| history(folder).contents(1).unwrap());
     assert_eq!(one.keys().collect::<Vec<_>>(), other.keys().collect::<Vec<_>>());
-    for (table, rows) in &one {
+    // The marks say how the files came about.
+    for (table, rows) in one.iter().filter(|(table, _)| *table != "open.db/mark") {
         let differing = rows.iter().zip(&other[table]).find(|(one, other)| one != other);
         assert_eq!(rows.len(), other[table].len(), "{table}: {differing:?}");
         assert!(differing.is_none(), "{table}: {differing:?}");
@@ -31,29 +32,29 @@ fn assert_same(one: &Path, other: &Path) {
     assert!(one.values().map(Vec::len).sum::<usize>() > 3_000, "there is something to compare");
 }
 
-/// Searches meet the damage of a file that is written no more.
 #[test]
-fn a_damaged_day_is_found_by_a_search_and_written_again() {
+fn a_corrupt_segment_is_found_by_a_search_and_written_again() {
     let (damaged, whole) = (Folder::new("damaged-day"), Folder::new("sound-day"));
     let log = log();
     log.feed(&mut history(&whole.0).open(1).unwrap());
     let history = history(&damaged.0);
     log.feed(&mut history.open(1).unwrap());
-    let folder = damaged.0.join("1");
-    let names =
-        std::fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
-    let day = names.into_iter().find(|name| name.starts_with("20") && name.ends_with(".db")).unwrap();
-    std::fs::write(folder.join(&day), vec![0x5a; 65_536]).unwrap();
+    let segment = damaged.0.join("1/ended/000000.db");
     let mut store = history.open(1).unwrap();
-    let answer = crate::streams::respond(&history, "POST", "process-instances/search", "");
+    // SQLite's own check does not notice this.
+    Connection::open(&segment)
+        .unwrap()
+        .execute("UPDATE chunk SET data = substr(data, 1, length(data) - 5)", [])
+        .unwrap();
+    let answer = crate::streams::respond(&history, "POST", "variables/search", "");
     assert!(matches!(answer, Err(SearchError::Corrupt(_))), "{answer:?}");
-    assert!(store.flush().unwrap_err().to_string().contains("put aside"));
+    assert!(store.needs_repair() && store.repair(1));
     drop(store);
     let mut store = history.open(1).unwrap();
     assert_eq!(store.acknowledged().index, 0);
     log.feed(&mut store);
     drop(store);
-    assert!(folder.join(format!("{day}.damaged")).exists());
+    assert!(segment.with_extension("db.damaged").exists());
     assert_same(&damaged.0, &whole.0);
 }
 
@@ -138,7 +139,8 @@ fn rows_do_not_depend_on_when_they_are_written() {
     // What runs is counted by its changes; that equals what is there.
     let running = Connection::open(once.0.join("1").join("open.db")).unwrap();
     let differing = "SELECT count(*) FROM (
-        SELECT definition, element_id, count(*) c, sum(incident > 0) s FROM element WHERE state = 0 GROUP BY 1, 2
+        SELECT definition, element_id, count(*) c, sum(incidents > 0) s FROM element
+        WHERE state = 0 AND (element_type <> 19 OR incidents > 0) GROUP BY 1, 2
         UNION ALL SELECT definition, '', count(*), sum(incidents > 0) FROM instance WHERE state = 0 GROUP BY 1
       ) e FULL JOIN now n ON n.definition = e.definition AND n.element_id = e.element_id
       WHERE (n.running, n.stopped) IS NOT (e.c, e.s)";
@@ -166,35 +168,6 @@ fn what_runs_is_not_counted_anew_when_a_day_begins() {
     assert_eq!(running.query_row(sql, [], |row| row.get::<_, i64>(0)), Ok(1));
 }
 
-#[test]
-fn files_of_an_earlier_form_are_brought_up_to_date() {
-    let (earlier, whole) = (Folder::new("earlier"), Folder::new("later"));
-    let log = log();
-    for folder in [&earlier, &whole] {
-        log.feed(&mut history(&folder.0).open(1).unwrap());
-    }
-    for entry in std::fs::read_dir(earlier.0.join("1")).unwrap() {
-        let path = entry.unwrap().path();
-        let name = path.file_name().unwrap().to_str().unwrap();
-        if !name.ends_with(".db") || name == "definitions.db" {
-            continue;
-        }
-        let connection = Connection::open(&path).unwrap();
-        connection.execute_batch("DROP INDEX instance_by_3; DROP INDEX variable_by_1").unwrap();
-        if name == "open.db" {
-            connection
-                .execute_batch("DROP TABLE now; UPDATE mark SET number = 1 WHERE name = 'form'")
-                .unwrap();
-        }
-    }
-    let history = history(&earlier.0);
-    drop(history.open(1).unwrap());
-    assert_same(&earlier.0, &whole.0);
-    let body = br#"{"sort": [{"field": "endDate", "order": "DESC"}]}"#;
-    crate::streams::respond(&history, "POST", "process-instances/search", str::from_utf8(body).unwrap())
-        .unwrap();
-}
-
 /// A history that begins later than its log.
 #[test]
 fn what_the_log_has_lost_is_told() {
@@ -205,14 +178,14 @@ fn what_the_log_has_lost_is_told() {
     let next = log.entries[499].1;
     let gap = Gap { first_position: 1, last_position: next.next_position - 1 };
     store.skip(gap, next).unwrap();
-    assert_eq!(history.known_since(), None, "nothing has come yet");
+    assert_eq!(history.incomplete(), [1]);
     drop(store);
     let mut store = history.open(1).expect("it remembers");
     log.feed(&mut store);
-    let since = history.known_since().expect("it says so");
-    assert!(since.starts_with("2026-12-31T0"), "{since}");
+    let since = history.completeness().since_ms;
+    assert!(since > START_MS, "{since}");
     drop(store);
     let again = crate::streams::history(&folder.0);
     drop(again.open(1).unwrap());
-    assert_eq!(again.known_since(), Some(since));
+    assert_eq!(again.completeness().since_ms, since);
 }

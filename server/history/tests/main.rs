@@ -7,5 +7,7 @@ mod streams;
 mod crashes;
 mod filters;
 mod parts;
+mod replication;
+mod retention;
 mod scale;
 mod searches;

@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use serde_json::json;
 use tidemill_core::time::{Clock, Timestamp};
-use tidemill_history::{History, Masks, Settings};
+use tidemill_history::{History, Masks, Mode, Settings};
 use tidemill_sinks::{Batch, OpenSink};
 
 use crate::crowd::{Crowd, Size};
@@ -123,7 +123,7 @@ fn ask(history: &History, path: &str, body: &str) -> (u64, String) {
 fn filled(folder: &Folder, size: Size, start_ms: i64, clock: Clock) -> History {
     let path = std::env::var_os(FOLDER).map_or_else(|| folder.0.clone(), Into::into);
     let is_there = path.join("1").exists();
-    let history = History::new(Settings::new(&path, true, 10 << 30, 30, Masks::default()), clock);
+    let history = History::new(Settings::new(&path, Mode::Full, 10 << 30, 30, Masks::default()), clock);
     if !is_there {
         let start = Instant::now();
         Crowd::fill(&history, size, start_ms);
@@ -194,8 +194,10 @@ fn an_instance_costs_little() {
     Crowd::write(size, START_MS, &mut |batch| batches.push(batch));
     for _ in 0..3 {
         let folder = Folder::new("cost");
-        let history =
-            History::new(Settings::new(&folder.0, true, 10 << 30, 30, Masks::default()), Clock::system());
+        let history = History::new(
+            Settings::new(&folder.0, Mode::Full, 10 << 30, 30, Masks::default()),
+            Clock::system(),
+        );
         let mut store = history.open(1).expect("an empty folder");
         let (start, mut taken, mut flushed_ms) = (processor_us(), 0.0, START_MS);
         for batch in &batches {

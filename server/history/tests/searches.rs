@@ -83,7 +83,7 @@ fn everything_of_an_instance_is_found() {
     let starts = ask("message-subscriptions", json!({"filter": {"messageSubscriptionType": "START_EVENT"}}));
     assert_eq!(all(&starts, "elementId"), ["start"]);
     let correlated = ask("correlated-message-subscriptions", json!({}));
-    assert_eq!(all(&correlated, "correlationKey"), ["o-1"]);
+    assert_eq!(all(&correlated, "correlationKey"), [json!("o-1"), json!(null), json!("k")]);
 }
 
 #[test]

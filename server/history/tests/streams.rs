@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde_json::Value as Json;
 use tidemill_core::time::Clock;
-use tidemill_history::{History, Masks, Settings};
+use tidemill_history::{History, Masks, Mode, Settings};
 use tidemill_record::{
     FLAG_PROCESSED, Intent, RecordHeader, RecordType, RejectionType, ValueType, compose_key, json_reader,
     put_record,
@@ -129,7 +129,7 @@ impl Log {
 }
 
 pub fn settings(folder: &Path) -> Settings {
-    Settings::new(folder, true, 1 << 30, 30, Masks::default())
+    Settings::new(folder, Mode::Full, 1 << 30, 30, Masks::default())
 }
 
 pub fn history(folder: &Path) -> History {

@@ -221,7 +221,7 @@ impl Routes {
             let is_key = entity.key.name == id;
             self.lookup(&format!("GET {name}/{{{id}}}"), &format!("Get one of the {plural}"), move |it| {
                 Ok(Lookup::Item(
-                    entity,
+                    entity.detailed.unwrap_or(entity),
                     if is_key { Value::Integer(it.key()?) } else { Value::Text(it.parameter.1.to_owned()) },
                 ))
             });
@@ -243,7 +243,10 @@ impl Input<'_> {
     }
 
     fn query(&self, entity: &'static Entity) -> Parsed<Query> {
-        Query::parse(entity, self.body)
+        let mut pairs = form_urlencoded::parse(self.query_string.as_bytes());
+        let wants_whole = entity.name == VARIABLES.name
+            && pairs.any(|(name, value)| name == "truncateValues" && value == "false");
+        Query::parse(entity.detailed.filter(|_| wants_whole).unwrap_or(entity), self.body)
     }
 }
 

@@ -25,11 +25,11 @@ mod value;
 
 pub use endpoint::{ENDPOINTS, Endpoint, Store};
 pub use error::SearchError;
-pub use page::{Coverage, Page, PageInfo};
+pub use page::{Completeness, Coverage, Page, PageInfo};
 pub use parse::parse_key;
 pub use part::{Aggregates, Found, Item, Part, add_to, rows_of};
 pub use query::{Condition, Operator, Order, PageRequest, Query, Start, Test};
 pub use request::{Lookup, RecordsQuery, Request, Response, Scope, Search, Searcher, Visibility};
 pub use schema::{Entity, Field, Kind};
 pub use statistics::{HOUR_MS, JobStatistic, Statistic, TimeSpan};
-pub use value::{Value, rfc3339};
+pub use value::{Value, parse_date, rfc3339};

@@ -15,7 +15,9 @@ pub const SEARCH_COUNT_MAX: u64 = 10_000;
 /// The largest offset of a page.
 pub const SEARCH_OFFSET_MAX: usize = 10_000;
 /// Bytes after which a page ends early. The next one continues from its cursor.
-pub const SEARCH_RESPONSE_BYTES_MAX: usize = 4 << 20;
+pub const SEARCH_PAGE_BYTES_MAX: usize = 16 << 20;
+/// Bytes after which the part of a peer ends. The rest of a page takes further requests.
+pub const SEARCH_PART_BYTES_MAX: usize = 8 << 20;
 /// Conditions of one filter.
 pub const SEARCH_CONDITIONS_MAX: usize = 1_000;
 /// Keys in the lists of one filter. They do not count as conditions.

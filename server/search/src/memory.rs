@@ -40,6 +40,7 @@ fn passes(kind: Kind, value: &Value, test: &Test) -> bool {
         Test::Compare(Operator::Gt, operand) => value > operand,
         Test::Compare(Operator::Ge, operand) => value >= operand,
         Test::In(is_in, values) => values.contains(value) == *is_in,
+        Test::Like(_) if matches!(kind, Kind::Text(true)) && is_null() => false,
         Test::Like(pattern) => matches!(value, Value::Text(text) if matches(pattern, text)),
         Test::Exists(exists) => is_null() != *exists,
     }
@@ -59,6 +60,17 @@ fn value_of(field: &Field, item: &Json) -> Value {
     Value::Integer(number.unwrap_or(0))
 }
 
+fn sort_value(field: &Field, item: &Json) -> Value {
+    let value = value_of(field, item);
+    let rank =
+        |ranks: Vec<(i64, i64)>| ranks.into_iter().find(|(number, _)| value == Value::Integer(*number));
+    field
+        .kind
+        .ranks()
+        .map(rank)
+        .map_or(value.clone(), |found| Value::Integer(found.map_or(0, |(_, rank)| rank)))
+}
+
 /// Collects the items of one page from matches that arrive in any order. It retains at most twice the page's offset and
 /// limit.
 pub struct Collector<'a> {
@@ -76,7 +88,7 @@ impl<'a> Collector<'a> {
     pub fn push(&mut self, key: Value, item: &Json) {
         let query = self.query;
         let sort_key: Vec<Value> =
-            query.sort.iter().map(|(field, _)| value_of(field, item)).chain([key]).collect();
+            query.sort.iter().map(|(field, _)| sort_value(field, item)).chain([key]).collect();
         if let Start::After(cursor) | Start::Before(cursor) = &query.page.start
             && query.compare(&sort_key, cursor).is_le()
         {

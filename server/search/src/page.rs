@@ -1,13 +1,14 @@
 //! A page of results, merged from the parts of all brokers.
 
-use serde::{Serialize, Serializer};
+use serde::ser::SerializeMap;
+use serde::{Deserialize, Serialize, Serializer};
 use serde_json::value::RawValue;
 use tidemill_cluster::BrokerId;
 use tidemill_core::ids::PartitionId;
 
-use crate::limits::{SEARCH_COUNT_MAX, SEARCH_RESPONSE_BYTES_MAX};
+use crate::limits::{SEARCH_COUNT_MAX, SEARCH_PAGE_BYTES_MAX};
 use crate::part::first_beyond;
-use crate::value::encode_cursor;
+use crate::value::{encode_cursor, rfc3339};
 use crate::{Found, Item, Query, SearchError, Start};
 
 /// The response to a list search.
@@ -31,6 +32,9 @@ pub struct PageInfo {
     pub start_cursor: Option<String>,
     /// The cursor of the last item.
     pub end_cursor: Option<String>,
+    /// Whether the page ends early because of its size. The next one continues from its cursor.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_truncated: bool,
     /// The sources that are not fully included.
     #[serde(flatten)]
     pub coverage: Coverage,
@@ -46,9 +50,54 @@ pub struct Coverage {
     /// The history of these partitions lags or has a gap.
     #[serde(skip_serializing_if = "Vec::is_empty", serialize_with = "numbers")]
     pub incomplete_partitions: Vec<PartitionId>,
+    /// What the history may lack; `None` for other stores.
+    #[serde(flatten, serialize_with = "completeness")]
+    pub history: Option<Completeness>,
     /// These brokers did not send their audit entries.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing_brokers: Vec<BrokerId>,
+}
+
+impl Coverage {
+    /// Adds what a later request for the same page has lacked.
+    pub(crate) fn include(&mut self, other: Self) {
+        for (own, other) in [
+            (&mut self.missing_partitions, other.missing_partitions),
+            (&mut self.incomplete_partitions, other.incomplete_partitions),
+        ] {
+            own.extend(other);
+            own.sort_unstable();
+            own.dedup();
+        }
+        self.history = self.history.zip(other.history).map(|(own, other)| own.and(other));
+    }
+}
+
+/// What a history may lack. It is sent between brokers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Completeness {
+    /// Instances that started at this time or later are complete; 0 if all are.
+    pub since_ms: i64,
+    /// Whether ended instances may be left out by design.
+    pub is_sampled: bool,
+}
+
+impl Completeness {
+    /// The completeness of two histories together.
+    pub fn and(self, other: Self) -> Self {
+        Self { since_ms: self.since_ms.max(other.since_ms), is_sampled: self.is_sampled || other.is_sampled }
+    }
+}
+
+fn completeness<S: Serializer>(history: &Option<Completeness>, serializer: S) -> Result<S::Ok, S::Error> {
+    let mut map = serializer.serialize_map(None)?;
+    if let Some(Completeness { since_ms, is_sampled }) = *history {
+        map.serialize_entry("completeSince", &(since_ms > 0).then(|| rfc3339(since_ms)))?;
+        if is_sampled {
+            map.serialize_entry("isSampled", &true)?;
+        }
+    }
+    map.end()
 }
 
 fn numbers<S: Serializer>(partitions: &[PartitionId], serializer: S) -> Result<S::Ok, S::Error> {
@@ -56,32 +105,31 @@ fn numbers<S: Serializer>(partitions: &[PartitionId], serializer: S) -> Result<S
 }
 
 impl Page {
-    /// Merges parts into the requested page. A page that grows too large ends early, at the side from which its reader
-    /// continues.
+    /// Merges parts into the requested page.
     ///
     /// # Errors
-    /// An item is not valid JSON.
+    /// As for [`Self::of`].
     pub fn merge(query: &Query, parts: Vec<Found>) -> Result<Self, SearchError> {
-        let in_order = |one: &Item, other: &Item| query.compare(&one.sort_key, &other.sort_key);
-        let totals = parts.iter().map(|part| part.total);
-        // All partitions have the same definitions.
-        let total = if query.entity.is_deployed { totals.max().unwrap_or(0) } else { totals.sum() };
-        let has_more = total > SEARCH_COUNT_MAX || parts.iter().any(|part| part.has_more);
-        // Items may be missing after the last one of a truncated part.
-        let ends =
-            parts.iter().filter(|part| part.is_truncated).filter_map(|part| part.items.last().cloned());
-        let end = ends.min_by(in_order);
-        let mut items: Vec<Item> = parts.into_iter().flat_map(|part| part.items).collect();
-        items.sort_by(in_order);
-        if query.entity.is_deployed {
-            items.dedup_by(|one, other| one.sort_key == other.sort_key);
-        }
-        if let Some(end) = end {
-            items.truncate(items.partition_point(|item| in_order(item, &end).is_le()));
-        }
-        items.drain(..query.page.offset().min(items.len()));
+        Self::of(query, Found::merge(query, parts), query.page.offset())
+    }
+
+    /// The page that starts after `offset` of the found items. If it grows too large it ends early, at the side from which
+    /// its reader continues.
+    ///
+    /// # Errors
+    /// An item is not valid JSON, or a page that is addressed by its offset would end early. Its reader would skip items.
+    pub fn of(query: &Query, found: Found, offset: usize) -> Result<Self, SearchError> {
+        let Found { mut items, total, has_more, is_truncated } = found;
+        items.drain(..offset.min(items.len()));
         items.truncate(query.page.limit);
-        items.truncate(first_beyond(&items, SEARCH_RESPONSE_BYTES_MAX).map_or(items.len(), |last| last + 1));
+        let count = items.len();
+        items.truncate(first_beyond(&items, SEARCH_PAGE_BYTES_MAX).map_or(count, |last| last + 1));
+        let is_truncated = items.len() < count || (is_truncated && count < query.page.limit);
+        if is_truncated && query.page.offset() > 0 {
+            return Err(SearchError::Invalid(format!(
+                "The page would have more than {SEARCH_PAGE_BYTES_MAX} bytes; lower page.limit, or use page.after"
+            )));
+        }
         if matches!(query.page.start, Start::Before(_)) {
             items.reverse();
         }
@@ -91,10 +139,35 @@ impl Page {
             has_more_total_items: has_more,
             start_cursor: items.first().map(cursor),
             end_cursor: items.last().map(cursor),
+            is_truncated,
             coverage: Coverage::default(),
         };
         let items =
             items.into_iter().map(|item| RawValue::from_string(item.json).map_err(SearchError::storage));
         Ok(Self { items: items.collect::<Result<_, _>>()?, page })
+    }
+}
+
+impl Found {
+    /// The first items of all parts, as far as none of them can lack one.
+    pub(crate) fn merge(query: &Query, parts: Vec<Self>) -> Self {
+        let in_order = |one: &Item, other: &Item| query.compare(&one.sort_key, &other.sort_key);
+        let totals = parts.iter().map(|part| part.total);
+        // All partitions have the same definitions.
+        let total = if query.entity.is_deployed { totals.max().unwrap_or(0) } else { totals.sum() };
+        let has_more = total > SEARCH_COUNT_MAX || parts.iter().any(|part| part.has_more);
+        let ends =
+            parts.iter().filter(|part| part.is_truncated).filter_map(|part| part.items.last().cloned());
+        let end = ends.min_by(in_order);
+        let mut items: Vec<Item> = parts.into_iter().flat_map(|part| part.items).collect();
+        items.sort_by(in_order);
+        if query.entity.is_deployed {
+            items.dedup_by(|one, other| one.sort_key == other.sort_key);
+        }
+        if let Some(end) = &end {
+            items.truncate(items.partition_point(|item| in_order(item, end).is_le()));
+        }
+        items.truncate(query.page.offset() + query.page.limit);
+        Self { items, total, has_more, is_truncated: end.is_some() }
     }
 }

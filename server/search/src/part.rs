@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::Value;
-use crate::limits::SEARCH_RESPONSE_BYTES_MAX;
+use crate::limits::SEARCH_PART_BYTES_MAX;
 
 /// One broker's share of a response.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -21,7 +21,7 @@ impl Part {
     /// Drops the last items so that the part fits into a frame. Escaping them as JSON text adds up to a half.
     pub(crate) fn truncate_for_peer(&mut self) {
         let Self::Found(found) = self else { return };
-        if let Some(end) = first_beyond(&found.items, 2 * SEARCH_RESPONSE_BYTES_MAX).filter(|end| *end > 0) {
+        if let Some(end) = first_beyond(&found.items, SEARCH_PART_BYTES_MAX).filter(|end| *end > 0) {
             found.items.truncate(end);
             found.is_truncated = true;
         }

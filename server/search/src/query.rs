@@ -168,6 +168,11 @@ impl Condition {
             .map(|(_, values)| &values[0])
     }
 
+    /// The only values that the filter allows for a field, if it lists them.
+    pub fn required_values(&self, name: &str) -> Option<&[Value]> {
+        self.required().find(|(field, _)| field.name == name).map(|(_, values)| values)
+    }
+
     /// The keys that the filter requires. Each of them identifies a partition, and thus a topic.
     pub fn required_keys(&self) -> impl Iterator<Item = i64> {
         let values = self

@@ -34,6 +34,19 @@ pub struct Request {
 }
 
 impl Request {
+    /// The same list search for up to `limit` items that follow a sort key in scan order.
+    pub(crate) fn continued(
+        &self,
+        is_backwards: bool,
+        sort_key: &[Value],
+        limit: usize,
+    ) -> Result<Self, SearchError> {
+        let (mut body, side) =
+            (crate::parse::read(&self.body)?, if is_backwards { "before" } else { "after" });
+        body["page"] = serde_json::json!({side: crate::value::encode_cursor(sort_key), "limit": limit.min(SEARCH_PAGE_MAX)});
+        Self::parse(self.method, &self.path, &self.query_string, body.to_string().as_bytes())
+    }
+
     /// The keys in the path and in the filter. Each of them identifies a topic.
     pub fn required_keys(&self) -> Vec<i64> {
         let filter = if let Search::All(query, _) = &self.search { Some(&query.filter) } else { None };
@@ -206,9 +219,7 @@ impl Response {
             None => Page::merge(query, found)?,
             Some(serde_json::Value::Array(items)) => crate::memory::page(query, (0..).zip(items)),
             Some(mut object) => {
-                if coverage != Coverage::default() {
-                    object["page"] = serde_json::json!(coverage);
-                }
+                object["page"] = serde_json::json!(coverage);
                 return Ok(Self::json(&object));
             }
         };

@@ -1,5 +1,7 @@
 //! Describes searchable entities: their fields, the types of these, and where a store finds them.
 
+use std::borrow::Cow;
+
 use tidemill_identity::Permission;
 
 /// A kind of item that can be searched.
@@ -13,6 +15,8 @@ pub struct Entity {
     pub permission: Permission,
     /// The field by which one item is fetched; `None` if there is no such route.
     pub id: Option<&'static str>,
+    /// The same entity with whole values and further fields, for a single item; `None` if it has the same fields.
+    pub detailed: Option<&'static Entity>,
     /// All fields, in the order in which items have them.
     pub fields: &'static [Field],
     /// The SQL `FROM` clause, in which the entity's own table is `t`.
@@ -38,6 +42,7 @@ impl Entity {
             tag: "",
             permission,
             id: None,
+            detailed: None,
             fields,
             from: "",
             key: &ROW,
@@ -76,6 +81,14 @@ pub enum Kind {
 }
 
 impl Kind {
+    /// Enumerations are sorted by name. Returns the rank of each number, from 1, unless the numbers have that order already.
+    pub fn ranks(self) -> Option<Vec<(i64, i64)>> {
+        let Self::Choice(names) = self else { return None };
+        let mut names = names.to_vec();
+        names.sort_unstable_by_key(|(_, name)| *name);
+        (!names.is_sorted()).then(|| names.into_iter().map(|(number, _)| number).zip(1..).collect())
+    }
+
     /// The value that stands for null, if the type has one.
     pub fn null(self) -> Option<crate::Value> {
         match self {
@@ -89,8 +102,19 @@ impl Kind {
     }
 }
 
+/// How a filter compares a text for equality.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Comparison {
+    /// By its bytes.
+    Plain,
+    /// By the JSON value that it spells.
+    Json,
+    /// It contains the operand, in upper or lower case.
+    Phrase,
+}
+
 /// A field of an entity.
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 pub struct Field {
     /// The name that clients use.
     pub name: &'static str,
@@ -102,6 +126,8 @@ pub struct Field {
     pub filter_source: &'static str,
     /// SQL with `{}` in the position of a condition; empty if the condition stands alone.
     pub within: &'static str,
+    /// How conditions compare it.
+    pub comparison: Comparison,
     /// Whether items contain it.
     pub is_returned: bool,
     /// Whether a filter may name it.
@@ -121,6 +147,7 @@ const fn field(name: &'static str, source: &'static str, kind: Kind) -> Field {
         source,
         filter_source: source,
         within: "",
+        comparison: Comparison::Plain,
         is_returned: true,
         is_filterable: true,
         is_sortable: true,
@@ -151,7 +178,7 @@ pub const fn date(name: &'static str, source: &'static str) -> Field {
 
 /// A boolean.
 pub const fn flag(name: &'static str, source: &'static str) -> Field {
-    field(name, source, Kind::Flag).unsortable()
+    field(name, source, Kind::Flag)
 }
 
 /// An enumeration.
@@ -178,10 +205,37 @@ pub const fn constant(name: &'static str, json: &'static str) -> Field {
     field(name, "", Kind::Constant(json)).unfilterable().unsortable()
 }
 
+/// Joins two lists of fields, which have `COUNT` in all.
+pub const fn concat<const COUNT: usize>(first: &[Field], second: &[Field]) -> [Field; COUNT] {
+    let mut all = [first[0]; COUNT];
+    let (start, end) = all.split_at_mut(first.len());
+    start.copy_from_slice(first);
+    end.copy_from_slice(second);
+    all
+}
+
 /// The value of the variable `v`, in a condition on variables.
-pub const VARIABLE_VALUE: Field = text("value", "v.value");
+pub const VARIABLE_VALUE: Field = text("value", "v.value").compared(Comparison::Json);
 
 impl Field {
+    /// The SQL expression by which items are sorted.
+    pub fn sort_source(&self) -> Cow<'static, str> {
+        let Some(ranks) = self.kind.ranks() else { return self.source.into() };
+        let cases: String =
+            ranks.iter().map(|(number, rank)| format!(" WHEN {number} THEN {rank}")).collect();
+        format!("CASE {}{cases} ELSE 0 END", self.source).into()
+    }
+
+    /// Sets the comparison.
+    pub const fn compared(self, comparison: Comparison) -> Self {
+        Self { comparison, ..self }
+    }
+
+    /// Only for filters and sorting.
+    pub const fn unreturned(self) -> Self {
+        Self { is_returned: false, ..self }
+    }
+
     /// Text that is never null.
     pub const fn required(self) -> Self {
         Self { kind: Kind::Text(false), ..self }

@@ -2,7 +2,9 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use jiff::Timestamp;
+use jiff::SignedDuration;
+use jiff::civil::{DateTime, date};
+use jiff::fmt::temporal::Pieces;
 use serde::{Deserialize, Serialize};
 
 /// The value of a field. Keys, dates, flags and enumerations are integers.
@@ -13,6 +15,18 @@ pub enum Value {
     Integer(i64),
     /// Text, which is ordered by its bytes.
     Text(String),
+}
+
+impl Value {
+    /// The integer, if it is one.
+    pub fn as_integer(&self) -> Option<i64> {
+        if let Self::Integer(number) = self { Some(*number) } else { None }
+    }
+
+    /// The text, if it is one.
+    pub fn as_text(&self) -> Option<&str> {
+        if let Self::Text(text) = self { Some(text) } else { None }
+    }
 }
 
 /// The cursor of an item with this sort key.
@@ -27,14 +41,19 @@ pub(crate) fn decode_cursor(cursor: &str, count: usize) -> Option<Vec<Value>> {
         .filter(|values| values.len() == count)
 }
 
+/// Dates are computed from here, because `jiff::Timestamp` ends before 9999-12-31, which many systems use for "never".
+const EPOCH: DateTime = date(1970, 1, 1).at(0, 0, 0, 0);
+
 /// Formats epoch milliseconds in UTC.
 pub fn rfc3339(time_ms: i64) -> String {
-    format!("{:.3}", Timestamp::from_millisecond(time_ms).unwrap_or(Timestamp::UNIX_EPOCH))
+    format!("{:.3}Z", EPOCH.saturating_add(SignedDuration::from_millis(time_ms)))
 }
 
 /// Parses a date with an offset into epoch milliseconds.
-pub(crate) fn parse_date(text: &str) -> Option<i64> {
-    text.parse::<Timestamp>().ok().map(Timestamp::as_millisecond)
+pub fn parse_date(text: &str) -> Option<i64> {
+    let pieces = Pieces::parse(text).ok()?;
+    let local = pieces.date().to_datetime(pieces.time()?).duration_since(EPOCH);
+    i64::try_from(local.as_millis() - i128::from(pieces.to_numeric_offset()?.seconds()) * 1000).ok()
 }
 
 #[cfg(test)]
@@ -53,6 +72,11 @@ mod tests {
     fn dates_have_milliseconds_and_need_an_offset() {
         assert_eq!(rfc3339(1_798_761_599_000), "2026-12-31T23:59:59.000Z");
         assert_eq!(parse_date("2027-01-01T00:59:59.5+01:00"), Some(1_798_761_599_500));
-        assert_eq!(parse_date("2026-12-31"), None);
+        assert_eq!(["2026-12-31", "2026-12-31T00:00:00"].map(parse_date), [None, None]);
+        assert_eq!(
+            parse_date("9999-12-31T23:59:59Z").map(rfc3339).as_deref(),
+            Some("9999-12-31T23:59:59.000Z")
+        );
+        assert_eq!(rfc3339(i64::MAX), "9999-12-31T23:59:59.999Z");
     }
 }

@@ -19,6 +19,8 @@ pub struct State {
     pub is_stopped: bool,
     /// Paused until then, monotonic ns.
     pub paused_until_ns: Option<u64>,
+    /// An operator has chosen to lose records rather than to apply backpressure.
+    pub skips: bool,
     /// Entries up to this one are wanted now, by those who ask the sink.
     pub wanted_index: u64,
     /// What the sink has acknowledged.
@@ -40,6 +42,7 @@ impl Control {
         let state = State {
             is_stopped: false,
             paused_until_ns: None,
+            skips: false,
             wanted_index: 0,
             acknowledged: Place::START,
             delivered_ms: 0,

@@ -10,7 +10,7 @@ use tidemill_journal::{JournalHandle, LogHold};
 
 use crate::control::{Control, State};
 use crate::feed::{self, Batch, Next};
-use crate::limits::{SINK_REASON_LENGTH_MAX, SINK_REPAIR_WAIT, SINK_RETRY_PAUSE_MAX};
+use crate::limits::{SINK_LAG_RECORDS_MAX, SINK_REASON_LENGTH_MAX, SINK_REPAIR_WAIT, SINK_RETRY_PAUSE_MAX};
 use crate::{Failure, Gap, OnLag, Place, Setup, Sink};
 
 /// Time between two looks for new records while some come. The journal keeps them in memory meanwhile.
@@ -68,6 +68,10 @@ struct Feeding {
     damaged_since_ns: Option<u64>,
     /// When a state was looked for, monotonic ns, and the entry that it is of.
     state_wanted: Option<(u64, Option<u64>)>,
+    /// The lag in records at which backpressure starts.
+    lag_max: i64,
+    /// Whether the sink was copied from a replica, whose log may be longer than the local one.
+    may_be_ahead: bool,
 }
 
 impl Follower {
@@ -115,6 +119,8 @@ impl Follower {
             Ok(Err(failure)) => failure.0,
             Err(_) => "it panicked; the log has the reason".to_owned(),
         };
+        // From now on only the limit of the retained log applies, which leaves an operator time.
+        self.hold.admit_up_to(i64::MAX);
         let (sink, partition) = (self.setup.name, self.partition);
         tracing::warn!(sink, partition, "a sink does not go on: {failure}; trying again");
         let reason = failure.chars().take(SINK_REASON_LENGTH_MAX).collect();
@@ -152,8 +158,41 @@ impl Follower {
         if is_stopped {
             return Ok(None);
         }
-        let rest = if is_paused { Rest::of(IDLE_LOOK_AGAIN) } else { self.step(&mut feeding)? };
+        if !is_paused && feeding.sink.needs_repair() {
+            feeding = self.repair(feeding)?;
+        }
+        if is_paused {
+            self.hold.admit_up_to(i64::MAX);
+            feeding.lag_max = i64::MAX;
+            return Ok(Some((feeding, Rest::of(IDLE_LOOK_AGAIN))));
+        }
+        self.limit_lag(&mut feeding);
+        let rest = self.step(&mut feeding)?;
         Ok(Some((feeding, rest)))
+    }
+
+    fn repair(&self, mut feeding: Feeding) -> Result<Feeding, Failure> {
+        self.flush(&mut feeding)?;
+        self.hold.move_to(self.journal.first_index());
+        self.hold.admit_up_to(i64::MAX);
+        if !feeding.sink.repair(self.journal.first_index()) {
+            self.acknowledge(&feeding);
+            return Ok(feeding);
+        }
+        drop(feeding);
+        self.open().map(|feeding| Feeding { may_be_ahead: true, ..feeding })
+    }
+
+    /// Applies backpressure before the lag of a working sink grows. A lag that is already large may only shrink.
+    fn limit_lag(&self, feeding: &mut Feeding) {
+        let is_strict = self.setup.on_lag == OnLag::Refuse && !self.control.lock().skips;
+        let lag = (self.journal.written_position() - feeding.place.next_position).max(0);
+        feeding.lag_max = feeding.lag_max.min(lag + SINK_LAG_RECORDS_MAX / 2).max(SINK_LAG_RECORDS_MAX);
+        self.hold.admit_up_to(if is_strict {
+            feeding.place.next_position + feeding.lag_max
+        } else {
+            i64::MAX
+        });
     }
 
     fn open(&self) -> Result<Feeding, Failure> {
@@ -168,6 +207,8 @@ impl Follower {
             looks_without_record: 0,
             damaged_since_ns: None,
             state_wanted: None,
+            lag_max: i64::MAX,
+            may_be_ahead: false,
         };
         self.acknowledge(&feeding);
         Ok(feeding)
@@ -184,6 +225,9 @@ impl Follower {
             Next::Records => self.deliver(feeding)?,
             Next::Gap(gap, next) => self.skip(feeding, gap, next)?,
             Next::Damage { reason, next_index } => return self.pass_damage(feeding, reason, next_index),
+            Next::OtherLog if feeding.may_be_ahead && self.journal.durable_index() < feeding.place.index => {
+                return self.rest(feeding);
+            }
             Next::OtherLog => {
                 let (sink, partition) = (self.setup.name, self.partition);
                 tracing::warn!(
@@ -264,7 +308,10 @@ impl Follower {
 
     fn acknowledge(&self, feeding: &Feeding) {
         let place = feeding.sink.acknowledged();
-        self.hold.move_to(place.index + 1);
+        let is_recovering = feeding.sink.is_recovering();
+        // The copy of another replica may be at an earlier place.
+        self.hold.move_to(if is_recovering { self.journal.first_index() } else { place.index + 1 });
+        self.hold.set_recovering(is_recovering);
         self.control.update(|state| {
             state.acknowledged = place;
             state.failure.clear();
@@ -274,6 +321,7 @@ impl Follower {
     /// Lets the log grow, or somebody ask for more.
     fn rest(&self, feeding: &mut Feeding) -> Result<Rest, Failure> {
         self.control.lock().at_end_ns = self.clock.monotonic_ns();
+        self.hold.set_recovering(feeding.sink.is_recovering());
         self.flush_when_due(feeding)?;
         feeding.looks_without_record = feeding.looks_without_record.saturating_add(1);
         let is_idle = feeding.looks_without_record > IDLE_LOOK_COUNT;

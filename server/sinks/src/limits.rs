@@ -6,6 +6,8 @@ use std::time::Duration;
 pub const SINK_BATCH_BYTES: usize = 1 << 20;
 /// Log that may wait for a sink unless its settings say otherwise: a tenth of the disk, and at most so much.
 pub const SINK_LOG_BYTES_MAX: u64 = 8 << 30;
+/// A working sink that must see every record applies backpressure when it lags by this many.
+pub const SINK_LAG_RECORDS_MAX: i64 = 400_000;
 /// The longest pause between two attempts of a sink that fails.
 pub const SINK_RETRY_PAUSE_MAX: Duration = Duration::from_secs(10);
 /// The longest time that a sink may be paused: a forgotten one costs records.

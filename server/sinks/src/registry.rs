@@ -13,7 +13,7 @@ use crate::control::Control;
 use crate::follower::Follower;
 use crate::limits::{SINK_END_WAIT, SINK_PAUSE_MAX};
 use crate::status::SinkMetrics;
-use crate::{Setup, SinkStatus};
+use crate::{OnLag, Setup, SinkStatus};
 
 /// Time between two looks at the lag of all sinks.
 const WATCH_EVERY: Duration = Duration::from_secs(1);
@@ -49,6 +49,7 @@ struct Running {
 struct Following {
     sink: &'static str,
     partition: u32,
+    on_lag: OnLag,
     journal: JournalHandle,
     hold: Arc<LogHold>,
     control: Arc<Control>,
@@ -95,8 +96,15 @@ impl Sinks {
         running.journals.retain(|(other, _)| *other != partition);
         let gone: Vec<_> =
             running.followers.extract_if(.., |following| following.partition == partition).collect();
+        let setups = running.setups.clone();
         drop(running);
         self.0.end(gone);
+        setups.iter().for_each(|setup| setup.sink.close(partition));
+    }
+
+    /// Whether the log of a partition is followed.
+    pub fn follows(&self, partition: u32) -> bool {
+        self.0.lock().journals.iter().any(|(other, _)| *other == partition)
     }
 
     /// How each sink is on each partition.
@@ -116,13 +124,22 @@ impl Sinks {
         })
     }
 
-    /// Lets a paused sink go on.
+    /// Ends the backpressure of a sink until it is resumed or the broker restarts. It loses the log beyond its limit.
+    ///
+    /// # Errors
+    /// There is no such sink.
+    pub fn skip(&self, name: &str) -> Result<(), UnknownSink> {
+        self.0.each(name, |following| following.set_skipping(true))
+    }
+
+    /// Ends a pause, and the effect of [`Self::skip`].
     ///
     /// # Errors
     /// There is no such sink.
     pub fn resume(&self, name: &str) -> Result<(), UnknownSink> {
         self.0.each(name, |following| {
             following.control.update(|state| state.paused_until_ns = None);
+            following.set_skipping(false);
         })
     }
 
@@ -187,13 +204,13 @@ impl Inner {
     }
 
     fn follow(&self, setup: Setup, partition: u32, journal: JournalHandle) -> std::io::Result<Following> {
-        let sink = setup.name;
+        let (sink, on_lag) = (setup.name, setup.on_lag);
         let follower = Follower::new(setup, partition, journal.clone(), self.clock.clone());
         let (hold, control) = (Arc::clone(&follower.hold), Arc::clone(&follower.control));
         let thread = std::thread::Builder::new().name(format!("{sink}-{partition}"));
         let thread = thread.spawn(move || follower.run())?;
         let metrics = SinkMetrics::register(&self.metrics, sink, partition);
-        Ok(Following { sink, partition, journal, hold, control, metrics, thread })
+        Ok(Following { sink, partition, on_lag, journal, hold, control, metrics, thread })
     }
 
     fn each(&self, name: &str, change: impl Fn(&Following)) -> Result<(), UnknownSink> {
@@ -233,6 +250,11 @@ impl Inner {
 }
 
 impl Following {
+    fn set_skipping(&self, skips: bool) {
+        self.control.update(|state| state.skips = skips);
+        self.hold.set_strict(!skips && self.on_lag == OnLag::Refuse);
+    }
+
     fn status(&self, clock: &Clock) -> SinkStatus {
         let held_log_bytes = self.hold.check();
         let now = clock.now();
@@ -253,6 +275,7 @@ impl Following {
             lag_records: u64::try_from(lag).unwrap_or(0),
             lag_seconds: if is_behind { lag_seconds } else { 0.0 },
             held_log_bytes,
+            applies_backpressure: self.hold.applies_backpressure(),
             skipped_records: state.skipped_records,
         }
     }

@@ -50,6 +50,22 @@ pub trait Sink: Send {
     /// The target does not take it now.
     fn restart(&mut self) -> Result<(), Failure>;
 
+    /// Whether [`Sink::repair`] should be called now.
+    fn needs_repair(&self) -> bool {
+        false
+    }
+
+    /// Whether it expects a repair to restore the records that it has missed. The replica is not healthy meanwhile.
+    fn is_recovering(&self) -> bool {
+        false
+    }
+
+    /// Restores what it has lost or missed. The log is kept from `first_index` on meanwhile. Returns whether the sink must be
+    /// opened again; it may then continue at another place.
+    fn repair(&mut self, _first_index: u64) -> bool {
+        false
+    }
+
     /// Whether it has missed records and wants to know what exists.
     fn lacks_state(&self) -> bool {
         false
@@ -71,6 +87,9 @@ pub trait OpenSink: Send + Sync {
     /// # Errors
     /// The target is not there.
     fn open(&self, partition: u32) -> Result<Box<dyn Sink>, Failure>;
+
+    /// The partition has moved to another broker. Its data stays.
+    fn close(&self, _partition: u32) {}
 
     /// Removes what it has kept of a partition.
     ///

@@ -35,20 +35,23 @@ pub struct SinkStatus {
     pub lag_seconds: f64,
     /// Log that waits for it, bytes.
     pub held_log_bytes: u64,
+    /// Whether the partition refuses new instances because of this sink.
+    pub applies_backpressure: bool,
     /// Records that it has missed since the broker started.
     pub skipped_records: u64,
 }
 
 /// The same for Prometheus.
 pub struct SinkMetrics {
-    gauges: [Gauge; 3],
+    gauges: [Gauge; 4],
     skipped: Counter,
 }
 
-const GAUGES: [(&str, &str); 3] = [
+const GAUGES: [(&str, &str); 4] = [
     ("tidemill_sink_lag_records", "Records that a sink has not acknowledged."),
     ("tidemill_sink_lag_seconds", "Age of the oldest record that a sink has not taken yet."),
     ("tidemill_sink_held_log_bytes", "Log that waits for a sink."),
+    ("tidemill_sink_backpressure", "1 while the partition refuses new instances because a sink lags."),
 ];
 const SKIPPED: &str = "tidemill_sink_skipped_records_total";
 
@@ -70,7 +73,12 @@ impl SinkMetrics {
 
     pub fn show(&self, status: &SinkStatus) {
         let whole = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
-        let values = [whole(status.lag_records), status.lag_seconds as i64, whole(status.held_log_bytes)];
+        let values = [
+            whole(status.lag_records),
+            status.lag_seconds as i64,
+            whole(status.held_log_bytes),
+            status.applies_backpressure.into(),
+        ];
         self.gauges.iter().zip(values).for_each(|(gauge, value)| gauge.set(value));
         self.skipped.add(status.skipped_records.saturating_sub(self.skipped.get()));
     }

@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
+use tidemill_sinks::limits::SINK_LAG_RECORDS_MAX;
 use tidemill_sinks::{OnLag, SinkState};
 
 use crate::log::Log;
@@ -74,6 +75,36 @@ fn a_sink_that_must_miss_nothing_holds_the_log_and_refuses_new_work() {
     caught_up(&sinks, "books");
     assert_eq!(target.positions(), (1..=600).collect::<Vec<_>>());
     assert!(log.compact() > 0);
+    sinks.stop();
+}
+
+#[test]
+fn a_slow_sink_applies_backpressure_early_unless_it_is_paused_or_told_to_skip() {
+    let (mut log, target) = (Log::new(5), Target::new());
+    let (sinks, _) = start(vec![setup("books", &target, u64::MAX, OnLag::Refuse)]);
+    sinks.add_partition(1, log.handle()).unwrap();
+    let too_many = SINK_LAG_RECORDS_MAX as u32 / 200 + 20;
+    log.append(1, 0);
+    caught_up(&sinks, "books");
+    target.hangs.store(true, Ordering::Release);
+    log.append(1, 0);
+    until("the sink hangs", || target.is_hanging.load(Ordering::Acquire));
+    log.append_records(too_many / 2, 200, 0);
+    assert!(!log.is_hold_exceeded());
+    log.append_records(too_many / 2, 200, 0);
+    assert!(log.is_hold_exceeded() && sinks.list()[0].applies_backpressure);
+    sinks.skip("books").unwrap();
+    assert!(!log.is_hold_exceeded());
+
+    sinks.resume("books").unwrap();
+    sinks.pause("books", std::time::Duration::from_secs(3600)).unwrap();
+    target.hangs.store(false, Ordering::Release);
+    until("the pause has started", || target.positions().len() == 4);
+    log.append(1, 0);
+    until("only the limit of bytes applies", || !log.is_hold_exceeded());
+    sinks.resume("books").unwrap();
+    caught_up(&sinks, "books");
+    assert!(!log.is_hold_exceeded() && sinks.list()[0].skipped_records == 0);
     sinks.stop();
 }
 

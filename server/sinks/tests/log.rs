@@ -37,13 +37,17 @@ impl Log {
 
     /// Appends so many entries of two records each, with a body of so many bytes.
     pub fn append(&mut self, entry_count: u32, body_bytes: usize) {
+        self.append_records(entry_count, 2, body_bytes);
+    }
+
+    pub fn append_records(&mut self, entry_count: u32, record_count: u32, body_bytes: usize) {
         for _ in 0..entry_count {
             let first = self.journal.next_position();
             let mut bytes = Vec::new();
-            for position in [first.get(), first.get() + 1] {
+            for position in first.get()..first.get() + i64::from(record_count) {
                 put_record(&mut bytes, &header(position), "", |out| out.resize(out.len() + body_bytes, 7));
             }
-            self.journal.append(Term::new(1), first, &bytes, 2).expect("room");
+            self.journal.append(Term::new(1), first, &bytes, record_count).expect("room");
             self.settle();
         }
     }

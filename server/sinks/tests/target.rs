@@ -21,6 +21,7 @@ pub struct Target {
     pub kept: Mutex<Kept>,
     /// Deliveries block while it is set.
     pub hangs: AtomicBool,
+    pub is_hanging: AtomicBool,
     /// So many calls fail, then one panics.
     pub failures: AtomicU32,
     pub restarts: AtomicU32,
@@ -30,7 +31,7 @@ impl Target {
     pub fn new() -> Arc<Self> {
         let kept = Kept { positions: Vec::new(), gaps: Vec::new(), place: Place::START };
         let (hangs, failures, restarts) = (false.into(), 0.into(), 0.into());
-        Arc::new(Self { kept: Mutex::new(kept), hangs, failures, restarts })
+        Arc::new(Self { kept: Mutex::new(kept), hangs, is_hanging: false.into(), failures, restarts })
     }
 
     pub fn positions(&self) -> Vec<i64> {
@@ -39,6 +40,7 @@ impl Target {
 
     fn fail(&self) -> Result<(), Failure> {
         while self.hangs.load(Ordering::Acquire) {
+            self.is_hanging.store(true, Ordering::Release);
             std::thread::sleep(Duration::from_millis(1));
         }
         let left = self.failures.load(Ordering::Acquire);

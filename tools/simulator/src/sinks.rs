@@ -14,7 +14,7 @@ use std::time::Duration;
 use tidemill_broker::start::WithStates;
 use tidemill_core::io::sim::SimDisk;
 use tidemill_core::time::Clock;
-use tidemill_history::{Contents, History, Masks, Settings};
+use tidemill_history::{Contents, History, Masks, Mode, Settings};
 use tidemill_journal::JournalHandle;
 use tidemill_record::{ProcessInstanceIntent, RecordView, ValueType, records};
 use tidemill_sinks::{Batch, Failure, Follower, Gap, OnLag, OpenSink, Place, Present, Setup, Sink};
@@ -157,6 +157,14 @@ impl Sink for NotedSink {
         self.sink.restart()
     }
 
+    fn needs_repair(&self) -> bool {
+        self.sink.needs_repair()
+    }
+
+    fn repair(&mut self, first_index: u64) -> bool {
+        self.sink.repair(first_index)
+    }
+
     fn lacks_state(&self) -> bool {
         self.sink.lacks_state()
     }
@@ -167,7 +175,7 @@ impl Sink for NotedSink {
 }
 
 fn history_settings(folder: &TemporaryFolder) -> Settings {
-    Settings::new(folder.path(), true, HISTORY_BYTES, 30, Masks::default())
+    Settings::new(folder.path(), Mode::Full, HISTORY_BYTES, 30, Masks::default())
 }
 
 /// What the sinks of a machine keep.

@@ -50,6 +50,14 @@ impl Ledger {
         *self.instances.entry(instance_key).or_default() += 1;
     }
 
+    /// The keys of the completed instances, in ascending order.
+    pub fn completed_keys(&self) -> Vec<i64> {
+        let mut keys: Vec<i64> =
+            self.instances.iter().filter(|(_, count)| **count > 0).map(|(key, _)| *key).collect();
+        keys.sort_unstable();
+        keys
+    }
+
     /// Records an activated job; `false` when it was activated before.
     pub fn given(&mut self, job_key: i64) -> bool {
         let new = self.given.insert(job_key);

@@ -26,6 +26,7 @@ mod rest;
 mod run;
 mod stop;
 mod variables;
+mod verification;
 mod worker;
 
 pub use error::LoadError;

@@ -109,6 +109,9 @@ pub struct LoadOptions {
     /// Write every create and completion with its start, end and outcome here, one JSON object a line
     #[arg(long, value_name = "FILE")]
     pub history: Option<PathBuf>,
+    /// Afterwards, check that the history at this address, like http://127.0.0.1:9600, has every completed instance
+    #[arg(long, value_name = "ADDRESS", value_parser = BrokerAddress::parse_http, conflicts_with = "create_only")]
+    pub verify_history: Option<BrokerAddress>,
     /// One JSON object on stdout instead of tables; progress goes to stderr
     #[arg(long)]
     pub json: bool,

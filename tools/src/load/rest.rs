@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use tonic::Status;
 
 use super::LoadError;
-use super::options::{Connector, LoadOptions};
+use super::options::Connector;
 
 type Connection = SendRequest<Full<Bytes>>;
 
@@ -44,15 +44,15 @@ fn key(value: &Value, name: &str) -> Result<i64, Status> {
 }
 
 impl RestClient {
-    /// The client that the options ask for, if they do.
+    /// A client for the address, if there is one.
     ///
     /// # Errors
     /// It cannot speak TLS, or the login is incomplete.
-    pub fn of(options: &LoadOptions, connector: &dyn Connector) -> Result<Option<Self>, LoadError> {
-        let Some(address) = options.rest.clone() else { return Ok(None) };
+    pub fn of(address: Option<BrokerAddress>, connector: &dyn Connector) -> Result<Option<Self>, LoadError> {
+        let Some(address) = address else { return Ok(None) };
         if address.is_tls() {
             return Err(LoadError::Option(
-                "--rest takes an http:// address: this tool has no TLS there".into(),
+                "--rest and --verify-history take an http:// address, without TLS".into(),
             ));
         }
         let authorization = connector.authorization(&address).map_err(LoadError::Option)?;
@@ -70,7 +70,8 @@ impl RestClient {
         Ok(sender)
     }
 
-    async fn ask(&self, path: &str, body: String) -> Result<Value, Status> {
+    /// Sends a POST request.
+    pub async fn ask(&self, path: &str, body: String) -> Result<Value, Status> {
         let known = self.idle.borrow_mut().pop().filter(|connection| !connection.is_closed());
         let mut connection = match known {
             Some(connection) => connection,

@@ -19,6 +19,7 @@ use super::report::Report;
 use super::rest::RestClient;
 use super::stop::Stop;
 use super::variables::Variables;
+use super::verification::{Expected, verify};
 use super::{LoadError, creator, worker};
 use crate::linear::Action;
 
@@ -157,13 +158,14 @@ async fn run_here(
         SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |time| time.as_micros() as u64);
     let variables = Variables::new(options.variables.as_deref(), run)?;
     let mut files = Files::create(options)?;
+    let history = RestClient::of(options.verify_history.clone(), connector)?;
     let process = deploy(options, connector).await?;
     let shared = Rc::new(Shared {
         process_definition_key: process.definition_key,
         create_only: options.create_only,
         request_timeout: Duration::from_secs_f64(options.request_timeout),
         stop: Stop::default(),
-        rest: RestClient::of(options, connector)?,
+        rest: RestClient::of(options.rest.clone(), connector)?,
         variables,
         next_number: Cell::new(0),
         measuring: Cell::new(false),
@@ -186,7 +188,19 @@ async fn run_here(
     let ledger = shared.ledger.take();
     files.history = shared.history.take();
     let unwritten = files.finish(&ledger).err().map(|error| error.to_string());
+    let mut history_fault = None;
+    if let Some(client) = &history {
+        let keys = ledger.completed_keys();
+        let (id_pattern, steps) =
+            (shared.variables.id_pattern(), options.bpmn.is_none().then_some(BUILT_IN_STEPS));
+        let expected = Expected { keys: &keys, definition_key: process.definition_key, id_pattern, steps };
+        match verify(client, &expected).await {
+            Ok(()) => progress(&format!("the history has all {} completed instances", keys.len())),
+            Err(fault) => history_fault = Some(format!("the history is not complete: {fault}")),
+        }
+    }
     Ok(Report {
+        history_fault,
         seconds,
         completed: shared.completed.get(),
         latency: shared.latency.take(),
@@ -198,6 +212,9 @@ async fn run_here(
         ledger,
     })
 }
+
+/// The built-in process has a start event, a task and an end event.
+const BUILT_IN_STEPS: usize = 3;
 
 /// The optional output files of a run.
 struct Files {

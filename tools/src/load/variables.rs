@@ -36,6 +36,11 @@ impl Variables {
         Ok(Self { prefix: format!("{{\"bench_id\":\"{run:x}-"), rest })
     }
 
+    /// A pattern that matches the JSON value of `bench_id` in all instances of this run.
+    pub fn id_pattern(&self) -> String {
+        format!("{}*", self.prefix.split_once(':').expect("the prefix has the name").1)
+    }
+
     /// The JSON of instance `number`.
     pub fn of(&self, number: u64) -> String {
         let mut text = String::with_capacity(self.prefix.len() + self.rest.len() + 21);

@@ -16,8 +16,9 @@ use tidemill_feel::Evaluator;
 use tidemill_record::frame::{AnswerFrame, FrameKind};
 use tidemill_record::value::{CommandDistributionValue, Value};
 use tidemill_record::{
-    BatchOperationCreationIntent, BatchOperationLifecycleIntent, ClockIntent, DeploymentIntent, Intent,
-    ListBuffer, ProcessInstanceIntent, RejectionType, ResourceDeletionIntent, SignalIntent, ValueType,
+    BatchOperationCreationIntent, BatchOperationLifecycleIntent, ClockIntent, DeploymentIntent,
+    HistoryDeletionIntent, Intent, ListBuffer, ProcessInstanceIntent, RejectionType, ResourceDeletionIntent,
+    SignalIntent, ValueType,
 };
 
 use crate::answer::{rejected_for_client, value_for_client};
@@ -326,6 +327,7 @@ impl Context<'_, '_, '_> {
             ValueType::BatchOperationCreation => BatchOperationCreationIntent::Created.into(),
             ValueType::BatchOperationLifecycleManagement => BatchOperationLifecycleIntent::Resumed.into(),
             ValueType::Clock if command.intent == ClockIntent::Reset as i32 => ClockIntent::Resetted.into(),
+            ValueType::HistoryDeletion => HistoryDeletionIntent::Deleted.into(),
             ValueType::Clock => ClockIntent::Pinned.into(),
             _ => DeploymentIntent::Created.into(),
         };

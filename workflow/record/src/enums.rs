@@ -130,6 +130,25 @@ named_enum! {
         CancelProcessInstance = 0 "CANCEL_PROCESS_INSTANCE", ResolveIncident = 1 "RESOLVE_INCIDENT",
         MigrateProcessInstance = 2 "MIGRATE_PROCESS_INSTANCE",
         ModifyProcessInstance = 3 "MODIFY_PROCESS_INSTANCE",
+        DeleteProcessInstance = 4 "DELETE_PROCESS_INSTANCE", DeleteDecisionInstance = 5 "DELETE_DECISION_INSTANCE",
+    }
+}
+
+impl BatchOperationType {
+    /// What its items are, if it deletes them from the history.
+    pub fn deleted(self) -> Option<HistoryDeletionType> {
+        match self {
+            Self::DeleteProcessInstance => Some(HistoryDeletionType::ProcessInstance),
+            Self::DeleteDecisionInstance => Some(HistoryDeletionType::DecisionInstance),
+            _ => None,
+        }
+    }
+}
+
+named_enum! {
+    /// What is deleted from the history. A resource is a process definition, a decision requirements graph or a form.
+    HistoryDeletionType {
+        ProcessInstance = 0 "PROCESS_INSTANCE", Resource = 1 "RESOURCE", DecisionInstance = 2 "DECISION_INSTANCE",
     }
 }
 

@@ -204,6 +204,9 @@ intents! {
     ClockIntent of Clock {
         Pin = 0 "PIN", Pinned = 1 "PINNED", Reset = 2 "RESET", Resetted = 3 "RESETTED",
     }
+    HistoryDeletionIntent of HistoryDeletion {
+        Delete = 0 "DELETE", Deleted = 1 "DELETED",
+    }
     BatchOperationCreationIntent of BatchOperationCreation {
         Create = 0 "CREATE", Created = 1 "CREATED",
     }

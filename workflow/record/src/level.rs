@@ -14,6 +14,11 @@ pub fn level_of_value(value_type: ValueType, body: &[u8]) -> Level {
         View => View::take(body).map_or(Level::RELEASE_0_1, |value| value.level()),
         Level::RELEASE_0_1
     );
+    let is_deletion =
+        |value: value::BatchOperationCreationValue<'_>| value.batch_operation_type.deleted().is_some();
+    if value_type == ValueType::BatchOperationCreation && Value::take(body).is_ok_and(is_deletion) {
+        return Level::RELEASE_0_3;
+    }
     of_fields.max(value_type.level())
 }
 

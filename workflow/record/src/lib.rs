@@ -31,8 +31,9 @@ mod value_type;
 
 pub use codec::{Field, Input, Malformed, Out, SliceOut};
 pub use enums::{
-    BatchOperationItemState, BatchOperationType, BpmnElementType, BpmnEventType, ErrorType, JobKind,
-    JobListenerEventType, RecordType, RejectionType, VariableDocumentUpdateSemantic,
+    BatchOperationItemState, BatchOperationType, BpmnElementType, BpmnEventType, ErrorType,
+    HistoryDeletionType, JobKind, JobListenerEventType, RecordType, RejectionType,
+    VariableDocumentUpdateSemantic,
 };
 pub use header::{FLAG_PROCESSED, HEADER_BYTES, RawRecord, RecordHeader, RecordView, put_record, records};
 pub use intent::*;

@@ -177,6 +177,7 @@ impl ValueType {
             | Self::Clock
             | Self::MessageCorrelation
             | Self::VariableItem => Level::RELEASE_0_2,
+            Self::HistoryDeletion => Level::RELEASE_0_3,
             _ => Level::RELEASE_0_1,
         }
     }

@@ -169,11 +169,9 @@ pub fn deploy_process(DeployProcessRequest { processes }: DeployProcessRequest) 
 }
 
 pub fn delete_resource(request: DeleteResourceRequest) -> Converted<DeleteResource> {
-    if request.delete_history == Some(true) {
-        return Err(unimplemented("The field 'deleteHistory' of DeleteResource"));
-    }
     Ok(DeleteResource {
         resource_key: request.resource_key,
+        deletes_history: request.delete_history.unwrap_or(false),
         operation_reference: request.operation_reference,
     })
 }

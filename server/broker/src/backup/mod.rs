@@ -14,6 +14,7 @@
 mod archiver;
 mod base;
 mod cut;
+mod history;
 mod maker;
 mod messages;
 mod part;
@@ -26,6 +27,7 @@ use tidemill_backup::{BackupError, Key, Location, Store};
 pub(crate) use archiver::Archiver;
 pub use archiver::LogShipper;
 pub use cut::{Brokers, Cuts, cut};
+pub(crate) use history::{HistoryBackup, restore_history};
 pub(crate) use maker::{Maker, Refused};
 pub(crate) use part::BrokerPart;
 

@@ -14,8 +14,8 @@ use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::io::{BackendChoice, Files, open_io};
 use tidemill_core::time::Clock;
 
-use super::StoreSettings;
 use super::messages::{BackupRequest, BackupResponse};
+use super::{HistoryBackup, StoreSettings};
 use crate::http::Records;
 use crate::shard::{CutStep, ShardOrder, Standing};
 use crate::start::{DataDirectory, ShardWay};
@@ -42,6 +42,7 @@ pub(crate) struct BrokerPart {
     pub(crate) directory: Arc<DataDirectory>,
     pub(crate) records: Records,
     pub(crate) clock: Clock,
+    history: HistoryBackup,
     /// The latest one.
     upload: Mutex<Option<Arc<Upload>>>,
 }
@@ -52,12 +53,13 @@ impl BrokerPart {
         shards: Vec<ShardWay>,
         directory: Arc<DataDirectory>,
         records: Records,
+        history: HistoryBackup,
         clock: Clock,
     ) -> Result<Self, Fatal> {
         let (io, _) = open_io(BackendChoice::Portable, 1)
             .map_err(|error| Fatal::new(ExitCode::Machine, format!("cannot read files: {error}")))?;
         let files = io.files();
-        Ok(Self { settings, shards, files, directory, records, clock, upload: Mutex::default() })
+        Ok(Self { settings, shards, files, directory, records, clock, history, upload: Mutex::default() })
     }
 
     /// Opens the store.
@@ -105,7 +107,11 @@ impl BrokerPart {
             .collect();
         let answered =
             asked.into_iter().flatten().filter_map(|receiver| receiver.recv_timeout(STEP_TIME_MAX).ok());
-        answered.flatten().collect()
+        let standings: Vec<Standing> = answered.flatten().collect();
+        if let CutStep::Hold(number) = step {
+            self.history.prepare(number, standings.iter().map(|standing| standing.partition));
+        }
+        standings
     }
 
     fn upload(&self, nonce: u64) -> Option<Arc<Upload>> {
@@ -151,7 +157,9 @@ impl BrokerPart {
         Source::open(Arc::clone(&self.files), &snapshots, journal, cluster_id, cut)
     }
 
-    fn send(&self, id: BackupId, upload: &Upload, sources: Vec<Source>) -> Result<(), BackupError> {
+    fn send(&self, id: BackupId, upload: &Upload, mut sources: Vec<Source>) -> Result<(), BackupError> {
+        let copies =
+            sources.iter_mut().map(|source| self.history.take(source)).collect::<Result<Vec<_>, _>>()?;
         let store = self.open_store()?;
         let until_ns = self.clock.monotonic_ns() + BEGUN_NS_MAX;
         // It is written down while the partitions are held here already.
@@ -161,9 +169,11 @@ impl BrokerPart {
             }
             std::thread::sleep(LOOK_AGAIN);
         }
-        for source in sources {
+        for (source, copy) in sources.into_iter().zip(copies) {
             let earlier = earlier_manifest(&store, source.partition());
-            let manifest = tidemill_backup::upload(&store, &source, earlier.as_ref(), &upload.progress)?;
+            let mut manifest = tidemill_backup::upload(&store, &source, earlier.as_ref(), &upload.progress)?;
+            drop(source);
+            self.history.upload(&mut manifest, copy, (&store, earlier.as_ref()), &upload.progress)?;
             keep_partition(&store, id, &manifest)?;
         }
         Ok(())

@@ -2,13 +2,13 @@
 
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
-use tidemill_history::Masks;
-use tidemill_history::limits::{HISTORY_BYTES_DEFAULT, HISTORY_DAYS_DEFAULT};
+use tidemill_history::limits::HISTORY_DAYS_DEFAULT;
+use tidemill_history::{Masks, Mode};
 
 use super::{ConfigError, Settings};
 
 /// The least that a history is of use with, bytes.
-const BYTES_MIN: u64 = 64 << 20;
+pub const BYTES_MIN: u64 = 64 << 20;
 /// A hundred years.
 const DAYS_MAX: u32 = 36_500;
 
@@ -16,21 +16,35 @@ const DAYS_MAX: u32 = 36_500;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum HistoryChoice {
-    /// Nothing: there is no search.
+    /// Nothing: searches are refused.
     Off,
-    /// What runs, and counts of all that ran.
+    /// Running instances, and counters of ended ones.
     Counts,
-    /// The same, and instances that have ended, as far as the space reaches.
+    /// Also unusual ended instances, and a sample of the others. It never applies backpressure.
+    Sampled,
+    /// Every instance, until retention removes it.
     Full,
+}
+
+impl HistoryChoice {
+    /// `None` if the history is off.
+    pub fn mode(self) -> Option<Mode> {
+        match self {
+            Self::Off => None,
+            Self::Counts => Some(Mode::Counts),
+            Self::Sampled => Some(Mode::Sampled),
+            Self::Full => Some(Mode::Full),
+        }
+    }
 }
 
 /// Settings with everything decided.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HistoryConfig {
-    /// How much is kept.
-    pub choice: HistoryChoice,
-    /// Disk that it may take, over all partitions.
-    pub bytes: u64,
+    /// How much is kept; `None` for the data directory's mode.
+    pub choice: Option<HistoryChoice>,
+    /// The disk space for all partitions; `None` for a share of the disk.
+    pub bytes: Option<u64>,
     /// Days that it reaches back.
     pub days: u32,
     /// Variables that it does not show.
@@ -48,16 +62,16 @@ impl HistoryConfig {
             names.into_iter().map(|name| name.trim().to_owned()).filter(|name| !name.is_empty()).collect()
         };
         let config = Self {
-            choice: settings.history.or(file.history).unwrap_or(HistoryChoice::Off),
-            bytes: settings.history_bytes.or(file.history_bytes).map_or(HISTORY_BYTES_DEFAULT, |size| size.0),
+            choice: settings.history.or(file.history),
+            bytes: settings.history_bytes.or(file.history_bytes).map(|size| size.0),
             days: settings.history_days.or(file.history_days).unwrap_or(HISTORY_DAYS_DEFAULT),
             masks: Masks {
                 masked: names(&settings.history_mask, &file.history_mask),
                 left_out: names(&settings.history_leave_out, &file.history_leave_out),
             },
         };
-        if config.bytes < BYTES_MIN {
-            let (value, range) = (config.bytes.to_string(), format!("at least {BYTES_MIN}"));
+        if let Some(bytes) = config.bytes.filter(|bytes| *bytes < BYTES_MIN) {
+            let (value, range) = (bytes.to_string(), format!("at least {BYTES_MIN}"));
             return Err(ConfigError::OutOfRange { setting: "history-bytes", value, range });
         }
         if !(1..=DAYS_MAX).contains(&config.days) {

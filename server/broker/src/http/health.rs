@@ -54,6 +54,7 @@ pub(crate) fn health(
     topology: ViewTopology,
     registry: Registry,
     loading: Loading,
+    history: Option<tidemill_history::History>,
 ) -> TextSource<HealthStatus> {
     let (disk, memory) = (DiskGauges::register(&registry), MemoryGauges::register(&registry));
     let io = machine.backend_name();
@@ -73,7 +74,8 @@ pub(crate) fn health(
         let not_following = topology.0.replicas_not_following();
         let lacks_memory = memory.is_full.get() != 0;
         let lacks_disk = refuses || !lacking.is_empty() || !full_brokers.is_empty();
-        let is_limited = lacks_disk || lacks_memory || !not_following.is_empty();
+        let copying = history.as_ref().map(|history| history.copying()).unwrap_or_default();
+        let is_limited = lacks_disk || lacks_memory || !not_following.is_empty() || !copying.is_empty();
         let (status, health) = assess(topology.is_healthy(), is_limited, leaderless.len(), partition_count);
         let loading = loading.percents().into_iter();
         let loading: Vec<_> =
@@ -83,7 +85,8 @@ pub(crate) fn health(
             "io_diagnosis": diagnosis, "durable_step": method,
             "time_zone": time_zone, "flush_may_lose_ms": may_lose.time_ms, "flush_may_lose_kib": may_lose.kib,
             "partitions_loading": loading, "partitions_without_leader": leaderless, "partitions_without_disk_space": lacking,
-            "replicas_not_following": not_following, "brokers_with_full_disk": full_brokers,
+            "replicas_not_following": not_following, "partitions_copying_history": copying,
+            "brokers_with_full_disk": full_brokers,
             "disk_nearly_full": refuses, "disk_free_bytes": disk.free_bytes.get(),
             "memory_nearly_full": lacks_memory, "memory_taken_bytes": memory.taken.get(),
             "memory_budget_bytes": memory.budget.get(), "memory_use_bytes": memory.uses().collect::<BTreeMap<_, _>>(),

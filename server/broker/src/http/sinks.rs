@@ -1,4 +1,4 @@
-//! `/sinks`: the progress of each sink, and commands to pause, resume and remove one.
+//! `/sinks`: the progress of each sink, and commands to pause, resume, skip and remove one.
 
 use std::time::Duration;
 
@@ -35,6 +35,15 @@ pub(crate) fn declare(routes: &mut Routes, sinks: &Sinks, history: &Option<Histo
     routes
         .add_blocking("POST /sinks/{name}/resume", Full(SystemChange), resume, "Resume a sink")
         .audit(AuditKind::admin(Resume));
+    let skip = with(|sinks, request| sinks.skip(&request.parameter).map_err(|error| error.to_string()));
+    routes
+        .add_blocking(
+            "POST /sinks/{name}/skip",
+            Full(SystemChange),
+            skip,
+            "Let a sink lose records instead of applying backpressure",
+        )
+        .audit(AuditKind::admin(Update));
     let remove = with(|sinks, request| sinks.remove(&request.parameter));
     routes
         .add_blocking(

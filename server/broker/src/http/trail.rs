@@ -20,7 +20,7 @@ use tidemill_record::pattern::matches;
 use tidemill_record::print::print_record_keys;
 use tidemill_record::{KeyForm, Out, ValueType, records};
 use tidemill_search::RecordsQuery;
-use tidemill_search::limits::{SEARCH_RESPONSE_BYTES_MAX, SEARCH_TIME_MAX};
+use tidemill_search::limits::{SEARCH_PART_BYTES_MAX, SEARCH_TIME_MAX};
 
 /// Margin at both ends of the scan, for clock skew between leaders.
 const CLOCK_SLACK_MS: i64 = 1_000;
@@ -28,22 +28,22 @@ const CLOCK_SLACK_MS: i64 = 1_000;
 const ENTRIES_BETWEEN_CHECKS: u32 = 256;
 
 /// The instance whose records are read, and what the caller may see of them.
-pub(super) struct Instance<'a> {
-    pub(super) partition: u32,
+pub(crate) struct Instance<'a> {
+    pub(crate) partition: u32,
     /// When the instance started and ended.
-    pub(super) span: Span,
+    pub(crate) span: Span,
     /// Variables that are hidden from all callers.
-    pub(super) masks: &'a Masks,
+    pub(crate) masks: &'a Masks,
     /// Patterns of the processes that the caller is limited to.
-    pub(super) processes: Option<&'a [String]>,
-    pub(super) clock: &'a Clock,
+    pub(crate) processes: Option<&'a [String]>,
+    pub(crate) clock: &'a Clock,
 }
 
 /// Reads a page of records.
 ///
 /// # Errors
 /// The log cannot be read.
-pub(super) fn read(
+pub(crate) fn read(
     journal: &JournalHandle,
     query: &RecordsQuery,
     context: &Instance<'_>,
@@ -79,7 +79,7 @@ pub(super) fn read(
         }
         let is_out_of_time =
             entry_count.is_multiple_of(ENTRIES_BETWEEN_CHECKS) && context.clock.monotonic_ns() > end_ns;
-        if items.len() >= query.limit || bytes > SEARCH_RESPONSE_BYTES_MAX || is_out_of_time {
+        if items.len() >= query.limit || bytes > SEARCH_PART_BYTES_MAX || is_out_of_time {
             has_more = true;
             break;
         }

@@ -100,7 +100,9 @@ impl BrokerShard {
 
     fn report_completed_moves(&mut self, context: &Context<'_>) {
         let view = self.view.clone();
-        let arrived = self.partitions.iter().filter(|partition| partition.has_arrived());
+        // The previous broker may have the only copy of the history, and can be removed after the move.
+        let arrived =
+            self.partitions.iter().filter(|it| it.has_arrived() && !it.journal().has_recovering_consumer());
         let arrived: Vec<(u32, u64)> = {
             let placement = view.map().placement();
             arrived.filter_map(|it| placement.moving(it.id()).map(|change| (it.id(), change))).collect()

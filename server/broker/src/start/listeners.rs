@@ -12,7 +12,7 @@ use tidemill_gateway::{
     Gateway, GatewayConfig, GatewayHandle, GatewayThread, HttpParts, RestAddress, ShardLink,
 };
 use tidemill_rest::{Backends, Routes};
-use tidemill_search::scatter::{AuditSearch, HistorySearch, PeerClient};
+use tidemill_search::scatter::{AuditSearch, HistorySearch};
 
 use super::loading::Loading;
 use super::machine::Machine;
@@ -21,7 +21,8 @@ use super::sinks::Following;
 use super::wiring::GatewaySide;
 use crate::backup::{BrokerPart, Maker};
 use crate::config::Config;
-use crate::http::{BrokerHistory, ClusterRoutes, Records, backups, health, loggers, sinks, stages};
+use crate::history::BrokerHistory;
+use crate::http::{ClusterRoutes, Records, backups, health, loggers, sinks, stages};
 use tidemill_cluster::{ClusterView, ViewTopology};
 
 /// Makes sure that no other process listens at the addresses, before anything is replayed. The
@@ -108,7 +109,7 @@ pub fn open(
     setup.zone = config.time_zone.zone;
     setup.security = config.security.open(clock)?;
     if let (Some(identity), Some(audit)) = (&setup.security.identity, &following.audit) {
-        identity.set_audit_writer(audit.clone());
+        identity.set_audit_writer(audit.local.clone());
     }
     setup.trusted_proxies = config.security.trusted_proxies.clone();
     setup.console_hosts = config.console_hosts.clone();
@@ -142,19 +143,19 @@ pub fn open(
     sinks::declare(&mut routes, &following.sinks, &following.history);
     stages::declare(&mut routes, view.clone(), registry.clone());
 
-    let (Following { sinks, history, audit, .. }, peers) =
-        (following, Arc::new(PeerClient::new(view.clone(), clock.clone(), rpc)));
+    let Following { sinks, history, audit, search_client } = following;
+    let copying = history.clone();
     let history = history.map(|history| BrokerHistory {
         sinks,
         history,
         records: records.clone(),
         clock: clock.clone(),
     });
-    let history = history.map(|local| HistorySearch::start(local, peers.clone())).transpose();
-    let audit = audit.map(|local| AuditSearch::start(local, peers)).transpose();
+    let history = history.map(|local| HistorySearch::start(local, search_client)).transpose();
+    let audit = audit.map(AuditSearch::start).transpose();
     let backends = Backends {
         metrics: Arc::new(move |out| metrics.render(out)),
-        health: health((config, machine), topology.clone(), registry.clone(), loading.clone()),
+        health: health((config, machine), topology.clone(), registry.clone(), loading.clone(), copying),
         records: Arc::new(records),
         history: history.map_err(|error| no_thread("rpc-history", &error))?.map(|search| search as _),
         audit: audit.map_err(|error| no_thread("rpc-audit", &error))?.map(|search| search as _),

@@ -34,7 +34,7 @@ pub use inspect::inspect_journal;
 pub(crate) use logging::levels as log_levels;
 pub(crate) use restore::kept_topic;
 pub use restore::{Restore, Restored, verify_backup};
-pub(crate) use sinks::HISTORY;
+pub(crate) use sinks::Following;
 pub use states::WithStates;
 pub use survivor::Survivor;
 pub(crate) use topics::ShardWay;

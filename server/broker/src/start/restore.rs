@@ -24,7 +24,9 @@ use tidemill_record::{RecordType, RecordView, ValueType};
 
 use super::Survivor;
 use super::data_directory::{DataDirectory, Identity, RESTORING, make_durable};
-use crate::backup::StoreSettings;
+use crate::backup::{StoreSettings, restore_history};
+use crate::config::HistoryChoice;
+use crate::history::store_mode;
 
 /// What is to be restored, and for whom.
 #[derive(Clone, Debug)]
@@ -201,6 +203,7 @@ impl Restore {
         topics_file::save(path, &topics).map_err(told(path))?;
         let directory = DataDirectory::create(path, &identity).map_err(|error| error.to_string())?;
         let (with_data, without_data) = self.write(directory, &store, &moment, progress)?;
+        store_mode(path, HistoryChoice::Full).map_err(told(path))?;
         let marker = path.join(RESTORING);
         fs::remove_file(&marker).map_err(told(&marker))?;
         File::open(path).and_then(|directory| directory.sync_all()).map_err(told(path))?;
@@ -233,6 +236,7 @@ impl Restore {
             moment
                 .restore_partition(store, partition, &place, cluster_id, progress)
                 .map_err(|error| error.to_string())?;
+            restore_history((store, moment), partition, &self.data_dir, progress)?;
             survivor.order_restored(partition)?;
             with_data.push(partition);
         }

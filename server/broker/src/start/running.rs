@@ -29,9 +29,10 @@ use super::wiring::{GatewaySide, ShardSide, wire};
 use crate::http::{ClusterRoutes, Records};
 use tidemill_cluster::peer_rpc::PeerRpc;
 
-use crate::backup::{Archiver, BrokerPart};
+use crate::backup::{Archiver, BrokerPart, HistoryBackup};
 use crate::config::{Config, core_count};
 use crate::disk_space::{DiskGauges, DiskSpace};
+use crate::history::HistoryPeers;
 use crate::memory::{MemoryBudget, MemoryWatch};
 use crate::shard::{BrokerShard, Outbound, ShardOrder, Workload};
 use tidemill_cluster::ClusterView;
@@ -155,7 +156,8 @@ impl Running {
             partitions.extend(opened.map(|settings| (number, settings)));
             shards.push(start_shard(&plan, number, side, &mut clustering, (own, taken))?);
         }
-        let following = Following::start(config, directory, view.map().held_count(), (&clock, &registry))?;
+        let peers = HistoryPeers { view: view.clone(), rpc: clustering.rpc.clone() };
+        let following = Following::start(config, directory, peers, (&clock, &registry))?;
         let records = Records::new(Vec::new(), view.clone(), &registry);
         let receivers =
             Receivers { shards: orders.clone(), records: records.clone(), following: following.clone() };
@@ -166,6 +168,7 @@ impl Running {
             orders.clone(),
             directory.clone(),
             records.clone(),
+            HistoryBackup::new(following.clone(), view.level().clone()),
             clock.clone(),
         )?;
         let backup = Arc::new(backup);
@@ -206,7 +209,7 @@ impl Running {
             tracing::warn!("the endpoints did not close in order: {error}");
         }
         if let Some(audit) = &self.following.audit {
-            audit.flush();
+            audit.local.flush();
         }
         drop(self.peer_port);
         for (stop, _) in &self.shards {

@@ -8,21 +8,20 @@ use tidemill_core::io::{BackendChoice, open_io};
 use tidemill_core::metrics::Registry;
 use tidemill_core::time::Clock;
 use tidemill_history::audit::AuditLog;
+use tidemill_history::limits::HISTORY_DISK_DIVISOR;
 use tidemill_history::{History, Settings};
 use tidemill_journal::JournalHandle;
+use tidemill_search::scatter::{AuditReplication, PeerClient};
 use tidemill_sinks::limits::SINK_LOG_BYTES_MAX;
 use tidemill_sinks::{OnLag, Setup, Sinks};
 
 use super::data_directory::DataDirectory;
 use super::no_thread;
 use super::states::WithStates;
-use crate::config::{Config, HistoryChoice};
+use crate::config::{Config, HISTORY_BYTES_MIN, HistoryChoice};
 use crate::disk_space::disk_bytes;
+use crate::history::{AUDIT, HISTORY, HistoryPeers, choose_mode, serve_copies};
 
-/// What operators call the history.
-pub(crate) const HISTORY: &str = "history";
-/// The folder of the audit log.
-const AUDIT: &str = "audit";
 /// The history is written at this pace while there are no searches. An instance that ends sooner costs little.
 const HISTORY_FLUSH_AFTER: Duration = Duration::from_secs(1);
 /// The part of the disk that log may take while it waits for a sink.
@@ -34,7 +33,8 @@ pub(crate) struct Following {
     pub(crate) sinks: Sinks,
     pub(crate) history: Option<History>,
     /// Who changed what, where clients log in.
-    pub(crate) audit: Option<Arc<AuditLog>>,
+    pub(crate) audit: Option<Arc<AuditReplication<AuditLog>>>,
+    pub(crate) search_client: Arc<PeerClient>,
 }
 
 /// Log of a partition that may wait for one of those who follow it, bytes.
@@ -43,24 +43,26 @@ pub(super) fn log_share(config: &Config, held_count: usize) -> u64 {
 }
 
 impl Following {
-    /// Starts sinks for partitions that are added later; `held_count` of them share the disk at first.
+    /// Starts sinks for partitions that are added later.
     ///
     /// # Errors
     /// The system gives no thread.
     pub(super) fn start(
         config: &Config,
         directory: &DataDirectory,
-        held_count: usize,
+        peers: HistoryPeers,
         (clock, registry): (&Clock, &Registry),
     ) -> Result<Self, Fatal> {
-        let wanted = &config.history;
-        let history = (wanted.choice != HistoryChoice::Off).then(|| {
-            let folder = config.data_dir.join(HISTORY);
-            let keeps_ended = wanted.choice == HistoryChoice::Full;
-            let settings =
-                Settings::new(&folder, keeps_ended, wanted.bytes, wanted.days, wanted.masks.clone());
+        let (wanted, held_count) = (&config.history, peers.view.map().held_count());
+        let choice = choose_mode(&config.data_dir, directory.is_new(), wanted.choice).map_err(|error| {
+            Fatal::new(ExitCode::DataDirectory, format!("cannot determine the mode of the history: {error}"))
+        })?;
+        let history = choice.mode().map(|mode| {
+            let default_bytes = (disk_bytes(&config.data_dir) / HISTORY_DISK_DIVISOR).max(HISTORY_BYTES_MIN);
+            let (folder, bytes) = (config.data_dir.join(HISTORY), wanted.bytes.unwrap_or(default_bytes));
+            let settings = Settings::new(&folder, mode, bytes, wanted.days, wanted.masks.clone());
             settings.set_partition_count(held_count as u64);
-            History::new(settings, clock.clone())
+            History::new(settings, clock.clone()).with_cluster(Arc::new(peers.clone()))
         });
         let share = log_share(config, held_count);
         let (io, _) = open_io(BackendChoice::Portable, 1)
@@ -73,17 +75,24 @@ impl Following {
             name: HISTORY,
             sink: Arc::new(with_states(history)),
             log_bytes: share.min(SINK_LOG_BYTES_MAX),
-            on_lag: OnLag::Skip,
+            on_lag: if choice == HistoryChoice::Full { OnLag::Refuse } else { OnLag::Skip },
             flush_after: HISTORY_FLUSH_AFTER,
         };
         let setups = history.iter().map(setup).collect();
         let sinks = Sinks::start(setups, clock.clone(), registry.clone());
         let sinks = sinks.map_err(|error| no_thread("sinks", &error))?;
+        if let Some(history) = &history {
+            serve_copies(history.clone(), sinks.clone(), peers.clone(), clock.clone())
+                .map_err(|error| no_thread("rpc-history", &error))?;
+        }
+        let search_client = Arc::new(PeerClient::new(peers.view, clock.clone(), peers.rpc));
         let audit = config.security.logins.as_ref().map(|_| {
-            AuditLog::start(&config.data_dir.join(AUDIT), directory.identity().node_id, clock.clone())
-                .map_err(|error| no_thread("audit", &error))
+            let log =
+                AuditLog::start(&config.data_dir.join(AUDIT), directory.identity().node_id, clock.clone())?;
+            AuditReplication::start(Arc::new(log), Arc::clone(&search_client))
         });
-        Ok(Self { sinks, history, audit: audit.transpose()?.map(Arc::new) })
+        let audit = audit.transpose().map_err(|error| no_thread("audit", &error))?;
+        Ok(Self { sinks, history, audit, search_client })
     }
 
     /// Follows the logs of partitions. A sink that gets no thread is told and missed; the partition goes on.

@@ -58,6 +58,10 @@ impl OpenSink for WithStates {
         self.sink.open(partition)
     }
 
+    fn close(&self, partition: u32) {
+        self.sink.close(partition);
+    }
+
     fn remove(&self, partition: u32) -> Result<(), Failure> {
         self.sink.remove(partition)
     }

@@ -109,9 +109,17 @@ export async function deploy(files: File[]): Promise<Deployment> {
   return (await (await checked(await send("POST", "deployments", form))).json()) as Deployment;
 }
 
+/** What a response of the history may lack. */
+export interface Coverage {
+  missingPartitions?: number[];
+  incompletePartitions?: number[];
+  completeSince?: string | null;
+  isSampled?: boolean;
+}
+
 export interface Page<T> {
   items: T[];
-  page: { totalItems: number; hasMoreTotalItems: boolean; endCursor: string | null; missingPartitions?: number[] };
+  page: { totalItems: number; hasMoreTotalItems: boolean; endCursor: string | null } & Coverage;
 }
 
 export type Filter = { [name: string]: Json };

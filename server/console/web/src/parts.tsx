@@ -5,7 +5,7 @@ import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 
 import { href } from "./address";
-import { type Call, type Problem, type Search, problemOf, searchCall } from "./api";
+import { type Call, type Coverage, type Problem, type Search, problemOf, searchCall } from "./api";
 import { curl } from "./command";
 import { type Format, download } from "./download";
 import { refresh } from "./live";
@@ -267,7 +267,21 @@ export function Loaded<T>(props: { data: { value?: T; problem?: Problem }; child
     <>
       <Trouble problem={problem} />
       {value !== undefined && !problem?.lacksHistory && props.children(value)}
+      <Limits of={(value as { page?: Coverage } | null | undefined)?.page} />
       {value === undefined && !problem && <p class="hint">{text.common.loading}</p>}
+    </>
+  );
+}
+
+/** Says what a list may lack. */
+function Limits({ of: coverage }: { of?: Coverage }) {
+  const { missingPartitions: missing, incompletePartitions: incomplete, completeSince: since, isSampled } = coverage ?? {};
+  return (
+    <>
+      {missing && <p class="trouble">{text.limits.missing(missing.join(", "))}</p>}
+      {incomplete && <p class="hint">{text.limits.incomplete(incomplete.join(", "))}</p>}
+      {isSampled && <p class="hint">{text.limits.sampled}</p>}
+      {since && <p class="hint">{text.limits.since(new Date(since).toLocaleString(locale()))}</p>}
     </>
   );
 }

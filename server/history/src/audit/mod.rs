@@ -1,13 +1,14 @@
-//! Who changed what: a file of its own, written by this broker alone and searched like the history.
+//! The audit log: who changed what. Each broker writes the changes that it serves, and copies those of the others.
 //!
 //! ```text
-//! requests ─ Entry ─▶ a bounded queue ─▶ Writer ─▶ audit/changes.db ◀─ AuditLog::find ─▶ merged over all brokers
+//! requests ─ Entry ─▶ a bounded queue ─▶ Writer ─▶ audit/changes.db ◀─▶ other brokers
 //! ```
 //!
-//! Nothing can build it anew, so that each entry is flushed to the disk, and the file is put aside only when it is damaged.
-//! Keys begin with the time: in their order, the entries of all brokers are in that of the changes.
+//! It cannot be rebuilt from the log, so each write is flushed. Keys start with the time, so they sort the entries of all
+//! brokers chronologically.
 
 mod keys;
+mod replica;
 mod writer;
 
 use std::path::{Path, PathBuf};
@@ -20,18 +21,19 @@ use tidemill_cluster::BrokerId;
 use tidemill_core::time::Clock;
 use tidemill_identity::audit::{AuditWriter, Entry};
 use tidemill_search::limits::SEARCH_WAIT_MAX;
-use tidemill_search::scatter::LocalAuditLog;
+use tidemill_search::scatter::{AuditCursor, AuditEntries, LocalAuditLog};
 use tidemill_search::{Found, Query, SearchError};
 
+use crate::gate::Gate;
 use crate::limits::AUDIT_WAITING_MAX;
-use crate::search::{self, Reader};
-use crate::store::Gate;
+use crate::query::{Limits, Reader, find_in_file};
+use crate::{database, replication};
 
 pub use keys::broker_of;
-use writer::{Order, Writer};
+use writer::{File, Order, Writer};
 
 /// The name of the file in its folder.
-const FILE: &str = "changes.db";
+pub const FILE: &str = "changes.db";
 
 /// The audit log of a broker. Requests leave entries there, and searches find them.
 pub struct AuditLog {
@@ -66,8 +68,30 @@ impl AuditLog {
 
     /// Waits until everything that was kept before is on the disk; `false` when that takes too long.
     pub fn flush(&self) -> bool {
-        let (done, written) = sync_channel(1);
-        self.order(Order::Flush(done)) && written.recv_timeout(SEARCH_WAIT_MAX).is_ok()
+        self.run(|_| Ok(())).is_some()
+    }
+
+    /// Runs a job on the writer's thread, after the entries that wait. Returns `None` after a failure or a timeout.
+    fn run<T: Send + 'static>(
+        &self,
+        job: impl FnOnce(&mut File) -> rusqlite::Result<T> + Send + 'static,
+    ) -> Option<T> {
+        let (done, result) = sync_channel(1);
+        // The caller may have timed out.
+        let job = move |file: Option<&mut File>| drop(done.try_send(file.map(job)));
+        let result =
+            self.order(Order::Run(Box::new(job))).then(|| result.recv_timeout(SEARCH_WAIT_MAX).ok())???;
+        result.inspect_err(|error| tracing::warn!("the audit log cannot be replicated: {error}")).ok()
+    }
+
+    /// A consistent copy of the file, for a backup.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn export(&self) -> std::io::Result<std::fs::File> {
+        self.flush();
+        let source = database::open_existing(&self.path).map_err(std::io::Error::other)?;
+        replication::temporary_copy(&source, &self.path.with_extension("tmp"))
     }
 }
 
@@ -94,8 +118,8 @@ impl LocalAuditLog for AuditLog {
         if !self.flush() {
             tracing::debug!("the audit log is searched before its latest entries are written");
         }
-        match Reader::open_alone(&self.path, &self.gate, &self.clock)
-            .and_then(|reader| search::find(query, &[reader]))
+        match Reader::open_alone(&self.path, &self.gate, &Limits::new(&self.clock, &Arc::default(), None))
+            .and_then(|reader| find_in_file(query, &reader))
         {
             Err(SearchError::Corrupt(cause)) => {
                 self.gate.suspect();
@@ -103,6 +127,18 @@ impl LocalAuditLog for AuditLog {
             }
             found => found,
         }
+    }
+
+    fn entries_after(&self, cursor: AuditCursor) -> Option<AuditEntries> {
+        self.run(move |file| replica::entries_after(&file.connection, cursor))
+    }
+
+    fn cursor(&self, peer: BrokerId) -> AuditCursor {
+        self.run(move |file| replica::cursor(&file.connection, peer.0.into())).unwrap_or_default()
+    }
+
+    fn merge(&self, peer: BrokerId, entries: AuditEntries) -> bool {
+        entries.rows.is_empty() || self.run(move |file| file.merge(peer.0, &entries)).is_some()
     }
 
     fn broker_of(&self, key: i64) -> BrokerId {

@@ -3,17 +3,19 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender};
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
 use rusqlite::Connection;
 use tidemill_identity::audit::Entry;
+use tidemill_search::scatter::AuditEntries;
 
 use super::keys::Keys;
-use crate::files::Files;
+use super::replica;
+use crate::database::{self, is_corruption, open};
+use crate::gate::Gate;
 use crate::limits::{AUDIT_ENTRIES_MAX, AUDIT_WAITING_MAX};
 use crate::row::Row;
-use crate::store::{Gate, is_damage, open};
 use crate::tables::Change;
 
 /// The form of the file. Another one comes with a way from this one.
@@ -25,12 +27,15 @@ const AGAIN: Duration = Duration::from_secs(1);
 /// So many of the oldest entries go at once, when there are too many.
 const GONE_AT_ONCE: u64 = 10_000;
 
+/// Work on the file.
+pub type Job = Box<dyn FnOnce(Option<&mut File>) + Send>;
+
 /// What the writer is told.
 pub enum Order {
     /// Keep an entry.
     Keep(Box<Entry>),
-    /// Say when all before this is written.
-    Flush(SyncSender<()>),
+    /// Write the earlier entries, and then run this on the file, if it can be opened.
+    Run(Job),
 }
 
 /// The one that writes.
@@ -44,8 +49,9 @@ pub struct Writer {
     is_failing: bool,
 }
 
-struct File {
-    connection: Connection,
+/// The open file.
+pub struct File {
+    pub connection: Connection,
     keys: Keys,
     count: u64,
 }
@@ -64,22 +70,19 @@ impl Writer {
                 Err(RecvTimeoutError::Timeout) => None,
                 Err(RecvTimeoutError::Disconnected) => return,
             };
-            let mut flushed = Vec::new();
+            let mut jobs = Vec::new();
             for order in first.into_iter().chain(orders.try_iter().take(AUDIT_WAITING_MAX)) {
                 match order {
                     Order::Keep(entry) if self.waiting.len() < AUDIT_WAITING_MAX => self.waiting.push(*entry),
                     Order::Keep(_) => {
                         self.lost.fetch_add(1, Ordering::Relaxed);
                     }
-                    Order::Flush(done) => flushed.push(done),
+                    Order::Run(job) => jobs.push(job),
                 }
             }
             let has_written = !self.waiting.is_empty();
             self.write();
-            for done in flushed {
-                // Who has waited too long is gone.
-                let _ = done.try_send(());
-            }
+            jobs.into_iter().for_each(|job| job(self.file.as_mut()));
             self.tell_lost();
             if has_written {
                 std::thread::sleep(REST);
@@ -97,7 +100,7 @@ impl Writer {
     /// Writes what waits. What cannot be written goes on waiting.
     fn write(&mut self) {
         let written = match self.try_write() {
-            Err(error) if is_damage(&error) => {
+            Err(error) if is_corruption(&error) => {
                 tracing::error!("the audit log is damaged, is put aside and begins anew: {error}");
                 self.put_aside().and_then(|()| self.try_write())
             }
@@ -134,10 +137,10 @@ impl Writer {
     }
 
     fn put_aside(&mut self) -> rusqlite::Result<()> {
-        let _closed = self.gate.close();
+        let _closed = self.gate.write();
         self.gate.connections.close();
         self.file = None;
-        Files::put_aside(&self.path).map_err(|error| {
+        database::quarantine(&self.path).map_err(|error| {
             tracing::error!("a damaged audit log cannot be put aside: {error}");
             rusqlite::Error::InvalidPath(self.path.clone())
         })
@@ -147,8 +150,6 @@ impl Writer {
 impl File {
     fn open(path: &std::path::Path, broker: u32) -> rusqlite::Result<Self> {
         let connection = open(path)?;
-        // No log has what is lost here.
-        connection.execute_batch("PRAGMA synchronous = FULL")?;
         let form: i64 = connection.query_row("PRAGMA user_version", [], |row| row.get(0))?;
         if form > FORM {
             // It stays as it is, for the version that can read it.
@@ -156,7 +157,8 @@ impl File {
                 "the file has form {form}, of a newer version"
             )));
         }
-        Change::create(&connection, "main")?;
+        Change::create(&connection)?;
+        replica::create(&connection)?;
         connection.execute_batch(&format!("PRAGMA user_version = {FORM}"))?;
         let sql = "SELECT count(*), ifnull(max(key), 0) FROM audit";
         let (count, last): (i64, i64) =
@@ -169,9 +171,11 @@ impl File {
         let mut keys = self.keys;
         let writing = self.connection.transaction()?;
         {
-            let mut insertion = writing.prepare_cached(&Change::insertion("main"))?;
+            let mut insertion = writing.prepare_cached(&Change::insertion())?;
             for entry in entries {
-                row(entry, keys.next(entry.time_ms)).put(&mut insertion)?;
+                let key = keys.next(entry.time_ms);
+                row(entry, key).put(&mut insertion)?;
+                replica::note_arrival(&writing, rusqlite::types::ValueRef::Integer(key))?;
             }
         }
         let count = self.count + entries.len() as u64;
@@ -180,13 +184,26 @@ impl File {
         (self.keys, self.count) = (keys, count - gone);
         Ok(())
     }
+
+    /// Adds the entries of a peer, all or none.
+    pub fn merge(&mut self, broker: u32, entries: &AuditEntries) -> rusqlite::Result<()> {
+        let writing = self.connection.transaction()?;
+        let count = self.count + replica::merge(&writing, broker.into(), entries)?;
+        let gone = if count > AUDIT_ENTRIES_MAX { remove_oldest(&writing, count)? } else { 0 };
+        writing.commit()?;
+        self.count = count - gone;
+        Ok(())
+    }
 }
 
 /// Makes room for the next ones. Gives how many have gone.
 fn remove_oldest(connection: &Connection, count: u64) -> rusqlite::Result<u64> {
     let excess = count - AUDIT_ENTRIES_MAX + GONE_AT_ONCE;
     let sql = "DELETE FROM audit WHERE key < (SELECT key FROM audit ORDER BY key LIMIT 1 OFFSET ?)";
-    connection.execute(sql, [i64::try_from(excess).unwrap_or(i64::MAX)]).map(|gone| gone as u64)
+    let gone = connection.execute(sql, [i64::try_from(excess).unwrap_or(i64::MAX)])?;
+    connection
+        .execute("DELETE FROM arrival WHERE key < (SELECT min(key) FROM audit)", [])
+        .map(|_| gone as u64)
 }
 
 fn row(entry: &Entry, key: i64) -> Change {

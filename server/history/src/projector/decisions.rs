@@ -3,11 +3,13 @@
 use std::fmt::Write;
 
 use tidemill_record::value::{DecisionEvaluationValue, EvaluatedDecisionValue, Value};
-use tidemill_record::{DecisionEvaluationIntent as Intent, PackedValue, RecordView, escape_json};
+use tidemill_record::{DecisionEvaluationIntent as Intent, RecordView, escape_json};
 
-use super::{Projected, Projector, cut, some};
-use crate::limits::HISTORY_DECISIONS_MAX;
-use crate::row::Text;
+use super::{Projected, Projector, json_of, some};
+use crate::draft::{Ended, Stored};
+use crate::row::{Row, Text};
+use crate::sampling::Level;
+use crate::settings::Mode;
 use crate::tables::DecisionInstance;
 
 /// States as they are stored.
@@ -15,19 +17,17 @@ const EVALUATED: i64 = 0;
 const FAILED: i64 = 1;
 
 impl Projector {
-    pub(super) fn decision_evaluation(&mut self, record: &RecordView<'_>) -> Projected {
+    pub(super) fn decision_evaluation(&mut self, record: &RecordView<'_>, stored: &Stored<'_>) -> Projected {
         let header = &record.header;
         let intent = Intent::from_intent(header.intent);
         if !matches!(intent, Some(Intent::Evaluated | Intent::Failed)) {
             return Ok(());
         }
         let value = DecisionEvaluationValue::take(record.body)?;
-        if value.evaluated_decisions.len() > HISTORY_DECISIONS_MAX {
-            tracing::debug!(position = header.position, "an evaluation has more decisions than are kept");
-        }
-        for (at, decision) in value.evaluated_decisions.iter().take(HISTORY_DECISIONS_MAX).enumerate() {
+        let mut decisions = Vec::new();
+        for (at, decision) in value.evaluated_decisions.iter().enumerate() {
             let has_failed = value.failed_decision_id == decision.decision_id;
-            self.draft.decisions.put(DecisionInstance {
+            decisions.push(DecisionInstance {
                 key: self.key_of(header, at),
                 instance: some(value.process_instance_key),
                 definition: some(value.process_definition_key),
@@ -41,21 +41,28 @@ impl Projector {
                 version: i64::from(decision.decision_version.max(0)),
                 root_decision: value.decision_key,
                 evaluated: header.timestamp,
-                failure: if has_failed { cut(value.evaluation_failure_message) } else { Text::default() },
-                result: cut(&json_of(decision.decision_output)),
+                failure: if has_failed { value.evaluation_failure_message.into() } else { Text::default() },
+                result: json_of(decision.decision_output.0).into(),
                 state: if has_failed { FAILED } else { EVALUATED },
                 inputs: inputs(&decision),
                 rules: rules(&decision),
             });
         }
+        if value.process_instance_key <= 0 {
+            let level = if self.mode == Mode::Counts { Level::Counts } else { Level::Full };
+            self.draft.ended.push(Ended {
+                position: header.position,
+                time_ms: header.timestamp,
+                level,
+                instance: 0,
+                decisions,
+            });
+        } else if let Some(owner) = self.draft.running(value.process_instance_key, stored)? {
+            owner.bytes += (decisions.len() * DecisionInstance::own_bytes() + record.body.len()) as i64;
+            decisions.into_iter().for_each(|decision| self.draft.decisions.put(decision));
+        }
         Ok(())
     }
-}
-
-fn json_of(value: PackedValue<'_>) -> String {
-    let mut text = String::new();
-    tidemill_record::message_pack_to_json(value.0, &mut text);
-    text
 }
 
 /// Appends the members of an object, all of them texts.
@@ -74,7 +81,7 @@ fn list(items: impl Iterator<Item = String>) -> Text {
 
 fn inputs(decision: &EvaluatedDecisionValue<'_>) -> Text {
     list(decision.evaluated_inputs.iter().map(|input| {
-        let value = json_of(input.input_value);
+        let value = json_of(input.input_value.0);
         let members = [("inputId", input.input_id), ("inputName", input.input_name), ("inputValue", &value)];
         let mut item = String::from("{");
         put_texts(&members, &mut item);
@@ -85,7 +92,7 @@ fn inputs(decision: &EvaluatedDecisionValue<'_>) -> Text {
 fn rules(decision: &EvaluatedDecisionValue<'_>) -> Text {
     list(decision.matched_rules.iter().map(|rule| {
         let outputs = list(rule.evaluated_outputs.iter().map(|output| {
-            let value = json_of(output.output_value);
+            let value = json_of(output.output_value.0);
             let members =
                 [("outputId", output.output_id), ("outputName", output.output_name), ("outputValue", &value)];
             let mut item = String::from("{");

@@ -29,7 +29,10 @@ impl Projector {
                 };
                 definitions.processes.push((row, model.element_names));
             }
-            Some(ProcessIntent::Deleted) => definitions.deleted.push(header.key),
+            // The event of a deletion has a key of its own.
+            Some(ProcessIntent::Deleted) => {
+                definitions.deleted.push(ProcessValue::take(record.body)?.process_definition_key)
+            }
             _ => {}
         }
         Ok(())
@@ -48,7 +51,7 @@ impl Projector {
                 tenant: value.tenant_id.into(),
                 state: 0,
             }),
-            Some(DecisionIntent::Deleted) => self.draft.definitions.deleted.push(header.key),
+            Some(DecisionIntent::Deleted) => self.draft.definitions.deleted.push(value.decision_key),
             None => {}
         }
         Ok(())
@@ -70,7 +73,9 @@ impl Projector {
                     state: 0,
                 });
             }
-            Some(DecisionRequirementsIntent::Deleted) => self.draft.definitions.deleted.push(header.key),
+            Some(DecisionRequirementsIntent::Deleted) => {
+                self.draft.definitions.deleted.push(value.decision_requirements_key)
+            }
             None => {}
         }
         Ok(())
@@ -88,7 +93,7 @@ impl Projector {
                 tenant: value.tenant_id.into(),
                 state: 0,
             }),
-            Some(FormIntent::Deleted) => self.draft.definitions.deleted.push(header.key),
+            Some(FormIntent::Deleted) => self.draft.definitions.deleted.push(value.form_key),
             None => {}
         }
         Ok(())

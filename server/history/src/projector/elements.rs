@@ -1,92 +1,75 @@
-//! PROCESS_INSTANCE: elements, and the flows between them. Instances themselves are told when their events come.
+//! Element instances, and the sequence flows between them.
 
 use tidemill_record::value::{ProcessInstanceValue, Value};
-use tidemill_record::{BpmnElementType, ProcessInstanceIntent as Intent, RecordHeader, RecordView};
+use tidemill_record::{BpmnElementType, ProcessInstanceIntent as Intent, RecordView};
 
 use super::{Projected, Projector, some};
-use crate::draft::Stored;
-use crate::tables::{Element, Flow, Instance, state};
+use crate::draft::{Draft, Stored};
+use crate::row::Row;
+use crate::tables::{Element, Flow, state};
+
+/// Whether an event with this intent changes a row.
+pub(super) fn changes(intent: tidemill_record::Intent) -> bool {
+    use Intent::*;
+    matches!(
+        Intent::from_intent(intent),
+        Some(SequenceFlowTaken | ElementActivating | ElementCompleted | ElementTerminated | ElementMigrated)
+    )
+}
 
 impl Projector {
     pub(super) fn element(&mut self, record: &RecordView<'_>, stored: &Stored<'_>) -> Projected {
         let header = &record.header;
+        let Some(intent) = Intent::from_intent(header.intent).filter(|_| changes(header.intent)) else {
+            return Ok(());
+        };
         let value = ProcessInstanceValue::take(record.body)?;
-        let parents = [value.parent_process_instance_key, value.parent_element_instance_key];
-        self.ensure_instance(value.process_instance_key, value.process_definition_key, parents, stored)?;
         if value.bpmn_element_type == BpmnElementType::Process {
+            return Ok(self.instance(header, intent, &value, stored)?);
+        }
+        let (key, instance, definition) =
+            (header.key, value.process_instance_key, value.process_definition_key);
+        let (element_id, time_ms) = (value.element_id, header.timestamp);
+        self.ensure_instance(instance, definition, stored)?.bytes += match intent {
+            Intent::SequenceFlowTaken => Flow::own_bytes() + element_id.len(),
+            Intent::ElementActivating => Element::own_bytes() + element_id.len(),
+            _ => 0,
+        } as i64;
+        let Draft { elements, flows, counts, .. } = &mut self.draft;
+        if intent == Intent::SequenceFlowTaken {
+            flows.put(Flow { key, instance, definition, element_id: element_id.into() });
             return Ok(());
         }
-        match Intent::from_intent(header.intent) {
-            Some(Intent::SequenceFlowTaken) => self.draft.flows.put(Flow {
-                key: header.key,
-                instance: value.process_instance_key,
-                definition: value.process_definition_key,
-                element_id: value.element_id.into(),
-            }),
-            Some(Intent::ElementActivating) => {
-                self.draft.elements.put(new_element(header, &value, header.timestamp));
+        // After a gap in the log, the end of an element can be its first event.
+        if elements.get(key, stored)?.is_none() {
+            let (element_type, scope) = (value.bpmn_element_type as i64, some(value.flow_scope_key));
+            let element_id = element_id.into();
+            let element =
+                Element { key, instance, definition, element_id, element_type, scope, ..Element::default() };
+            counts.add_running(&element, 1, time_ms);
+            elements.put(element);
+        }
+        let element = elements.0.get_mut(&key).expect("it was loaded or created");
+        match intent {
+            Intent::ElementActivating => {
+                element.started = time_ms;
+                counts.of(definition, element_id, time_ms).activated += i64::from(!element.is_body());
             }
-            Some(Intent::ElementCompleted) => self.element_ended(header, &value, state::COMPLETED, stored)?,
-            Some(Intent::ElementTerminated) => {
-                self.element_ended(header, &value, state::TERMINATED, stored)?
+            Intent::ElementMigrated => {
+                counts.add_running(element, -1, time_ms);
+                (element.definition, element.element_id) = (definition, element_id.into());
+                counts.add_running(element, 1, time_ms);
             }
-            Some(Intent::ElementMigrated) => {
-                if let Some(element) = self.draft.elements.get(header.key, stored)? {
-                    element.definition = value.process_definition_key;
-                    element.element_id = value.element_id.into();
+            _ => {
+                counts.add_running(element, -1, time_ms);
+                element.state =
+                    if intent == Intent::ElementCompleted { state::COMPLETED } else { state::TERMINATED };
+                (element.ended, element.incident, element.incidents) = (time_ms, 0, 0);
+                if !element.is_body() {
+                    counts.of(definition, element_id, time_ms).end(element.state, element.started, time_ms);
                 }
             }
-            _ => {}
         }
         Ok(())
-    }
-
-    /// Makes an instance where a record is the first that speaks of it.
-    pub(super) fn ensure_instance(
-        &mut self,
-        key: i64,
-        definition: i64,
-        [parent, parent_element]: [i64; 2],
-        stored: &Stored<'_>,
-    ) -> rusqlite::Result<()> {
-        if self.draft.instances.get(key, stored)?.is_none() {
-            let (parent, parent_element) = (some(parent), some(parent_element));
-            let root = if parent > 0 { parent } else { key };
-            let row = Instance { key, definition, parent, parent_element, root, ..Instance::default() };
-            self.draft.instances.put(row);
-            self.draft.counts.of_instances(definition).running += 1;
-        }
-        Ok(())
-    }
-
-    fn element_ended(
-        &mut self,
-        header: &RecordHeader,
-        value: &ProcessInstanceValue<'_>,
-        ended_as: i64,
-        stored: &Stored<'_>,
-    ) -> rusqlite::Result<()> {
-        if self.draft.elements.get(header.key, stored)?.is_none() {
-            // Its beginning is not in the log any more.
-            self.draft.elements.put(new_element(header, value, 0));
-        }
-        let element = self.draft.elements.get(header.key, stored)?.expect("it was just made");
-        (element.state, element.ended, element.incident) = (ended_as, header.timestamp, 0);
-        Ok(())
-    }
-}
-
-fn new_element(header: &RecordHeader, value: &ProcessInstanceValue<'_>, started: i64) -> Element {
-    Element {
-        key: header.key,
-        instance: value.process_instance_key,
-        definition: value.process_definition_key,
-        element_id: value.element_id.into(),
-        element_type: value.bpmn_element_type as i64,
-        state: state::ACTIVE,
-        started,
-        ended: 0,
-        scope: some(value.flow_scope_key),
-        incident: 0,
     }
 }

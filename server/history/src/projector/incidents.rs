@@ -3,9 +3,10 @@
 use tidemill_record::value::{IncidentValue, Value};
 use tidemill_record::{IncidentIntent as Intent, RecordHeader, RecordView};
 
-use super::{Projected, Projector, cut, some};
+use super::{Projected, Projector, some};
 use crate::draft::{Draft, Stored};
-use crate::tables::{Incident, incident_state};
+use crate::row::Row;
+use crate::tables::{Incident, incident_state, state};
 
 impl Projector {
     pub(super) fn incident(&mut self, record: &RecordView<'_>, stored: &Stored<'_>) -> Projected {
@@ -31,25 +32,23 @@ impl Projector {
         value: &IncidentValue<'_>,
         stored: &Stored<'_>,
     ) -> Projected {
-        let Draft { instances, elements, counts, .. } = &mut self.draft;
-        let definition = value.process_definition_key;
-        if let Some(instance) = instances.get(value.process_instance_key, stored)? {
-            instance.incidents += 1;
-            if instance.incidents == 1 {
-                counts.of_instances(instance.definition).stopped += 1;
-            }
-        }
+        let Some(owner) = self.draft.running(value.process_instance_key, stored)? else { return Ok(()) };
+        owner.bytes += (Incident::own_bytes() + value.error_message.len()) as i64;
+        owner.is_remarkable = 1;
         // A job whose error nobody catches names no element.
         let mut element_id = value.element_id.into();
-        let mut stops = false;
-        if let Some(element) = elements.get(value.element_instance_key, stored)? {
-            stops = element.incident == 0;
+        if let Some(element) = self.draft.elements.get(value.element_instance_key, stored)? {
             element.incident = header.key;
             element_id = element.element_id.clone();
         }
-        let count = counts.of(definition, &element_id, header.timestamp);
-        count.incidents += 1;
-        count.stopped += i64::from(stops);
+        self.draft.counts.of(value.process_definition_key, &element_id, header.timestamp).incidents += 1;
+        self.add_incidents(
+            value.process_instance_key,
+            value.element_instance_key,
+            1,
+            header.timestamp,
+            stored,
+        )?;
         self.draft.incidents.put(Incident {
             key: header.key,
             instance: value.process_instance_key,
@@ -57,7 +56,7 @@ impl Projector {
             element: value.element_instance_key,
             element_id,
             error_type: value.error_type as i64,
-            message: cut(value.error_message),
+            message: value.error_message.into(),
             message_hash: i64::from(hash_code(value.error_message)),
             job: some(value.job_key),
             state: incident_state::ACTIVE,
@@ -75,20 +74,43 @@ impl Projector {
     ) -> Projected {
         let Some(incident) = self.draft.incidents.get(header.key, stored)? else { return Ok(()) };
         (incident.state, incident.resolved) = (incident_state::RESOLVED, header.timestamp);
-        let Draft { instances, elements, counts, .. } = &mut self.draft;
-        if let Some(instance) = instances.get(value.process_instance_key, stored)?
-            && instance.incidents > 0
-        {
-            instance.incidents -= 1;
-            if instance.incidents == 0 {
-                counts.of_instances(instance.definition).stopped -= 1;
-            }
-        }
-        if let Some(element) = elements.get(value.element_instance_key, stored)?
-            && element.incident > 0
+        if let Some(element) = self.draft.elements.get(value.element_instance_key, stored)?
+            && element.incident == header.key
         {
             element.incident = 0;
-            counts.of(element.definition, &element.element_id, header.timestamp).stopped -= 1;
+        }
+        Ok(self.add_incidents(
+            value.process_instance_key,
+            value.element_instance_key,
+            -1,
+            header.timestamp,
+            stored,
+        )?)
+    }
+
+    /// Changes the number of open incidents of an element and its instance, and of all their callers.
+    pub(super) fn add_incidents(
+        &mut self,
+        mut instance: i64,
+        mut element: i64,
+        change: i64,
+        time_ms: i64,
+        stored: &Stored<'_>,
+    ) -> rusqlite::Result<()> {
+        let Draft { instances, elements, counts, .. } = &mut self.draft;
+        while change != 0
+            && let Some(owner) = instances.get(instance, stored)?.filter(|it| it.state == state::ACTIVE)
+        {
+            if let Some(element) = elements.get(element, stored)?.filter(|it| it.state == state::ACTIVE) {
+                counts.add_running(element, -1, time_ms);
+                element.incidents = (element.incidents + change).max(0);
+                counts.add_running(element, 1, time_ms);
+            }
+            let count = counts.of_instances(owner.definition);
+            count.leave(owner.incidents > 0);
+            owner.incidents = (owner.incidents + change).max(0);
+            count.join(owner.incidents > 0);
+            (instance, element) = (owner.parent, owner.parent_element);
         }
         Ok(())
     }

@@ -1,11 +1,11 @@
 //! JOB, and what JOB_BATCH says of a job.
 
-use tidemill_record::value::{JobValue, Value};
+use tidemill_record::value::{JobBatchValue, JobValue, Value};
 use tidemill_record::{JobIntent as Intent, RecordView};
 
-use super::fresh::Given;
-use super::{Projected, Projector, cut, json, some};
+use super::{Projected, Projector, json, some};
 use crate::draft::Stored;
+use crate::row::Row;
 use crate::tables::Job;
 
 impl Projector {
@@ -14,9 +14,13 @@ impl Projector {
         let Some(intent) = Intent::from_intent(header.intent) else { return Ok(()) };
         let value = JobValue::take(record.body)?;
         let instance = value.process_instance_key;
-        if intent != Intent::Created && !self.draft.runs(instance, stored)? {
-            return Ok(());
-        }
+        let Some(owner) = self.draft.running(instance, stored)? else { return Ok(()) };
+        let texts = value.job_type.len() + value.element_id.len() + value.custom_headers.0.len();
+        owner.bytes +=
+            if intent == Intent::Created { Job::own_bytes() + texts } else { value.error_message.len() }
+                as i64;
+        owner.is_remarkable |=
+            i64::from(matches!(intent, Intent::Failed | Intent::TimedOut | Intent::ErrorThrown));
         // The state of a job is the last event that tells one.
         let state = match intent {
             Intent::Created | Intent::Yielded | Intent::RecurredAfterBackoff => Some(Intent::Created),
@@ -44,8 +48,8 @@ impl Projector {
             listener_event: value.job_listener_event_type as i64,
             retries: i64::from(value.retries),
             deadline: some(value.deadline),
-            error_code: cut(value.error_code),
-            error_message: cut(value.error_message),
+            error_code: value.error_code.into(),
+            error_message: value.error_message.into(),
             headers: json(value.custom_headers),
             created,
             updated: header.timestamp,
@@ -54,11 +58,14 @@ impl Projector {
         Ok(())
     }
 
-    /// A worker has got a job.
-    pub(super) fn job_was_given(&mut self, given: &Given, stored: &Stored<'_>) -> rusqlite::Result<()> {
-        if let Some(job) = self.draft.jobs.get(given.job, stored)? {
-            job.worker = given.worker.clone();
-            (job.deadline, job.updated) = (given.deadline, given.time);
+    /// A worker has activated jobs.
+    pub(super) fn job_batch(&mut self, record: &RecordView<'_>, stored: &Stored<'_>) -> Projected {
+        let batch = JobBatchValue::take(record.body)?;
+        for (key, value) in batch.job_keys.iter().zip(batch.jobs.iter()) {
+            if let Some(job) = self.draft.jobs.get(key, stored)? {
+                (job.worker, job.deadline, job.updated) =
+                    (batch.worker.into(), some(value.deadline), record.header.timestamp);
+            }
         }
         Ok(())
     }

@@ -8,6 +8,7 @@ use tidemill_record::{
 
 use super::{Projected, Projector};
 use crate::draft::Stored;
+use crate::row::Row;
 use crate::tables::{Correlation, Subscription, subscription_state};
 
 impl Projector {
@@ -22,11 +23,12 @@ impl Projector {
         };
         let value = ProcessMessageSubscriptionValue::take(record.body)?;
         let instance = value.process_instance_key;
-        if !self.draft.runs(instance, stored)? {
-            return Ok(());
+        let Some(owner) = self.draft.running(instance, stored)? else { return Ok(()) };
+        if matches!(Intent::from_intent(header.intent), Some(Intent::Creating | Intent::Correlated)) {
+            owner.bytes +=
+                (Subscription::own_bytes() + value.message_name.len() + value.correlation_key.len()) as i64;
         }
-        let definition =
-            self.draft.instances.get(instance, stored)?.map_or(0, |instance| instance.definition);
+        let definition = owner.definition;
         if state == subscription_state::CORRELATED {
             let key = self.key_of(header, 0);
             self.draft.correlations.put(Correlation {
@@ -67,7 +69,7 @@ impl Projector {
     }
 
     /// The start of instances by a message; it lives as long as its definition is the latest one.
-    pub(super) fn start_subscription(&mut self, record: &RecordView<'_>) -> Projected {
+    pub(super) fn start_subscription(&mut self, record: &RecordView<'_>, stored: &Stored<'_>) -> Projected {
         let header = &record.header;
         let value = MessageStartEventSubscriptionValue::take(record.body)?;
         let row = |state| Subscription {
@@ -83,9 +85,27 @@ impl Projector {
             correlation_key: value.correlation_key.into(),
         };
         match StartIntent::from_intent(header.intent) {
+            Some(StartIntent::Correlated) => {
+                let (instance, definition) = (value.process_instance_key, value.process_definition_key);
+                self.ensure_instance(instance, definition, stored)?;
+                self.draft.correlations.put(Correlation {
+                    key: self.key_of(header, 0),
+                    instance,
+                    definition,
+                    element: 0,
+                    element_id: value.start_event_id.into(),
+                    subscription: header.key,
+                    message: value.message_key,
+                    message_name: value.message_name.into(),
+                    correlation_key: value.correlation_key.into(),
+                    correlated: header.timestamp,
+                });
+            }
+            // Every partition has the subscription. Only the one that received the deployment lists it.
+            _ if !self.is_own(value.process_definition_key) => {}
             Some(StartIntent::Created) => self.draft.subscriptions.put(row(subscription_state::CREATED)),
             Some(StartIntent::Deleted) => self.draft.subscriptions.put(row(subscription_state::DELETED)),
-            Some(StartIntent::Correlated) | None => {}
+            None => {}
         }
         Ok(())
     }

@@ -1,148 +1,177 @@
-//! Turns records into rows: one file for each kind of thing that records speak of.
+//! Turns events into rows. Each file handles one kind of entity.
 //!
-//! ```text
-//! event ─▶ take: counts, budget ─┬─ of a fresh instance ─▶ waits as it is ─▶ the instance ends ─▶ rows, or nothing
-//!                                └─ of any other ─▶ project: rows
-//! ```
-//!
-//! What an event changes is looked for among the rows that wait and then among those stored; an event about something
-//! that has ended already changes nothing. Every instance that ends gets a fate here.
+//! An event changes rows of the [`Draft`], which loads them from the tables of running instances if necessary. An event
+//! about an instance that has ended changes nothing.
 
-mod arrival;
 mod decisions;
 mod definitions;
-mod element_event;
 mod elements;
-mod fresh;
 mod incidents;
+mod instances;
 mod jobs;
 mod messages;
 mod user_tasks;
 mod variables;
 
-use std::collections::HashMap;
-use std::hash::BuildHasherDefault;
-
 use thiserror::Error;
-use tidemill_record::{Malformed, RecordHeader};
+use tidemill_record::value::{HistoryDeletionValue, Value};
+use tidemill_record::{
+    KEY_PARTITION_SHIFT, Malformed, RawRecord, RecordHeader, RecordType, RecordView, ValueType,
+    partition_of_key,
+};
+use twox_hash::XxHash3_64;
 
-use crate::budget::{Budget, Level};
-use crate::draft::{Draft, KeyHasher};
-use crate::limits::{HISTORY_FRESH_BYTES_MAX, HISTORY_ROWS_PENDING_MAX, HISTORY_TEXT_BYTES_MAX};
+use crate::draft::{Draft, Stored};
+use crate::limits::{HISTORY_BYTES_PENDING_MAX, HISTORY_ROWS_PENDING_MAX};
 use crate::masks::Masks;
 use crate::row::Text;
-use fresh::FreshInstances;
+use crate::sampling::Budget;
+use crate::settings::{Mode, Settings};
 
-/// What becomes of an instance that has ended.
-#[derive(Clone, Copy, Debug)]
-pub struct Fate {
-    /// How much of it is kept.
-    pub level: Level,
-    /// When it ended: the file that it goes to.
-    pub ended: i64,
-    /// Whether its beginning was seen. What is known only in part never replaces what was known whole.
-    pub is_whole: bool,
-}
+/// The keys that belong to the position of one record.
+const KEYS_PER_POSITION: usize = 64;
 
-/// Why a record could not be taken.
+/// The reason why an event could not be projected.
 #[derive(Debug, Error)]
-pub enum ProjectError {
-    /// The database fails.
+enum ProjectError {
     #[error(transparent)]
     Database(#[from] rusqlite::Error),
-    /// The record is not what it says.
     #[error(transparent)]
     Malformed(#[from] Malformed),
 }
 
 type Projected = Result<(), ProjectError>;
 
-/// Makes rows of records.
+/// Projects the events of one partition.
 pub struct Projector {
     partition: u32,
     masks: Masks,
-    /// Whether instances that have ended are kept at all.
-    keeps_ended: bool,
-    /// What may be kept of them.
+    mode: Mode,
+    /// The budget of [`Mode::Sampled`].
     pub budget: Budget,
-    /// Rows that wait.
+    /// The changes since the last write.
     pub draft: Draft,
-    /// Instances that ended since the last write.
-    pub fates: HashMap<i64, Fate, BuildHasherDefault<KeyHasher>>,
-    /// Instances that began since the last write and are no rows yet.
-    fresh: FreshInstances,
-    /// The highest key that a record had.
+    /// The size of the events and loaded values in the draft.
+    pending_bytes: usize,
+    /// The highest key of this partition that any record had.
     pub key_max: i64,
 }
 
 impl Projector {
-    /// For the log of a partition.
-    pub fn new(partition: u32, masks: Masks, keeps_ended: bool, budget: Budget) -> Self {
-        Self {
-            partition,
-            masks,
-            keeps_ended,
-            budget,
-            draft: Draft::default(),
-            fates: HashMap::default(),
-            fresh: FreshInstances::default(),
-            key_max: 0,
-        }
+    /// A projector that has seen nothing.
+    pub fn new(partition: u32, settings: &Settings) -> Self {
+        let (masks, mode, budget) = (settings.masks.clone(), settings.mode, Budget::new(settings.share()));
+        Self { partition, masks, mode, budget, draft: Draft::default(), pending_bytes: 0, key_max: 0 }
     }
 
-    /// Whether so much waits in memory that it should be written.
+    /// Whether the draft should be written to free its memory.
     pub fn is_full(&self) -> bool {
-        self.draft.row_count() > HISTORY_ROWS_PENDING_MAX || self.fresh.byte_count() > HISTORY_FRESH_BYTES_MAX
+        self.draft.row_count() > HISTORY_ROWS_PENDING_MAX || self.pending_bytes > HISTORY_BYTES_PENDING_MAX
     }
 
-    /// Forgets all that waits.
-    pub fn clear(&mut self) {
-        self.draft = Draft::default();
-        self.fates.clear();
-        self.fresh = FreshInstances::default();
+    /// Returns the draft and starts a new one.
+    pub fn take_draft(&mut self) -> Draft {
+        self.pending_bytes = 0;
+        self.draft.apply_items();
+        std::mem::take(&mut self.draft)
     }
 
-    /// A key for a row that has none of its own: from the record's position, so that it is the same each time.
-    fn key_of(&self, header: &RecordHeader, number: usize) -> i64 {
-        let places = crate::limits::HISTORY_DECISIONS_MAX as i64;
-        assert!((number as i64) < places, "keys have room for so many rows of a record");
-        let partition = i64::from(self.partition) << tidemill_record::KEY_PARTITION_SHIFT;
-        partition + header.position * places + number as i64
+    /// Whether a record can change anything. Commands cannot, nor can the intermediate states of elements.
+    pub fn wants(record: RawRecord<'_>) -> bool {
+        record.is_event()
+            && (record.value_type() != Some(ValueType::ProcessInstance) || elements::changes(record.intent()))
     }
-}
 
-/// Text of a bounded length.
-fn cut(text: &str) -> Text {
-    text[..text.floor_char_boundary(HISTORY_TEXT_BYTES_MAX)].into()
-}
-
-/// MessagePack as JSON text; empty for an empty document.
-fn json(document: tidemill_record::Document<'_>) -> Text {
-    if document.is_empty() {
-        return Text::default();
-    }
-    let mut text = String::new();
-    tidemill_record::message_pack_to_json(document.0, &mut text);
-    text.into()
-}
-
-/// A list of texts as JSON.
-fn json_list<'a>(texts: impl Iterator<Item = &'a str>) -> Text {
-    let mut list = String::from("[");
-    for text in texts {
-        if list.len() > 1 {
-            list.push(',');
+    /// Projects a [wanted](Self::wants) record. A malformed one is logged and skipped.
+    pub fn take(&mut self, record: &RecordView<'_>, stored: &Stored<'_>) -> rusqlite::Result<()> {
+        let header = &record.header;
+        assert_eq!(header.record_type, RecordType::Event, "nothing else is wanted");
+        // Distributed commands bring keys of other partitions.
+        if self.is_own(header.key) {
+            self.key_max = self.key_max.max(header.key);
         }
-        tidemill_record::escape_json(text, &mut list);
+        self.pending_bytes += record.body.len();
+        match self.project(record, stored) {
+            Err(ProjectError::Database(error)) => return Err(error),
+            Err(ProjectError::Malformed(error)) => {
+                tracing::warn!(
+                    partition = self.partition,
+                    position = header.position,
+                    "the history skips a record: {error}"
+                );
+            }
+            Ok(()) => {}
+        }
+        Ok(())
     }
-    if list.len() == 1 {
-        return Text::default();
+
+    fn project(&mut self, record: &RecordView<'_>, stored: &Stored<'_>) -> Projected {
+        match record.header.value_type {
+            ValueType::ProcessInstance => self.element(record, stored),
+            ValueType::ProcessInstanceCreation => self.creation(record, stored),
+            ValueType::ProcessInstanceModification => self.modification(record, stored),
+            ValueType::BatchOperationChunk => self.batch_items(record, stored),
+            ValueType::Variable => self.variable(record, stored),
+            ValueType::VariableItem => self.variable_item(record, stored),
+            ValueType::VariableDocument => self.variable_document(record, stored),
+            ValueType::Job => self.job(record, stored),
+            ValueType::JobBatch => self.job_batch(record, stored),
+            ValueType::Incident => self.incident(record, stored),
+            ValueType::UserTask => self.user_task(record, stored),
+            ValueType::ProcessMessageSubscription => self.message_subscription(record, stored),
+            ValueType::MessageStartEventSubscription => self.start_subscription(record, stored),
+            ValueType::DecisionEvaluation => self.decision_evaluation(record, stored),
+            ValueType::Process => self.process(record),
+            ValueType::Decision => self.decision(record),
+            ValueType::DecisionRequirements => self.requirements(record),
+            ValueType::Form => self.form(record),
+            ValueType::HistoryDeletion => {
+                let value = HistoryDeletionValue::take(record.body)?;
+                self.draft.deletions.push((value.resource_type, value.resource_key));
+                Ok(())
+            }
+            _ => Ok(()),
+        }
     }
-    list.push(']');
-    list.into()
+
+    fn is_own(&self, key: i64) -> bool {
+        partition_of_key(key) == i64::from(self.partition)
+    }
+
+    /// A key for a row that has none of its own. It follows from the record's position, so replicas agree on it.
+    fn key_of(&self, header: &RecordHeader, number: usize) -> i64 {
+        let first =
+            (i64::from(self.partition) << KEY_PARTITION_SHIFT) + header.position * KEYS_PER_POSITION as i64;
+        if number < KEYS_PER_POSITION {
+            return first + number as i64;
+        }
+        XxHash3_64::oneshot_with_seed(number as u64, &first.to_le_bytes()) as i64 | i64::MIN
+    }
 }
 
-/// A key of a record, where negative ones mean none.
+/// MessagePack as JSON text.
+fn json_of(packed: &[u8]) -> String {
+    let mut text = String::new();
+    tidemill_record::message_pack_to_json(packed, &mut text);
+    text
+}
+
+/// A document as JSON text; empty for an empty document.
+fn json(document: tidemill_record::Document<'_>) -> Text {
+    if document.is_empty() { Text::default() } else { json_of(document.0).into() }
+}
+
+/// A list of texts as JSON; empty for an empty list.
+fn json_list<'a>(texts: impl Iterator<Item = &'a str>) -> Text {
+    let texts: Vec<&str> = texts.collect();
+    if texts.is_empty() {
+        Text::default()
+    } else {
+        serde_json::to_string(&texts).expect("texts are JSON").into()
+    }
+}
+
+/// Records have -1 for "none", and rows 0.
 fn some(key: i64) -> i64 {
     key.max(0)
 }

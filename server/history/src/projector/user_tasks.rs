@@ -1,11 +1,11 @@
 //! USER_TASK.
 
-use jiff::Timestamp;
 use tidemill_record::value::{UserTaskValue, Value};
 use tidemill_record::{RecordView, UserTaskIntent as Intent};
 
 use super::{Projected, Projector, json, json_list, some};
 use crate::draft::Stored;
+use crate::row::Row;
 use crate::tables::{UserTask, task_state};
 
 impl Projector {
@@ -24,9 +24,10 @@ impl Projector {
         };
         let value = UserTaskValue::take(record.body)?;
         let instance = value.process_instance_key;
-        if !self.draft.runs(instance, stored)? {
-            return Ok(());
-        }
+        let Some(owner) = self.draft.running(instance, stored)? else { return Ok(()) };
+        owner.bytes +=
+            if state == task_state::CREATING { UserTask::own_bytes() + record.body.len() } else { 0 } as i64;
+        owner.is_remarkable = 1;
         let is_over = matches!(state, task_state::COMPLETED | task_state::CANCELED);
         self.draft.user_tasks.put(UserTask {
             key: header.key,
@@ -53,5 +54,5 @@ impl Projector {
 
 /// A date of a task, epoch ms; 0 for none.
 fn date(text: &str) -> i64 {
-    text.parse::<Timestamp>().map_or(0, Timestamp::as_millisecond)
+    tidemill_search::parse_date(text).unwrap_or(0)
 }

@@ -1,73 +1,77 @@
-//! VARIABLE and VARIABLE_ITEM.
+//! Variables.
 
-use serde_json::value::RawValue;
-use tidemill_record::value::{Value, VariableItemValue, VariableValue};
+use tidemill_record::value::{Value, VariableDocumentValue, VariableItemValue, VariableValue};
 use tidemill_record::{RecordView, VariableIntent};
 
-use super::{Projected, Projector, cut};
+use super::{Projected, Projector, json_of};
 use crate::draft::Stored;
-use crate::limits::HISTORY_TEXT_BYTES_MAX;
 use crate::masks::{MASKED_VALUE, Shown};
+use crate::row::Row;
 use crate::tables::Variable;
+use crate::values;
 
 impl Projector {
     pub(super) fn variable(&mut self, record: &RecordView<'_>, stored: &Stored<'_>) -> Projected {
         let value = VariableValue::take(record.body)?;
-        let key = record.header.key;
+        let (key, instance, definition) =
+            (record.header.key, value.process_instance_key, value.process_definition_key);
         if record.header.intent == VariableIntent::Migrated.into() {
             if let Some(variable) = self.draft.variables.get(key, stored)? {
-                variable.definition = value.process_definition_key;
+                variable.definition = definition;
+                self.pending_bytes += variable.value.len();
             }
             return Ok(());
         }
-        let shown = self.masks.of(value.name);
-        if shown == Shown::LeftOut {
-            return Ok(());
-        }
-        let mut text = String::new();
-        if shown == Shown::Whole {
-            tidemill_record::message_pack_to_json(value.value.0, &mut text);
-        } else {
-            text.push_str(MASKED_VALUE);
-        }
-        let is_new = record.header.intent == VariableIntent::Created.into();
-        if is_new {
-            let (instance, definition) = (value.process_instance_key, value.process_definition_key);
-            self.ensure_instance(instance, definition, [0; 2], stored)?;
-        }
-        let row = Variable {
-            key,
-            instance: value.process_instance_key,
-            definition: value.process_definition_key,
-            scope: value.scope_key,
-            name: value.name.into(),
-            is_truncated: i64::from(text.len() > HISTORY_TEXT_BYTES_MAX),
-            value: cut(&text),
+        let text = match self.masks.of(value.name) {
+            Shown::LeftOut => return Ok(()),
+            Shown::Masked => MASKED_VALUE.to_owned(),
+            Shown::Whole => json_of(value.value.0),
         };
-        if is_new || self.draft.runs(row.instance, stored)? {
-            self.draft.variables.put(row);
+        // The estimate of the instance's size uses the values of records, which are the same whenever a list is written.
+        let mut bytes = value.value.0.len();
+        if record.header.intent == VariableIntent::Created.into() {
+            self.ensure_instance(instance, definition, stored)?;
+            bytes += Variable::own_bytes() + value.name.len();
+        }
+        let Some(owner) = self.draft.running(instance, stored)? else { return Ok(()) };
+        owner.bytes += bytes as i64;
+        if !self.draft.items.is_empty() {
+            self.draft.items.remove(&key);
+        }
+        let (scope, name, hash) = (value.scope_key, value.name.into(), values::hash(&text));
+        self.draft.variables.put(Variable {
+            key,
+            instance,
+            definition,
+            scope,
+            name,
+            value: text.into(),
+            is_truncated: 0,
+            hash,
+        });
+        Ok(())
+    }
+
+    /// One item of a long list has changed.
+    pub(super) fn variable_item(&mut self, record: &RecordView<'_>, stored: &Stored<'_>) -> Projected {
+        let (key, value) = (record.header.key, VariableItemValue::take(record.body)?);
+        let Some(instance) = self.draft.running(value.process_instance_key, stored)? else { return Ok(()) };
+        instance.bytes += value.value.0.len() as i64;
+        let Some(variable) = self.draft.variables.get(key, stored)? else { return Ok(()) };
+        if let (Shown::Whole, Ok(index)) = (self.masks.of(value.name), usize::try_from(value.index)) {
+            let items = self.draft.items.entry(key).or_default();
+            self.pending_bytes += if items.is_empty() { variable.value.len() } else { 0 };
+            items.push((index, json_of(value.value.0)));
         }
         Ok(())
     }
 
-    /// An item of a long list. Of what is cut only the part that is kept can change.
-    pub(super) fn variable_item(&mut self, record: &RecordView<'_>, stored: &Stored<'_>) -> Projected {
-        let value = VariableItemValue::take(record.body)?;
-        let Some(variable) = self.draft.variables.get(record.header.key, stored)? else { return Ok(()) };
-        if variable.is_truncated != 0 || self.masks.of(value.name) != Shown::Whole {
-            return Ok(());
-        }
-        let Ok(mut items) = serde_json::from_str::<Vec<Box<RawValue>>>(&variable.value) else {
-            return Ok(());
-        };
-        let mut item = String::new();
-        tidemill_record::message_pack_to_json(value.value.0, &mut item);
-        let place = usize::try_from(value.index).ok().and_then(|index| items.get_mut(index));
-        if let (Some(place), Ok(item)) = (place, RawValue::from_string(item)) {
-            *place = item;
-            let text = serde_json::to_string(&items).expect("parts of JSON are JSON");
-            variable.is_truncated = i64::from(text.len() > HISTORY_TEXT_BYTES_MAX);
-            variable.value = cut(&text);
+    /// A client has set variables.
+    pub(super) fn variable_document(&mut self, record: &RecordView<'_>, stored: &Stored<'_>) -> Projected {
+        let scope = VariableDocumentValue::take(record.body)?.scope_key;
+        let owner = self.draft.elements.get(scope, stored)?.map_or(scope, |element| element.instance);
+        if let Some(instance) = self.draft.running(owner, stored)? {
+            instance.is_remarkable = 1;
         }
         Ok(())
     }

@@ -1,46 +1,28 @@
-//! Fills in what runs after a gap in the log.
+//! Restores the running instances from a snapshot, after a gap in the log.
 //!
 //! ```text
-//! log   ──── seen ────┤ gap ├──── seen, but of old instances only in part ────┤ state ├──── seen
-//!                     marks: unsure up to the highest key of before            fills in, and removes the marks
+//! log   ──── read ────┤ gap ├──── read, but older instances are incomplete ────┤ snapshot ├──── read
 //! ```
 //!
-//! Until then searches say that the partition is incomplete. Instances that began behind the gap are known whole. All
-//! others that run take the form that the state gives them; those that it does not have ended in the gap.
+//! Until then, searches report the partition as incomplete. Instances that started after the gap are complete. All others
+//! are replaced by what the snapshot has; those that it lacks have ended in the gap.
 
 use std::collections::HashSet;
 
-use rusqlite::params;
 use tidemill_record::{RecordView, ValueType};
 use tidemill_sinks::{Failure, Present};
 
-use super::{Store, begin, commit, roll_back};
+use super::{Store, definitions};
 use crate::counts::Counts;
 use crate::draft::Stored;
 use crate::row::Row;
 use crate::tables::*;
 
-/// Instances up to this key may have changed in a gap.
-const UNSURE: &str = "unsure_key";
-
 impl Store {
-    /// Notes that what runs is not known any more.
-    pub(super) fn begin_gap(&mut self) -> rusqlite::Result<()> {
-        let marked = "INSERT OR REPLACE INTO main.mark VALUES (?, ?)";
-        self.running.execute(marked, params![UNSURE, self.stored_key_max])?;
-        self.gate.set_incomplete(true);
-        Ok(())
-    }
-
-    /// Whether what runs is not known.
-    pub(super) fn is_in_gap(&self) -> rusqlite::Result<bool> {
-        Ok(self.mark(UNSURE)?.is_some())
-    }
-
-    /// Takes what exists as of the last entry that was delivered.
+    /// Takes the state as of the last delivered entry.
     pub(super) fn fill(&mut self, state: &mut dyn Present) -> Result<(), Failure> {
         self.write().map_err(|error| self.failed(&error))?;
-        let Some(unsure) = self.mark(UNSURE).map_err(|error| self.failed(&error))? else { return Ok(()) };
+        let Some(unsure) = self.marks.unsure_key else { return Ok(()) };
         let known = self.forget_unsure(unsure).map_err(|error| self.failed(&error))?;
         let mut deployed = Vec::new();
         let mut failed = None;
@@ -61,8 +43,11 @@ impl Store {
             }
         }
         self.end_gap(&deployed).map_err(|error| self.failed(&error))?;
-        self.gate.set_incomplete(false);
-        tracing::info!(partition = self.partition, instances = count, "the history knows again what runs");
+        tracing::info!(
+            partition = self.partition,
+            instances = count,
+            "the history has all running instances again"
+        );
         Ok(())
     }
 
@@ -73,51 +58,50 @@ impl Store {
             ValueType::Process | ValueType::Decision | ValueType::DecisionRequirements | ValueType::Form
         );
         deployed.extend(is_deployed.then_some(record.header.key));
-        let stored = Stored { connection: &self.running, key_max: self.stored_key_max };
+        let stored = Stored { connection: &self.running, key_max: self.marks.key_max };
         if let Err(error) = self.projector.take(&record, &stored) {
             failed.get_or_insert(error);
         }
     }
 
-    /// Removes instances that may have changed in the gap; gives the others that run.
+    /// Removes the instances that may have changed in the gap, and returns the others.
     fn forget_unsure(&self, unsure: i64) -> rusqlite::Result<HashSet<i64>> {
-        const IS_KNOWN: &str = "started > 0 AND key > ?";
-        begin(&self.running)?;
-        let forgotten = (|| {
-            for (table, owner) in super::OWNERS.iter().filter(|(table, _)| *table != Instance::TABLE) {
-                let sql = format!(
-                    "DELETE FROM main.{table} WHERE {owner} > 0 AND
-                       {owner} NOT IN (SELECT key FROM main.instance WHERE {IS_KNOWN})"
-                );
-                self.running.execute(&sql, [unsure])?;
-            }
-            self.running.execute(&format!("DELETE FROM main.instance WHERE NOT ({IS_KNOWN})"), [unsure])?;
-            // Starts by messages are told again.
-            self.running.execute("DELETE FROM main.subscription WHERE instance = 0", [])?;
-            let mut statement = self.running.prepare("SELECT key FROM main.instance")?;
-            statement.query_map([], |row| row.get(0))?.collect()
-        })();
-        match forgotten {
-            Ok(known) => commit(&self.running).map(|()| known),
-            Err(error) => {
-                roll_back(&self.running);
-                Err(error)
-            }
+        const IS_KNOWN: &str = "(state <> 0 OR (started > 0 AND key > ?))";
+        let transaction = self.running.unchecked_transaction()?;
+        for Table { name, owner, .. } in TABLES.iter().filter(|table| table.name != Instance::TABLE) {
+            // This includes the subscriptions of start events, which the snapshot has as well.
+            let sql = format!(
+                "DELETE FROM main.{name} WHERE {owner} NOT IN (SELECT key FROM main.instance WHERE {IS_KNOWN})"
+            );
+            transaction.execute(&sql, [unsure])?;
         }
+        transaction.execute(&format!("DELETE FROM main.instance WHERE NOT {IS_KNOWN}"), [unsure])?;
+        let known =
+            transaction.prepare("SELECT key FROM main.instance")?.query_map([], |row| row.get(0))?.collect();
+        transaction.commit().and(known)
     }
 
-    /// Writes what was filled in, and what is deployed no more.
+    /// Writes what was filled in, and marks the resources that were deleted in the gap.
     fn end_gap(&mut self, deployed: &[i64]) -> rusqlite::Result<()> {
         let deployed: HashSet<i64> = deployed.iter().copied().collect();
-        for table in [Process::TABLE, Decision::TABLE, Requirements::TABLE, Form::TABLE] {
+        for table in definitions::TABLES {
             let mut statement =
                 self.definitions.prepare(&format!("SELECT key FROM main.{table} WHERE state = 0"))?;
             let keys = statement.query_map([], |row| row.get(0))?.collect::<rusqlite::Result<Vec<i64>>>()?;
-            let gone = keys.into_iter().filter(|key| !deployed.contains(key));
-            self.projector.draft.definitions.deleted.extend(gone);
+            self.projector
+                .draft
+                .definitions
+                .deleted
+                .extend(keys.into_iter().filter(|key| !deployed.contains(key)));
         }
         self.write()?;
+        self.running.execute_batch("BEGIN")?;
         Counts::recount_running(&self.running)?;
-        self.running.execute("DELETE FROM main.mark WHERE name = ?", [UNSURE]).map(drop)
+        self.marks.unsure_key = None;
+        // No record has come since the gap.
+        if self.marks.known_since == Some(0) {
+            self.marks.known_since = Some(self.history.clock.wall().ms());
+        }
+        self.commit()
     }
 }

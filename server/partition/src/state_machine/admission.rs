@@ -120,8 +120,8 @@ pub fn refusal(value_type: ValueType, intent: Intent, bytes: usize, pressure: &P
     if !is_new_work(value_type, intent) {
         return None;
     }
-    if pressure.sinks_behind && value_type == ValueType::ProcessInstanceCreation {
-        let message = "a sink that must see every record is too far behind; see `tidemill sinks`";
+    if pressure.sinks_behind && value_type != ValueType::JobBatch {
+        let message = "the history or another sink is too far behind; slow down, and see `tidemill sinks`";
         return Some(Refusal::lasting(message));
     }
     // The cause is named before its consequences.
@@ -242,7 +242,7 @@ mod tests {
         check(Pressure { stalled_ns, uncommitted_entries: 2048, ..none }, Some(("disk is slow", true)));
         check(Pressure { stalled_ns, waits_for_others: true, ..none }, Some(("other replicas", true)));
         check(Pressure { leftover_commands: PENDING_COMMANDS_MAX, ..none }, Some(("steps left", true)));
-        check(Pressure { sinks_behind: true, ..none }, Some(("a sink", false)));
+        check(Pressure { sinks_behind: true, ..none }, Some(("another sink", false)));
         check(Pressure { state_bytes: 2 << 30, ..none }, Some(("memory", false)));
         check(Pressure { disk_full: true, ..none }, Some(("nearly full", false)));
     }

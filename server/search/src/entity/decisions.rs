@@ -2,8 +2,8 @@
 
 use tidemill_identity::Permission;
 
-use super::{PROCESS_ID, TENANT};
-use crate::schema::{Entity, Field, choice, constant, date, flag, integer, key, text};
+use super::{BUSINESS_ID, PROCESS_ID, ROOT, TENANT};
+use crate::schema::{Entity, Field, choice, concat, date, flag, integer, json, key, text};
 
 pub(super) const ALL: &[&Entity] = &[&DECISION_DEFINITIONS, &DECISION_REQUIREMENTS, &DECISION_INSTANCES];
 
@@ -28,11 +28,11 @@ pub const DECISION_DEFINITIONS: Entity = Entity {
         text("decisionRequirementsId", "ifnull(r.requirements_id, '')").required(),
         text("decisionRequirementsName", "ifnull(r.name, '')").required(),
         integer("decisionRequirementsVersion", "ifnull(r.version, 0)"),
-        text("tenantId", "t.tenant").required(),
+        TENANT,
         flag(
             "isLatestVersion",
             "(t.state = 0 AND t.version = (SELECT max(o.version) FROM d.decision o
-              WHERE o.decision_id = t.decision_id AND o.tenant = t.tenant AND o.state = 0))",
+              WHERE o.decision_id = t.decision_id AND o.state = 0))",
         )
         .hidden(),
     ],
@@ -54,13 +54,23 @@ pub const DECISION_REQUIREMENTS: Entity = Entity {
         text("decisionRequirementsName", "t.name").required(),
         integer("version", "t.version"),
         text("resourceName", "t.resource_name").required(),
-        text("tenantId", "t.tenant").required(),
+        TENANT,
     ],
     ..Entity::DEFAULT
 };
 
 /// Evaluated decisions.
-pub const DECISION_INSTANCES: Entity = Entity {
+pub const DECISION_INSTANCES: Entity = Entity { detailed: Some(&EXPLAINED), ..EVALUATED };
+
+const EXPLAINED: Entity = Entity {
+    fields: &concat::<{ EVALUATED.fields.len() + 2 }>(
+        EVALUATED.fields,
+        &[json("evaluatedInputs", "t.inputs", "[]"), json("matchedRules", "t.rules", "[]")],
+    ),
+    ..EVALUATED
+};
+
+const EVALUATED: Entity = Entity {
     name: "decision-instances",
     tag: "Decision instance",
     id: Some("decisionEvaluationInstanceKey"),
@@ -72,7 +82,7 @@ pub const DECISION_INSTANCES: Entity = Entity {
         text("decisionDefinitionId", "t.decision_id").required(),
         key("decisionDefinitionKey", "t.decision"),
         text("decisionDefinitionName", "t.name").required(),
-        text("decisionDefinitionType", "t.decision_type").required().unsortable(),
+        text("decisionDefinitionType", "t.decision_type").required(),
         integer("decisionDefinitionVersion", "t.version"),
         key("rootDecisionDefinitionKey", "t.root_decision"),
         date("evaluationDate", "t.evaluated"),
@@ -82,12 +92,15 @@ pub const DECISION_INSTANCES: Entity = Entity {
         key("elementInstanceKey", "t.element"),
         key("processDefinitionKey", "t.definition"),
         key("processInstanceKey", "t.instance"),
-        key("rootProcessInstanceKey", "ifnull((SELECT root FROM instance i WHERE i.key = t.instance), 0)")
-            .unfilterable()
-            .unsortable(),
+        ROOT,
         PROCESS_ID.hidden(),
+        key(
+            "decisionRequirementsKey",
+            "ifnull((SELECT requirements FROM d.decision o WHERE o.key = t.decision), 0)",
+        )
+        .hidden(),
         TENANT,
-        constant("businessId", "null"),
+        BUSINESS_ID,
     ],
     ..Entity::DEFAULT
 };

@@ -1,6 +1,6 @@
 //! Element instances.
 
-use super::{PROCESS_ID, STATES, TENANT};
+use super::{PROCESS_ID, ROOT, STATES, TENANT};
 use crate::schema::{Entity, Field, choice, date, flag, key, text};
 
 pub(super) const ALL: &[&Entity] = &[&ELEMENT_INSTANCES];
@@ -49,9 +49,7 @@ pub const ELEMENT_INSTANCES: Entity = Entity {
     fields: &[
         KEY,
         key("processInstanceKey", "t.instance"),
-        key("rootProcessInstanceKey", "ifnull((SELECT root FROM instance i WHERE i.key = t.instance), 0)")
-            .unfilterable()
-            .unsortable(),
+        ROOT,
         key("processDefinitionKey", "t.definition"),
         PROCESS_ID,
         date("startDate", "t.started"),
@@ -60,7 +58,7 @@ pub const ELEMENT_INSTANCES: Entity = Entity {
         text("elementName", "ifnull(n.name, t.element_id)").required(),
         choice("type", "t.element_type", TYPES),
         choice("state", "t.state", STATES),
-        flag("hasIncident", "(t.incident > 0)").of_running(),
+        flag("hasIncident", "(t.incidents > 0)").of_running(),
         key("incidentKey", "t.incident"),
         TENANT,
         key("elementInstanceScopeKey", "t.scope").unsortable(),

@@ -1,6 +1,6 @@
 //! Incidents.
 
-use super::{PROCESS_ID, TENANT};
+use super::{PROCESS_ID, ROOT, TENANT};
 use crate::schema::{Entity, Field, choice, date, key, text};
 
 pub(super) const ALL: &[&Entity] = &[&INCIDENTS];
@@ -42,9 +42,7 @@ pub const INCIDENTS: Entity = Entity {
         key("processDefinitionKey", "t.definition"),
         PROCESS_ID,
         key("processInstanceKey", "t.instance"),
-        key("rootProcessInstanceKey", "ifnull((SELECT root FROM instance i WHERE i.key = t.instance), 0)")
-            .unfilterable()
-            .unsortable(),
+        ROOT,
         choice("errorType", "t.error_type", ERROR_TYPES),
         text("errorMessage", "t.message").required().unsortable(),
         text("elementId", "t.element_id").required(),

@@ -1,6 +1,6 @@
 //! Jobs.
 
-use super::{PROCESS_ID, TENANT};
+use super::{BUSINESS_ID, PROCESS_ID, ROOT, TENANT};
 use crate::schema::{Entity, Field, choice, constant, date, flag, integer, json, key, text};
 
 pub(super) const ALL: &[&Entity] = &[&JOBS];
@@ -48,9 +48,9 @@ pub const JOBS: Entity = Entity {
         choice("listenerEventType", "t.listener_event", LISTENER_EVENTS),
         integer("retries", "t.retries"),
         flag("hasFailedWithRetriesLeft", "(t.state = 6 AND t.retries > 0)").of_running(),
-        flag("isDenied", "0").hidden(),
+        flag("isDenied", "0").unreturned(),
         constant("isDenied", "null"),
-        constant("deniedReason", "null"),
+        text("deniedReason", "''"),
         text("errorCode", "t.error_code"),
         text("errorMessage", "t.error_message"),
         json("customHeaders", "t.headers", "{}"),
@@ -61,16 +61,12 @@ pub const JOBS: Entity = Entity {
         key("processDefinitionKey", "t.definition"),
         PROCESS_ID,
         key("processInstanceKey", "t.instance"),
-        key("rootProcessInstanceKey", "ifnull((SELECT root FROM instance i WHERE i.key = t.instance), 0)")
-            .unfilterable()
-            .unsortable(),
+        ROOT,
         text("elementId", "t.element_id"),
         key("elementInstanceKey", "t.element"),
         TENANT,
-        text("businessId", "ifnull((SELECT business_id FROM instance i WHERE i.key = t.instance), '')")
-            .unfilterable()
-            .unsortable(),
-        constant("priority", "0"),
+        BUSINESS_ID,
+        integer("priority", "0"),
     ],
     ..Entity::DEFAULT
 };

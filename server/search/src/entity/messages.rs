@@ -1,6 +1,6 @@
 //! Open and correlated message subscriptions.
 
-use super::{PROCESS_ID, TENANT};
+use super::{BUSINESS_ID, PROCESS_ID, ROOT, TENANT};
 use crate::schema::{Entity, Field, choice, constant, date, integer, key, text};
 
 pub(super) const ALL: &[&Entity] = &[&MESSAGE_SUBSCRIPTIONS, &CORRELATED_MESSAGE_SUBSCRIPTIONS];
@@ -25,9 +25,7 @@ pub const MESSAGE_SUBSCRIPTIONS: Entity = Entity {
         text("processDefinitionName", "ifnull(p.name, '')"),
         integer("processDefinitionVersion", "ifnull(p.version, 0)"),
         key("processInstanceKey", "t.instance"),
-        key("rootProcessInstanceKey", "ifnull((SELECT root FROM instance i WHERE i.key = t.instance), 0)")
-            .unfilterable()
-            .unsortable(),
+        ROOT,
         text("elementId", "t.element_id").required(),
         key("elementInstanceKey", "t.element"),
         choice("messageSubscriptionState", "t.state", STATES),
@@ -36,10 +34,10 @@ pub const MESSAGE_SUBSCRIPTIONS: Entity = Entity {
         text("messageName", "t.message_name").required(),
         text("correlationKey", "t.correlation_key"),
         TENANT,
-        constant("businessId", "null"),
+        BUSINESS_ID,
         constant("toolProperties", "{}"),
-        constant("toolName", "null"),
-        constant("inboundConnectorType", "null"),
+        text("toolName", "''"),
+        text("inboundConnectorType", "''"),
     ],
     ..Entity::DEFAULT
 };
@@ -59,13 +57,11 @@ pub const CORRELATED_MESSAGE_SUBSCRIPTIONS: Entity = Entity {
         PROCESS_ID,
         key("processDefinitionKey", "t.definition"),
         key("processInstanceKey", "t.instance"),
-        key("rootProcessInstanceKey", "ifnull((SELECT root FROM instance i WHERE i.key = t.instance), 0)")
-            .unfilterable()
-            .unsortable(),
+        ROOT,
         text("elementId", "t.element_id").required(),
         key("elementInstanceKey", "t.element"),
         TENANT,
-        constant("businessId", "null"),
+        BUSINESS_ID,
     ],
     ..Entity::DEFAULT
 };

@@ -24,7 +24,7 @@ pub use process_instances::PROCESS_INSTANCES;
 pub use user_tasks::USER_TASKS;
 pub use variables::VARIABLES;
 
-use crate::schema::{Entity, Field, text};
+use crate::schema::{Entity, Field, key, text};
 
 /// The entities of the history. Each gets its routes from this list.
 pub(crate) const ENTITIES: &[&[&Entity]] = &[
@@ -45,7 +45,14 @@ const OF_PROCESS: &str = "t.definition IN (SELECT key FROM d.process WHERE {})";
 /// The id of the process that a row belongs to; rows join it as `p`.
 const PROCESS_ID: Field =
     text("processDefinitionId", "ifnull(p.process_id, '')").required().filtered_by(OF_PROCESS, "process_id");
-const TENANT: Field = text("tenantId", "ifnull(p.tenant, '<default>')").required();
+/// A topic belongs to one tenant, so the store knows it from the partition.
+const TENANT: Field = text("tenantId", "tenant()").required();
+const ROOT: Field =
+    key("rootProcessInstanceKey", "ifnull((SELECT root FROM instance i WHERE i.key = t.instance), 0)")
+        .unfilterable()
+        .unsortable();
+const BUSINESS_ID: Field =
+    text("businessId", "ifnull((SELECT business_id FROM instance i WHERE i.key = t.instance), '')");
 
 /// States of instances and elements.
 const STATES: &[(i64, &str)] = &[(0, "ACTIVE"), (1, "COMPLETED"), (2, "TERMINATED")];

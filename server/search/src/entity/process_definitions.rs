@@ -1,5 +1,6 @@
 //! Process definitions.
 
+use super::TENANT;
 use crate::schema::{Entity, Field, choice, flag, integer, key, text};
 
 pub(super) const ALL: &[&Entity] = &[&PROCESS_DEFINITIONS];
@@ -23,13 +24,13 @@ pub const PROCESS_DEFINITIONS: Entity = Entity {
         integer("version", "t.version"),
         text("versionTag", "t.version_tag"),
         text("resourceName", "t.resource_name").required(),
-        text("tenantId", "t.tenant").required(),
+        TENANT,
         flag("hasStartForm", "t.has_start_form"),
         choice("state", "t.state", STATES).unsortable(),
         flag(
             "isLatestVersion",
             "(t.state = 0 AND t.version = (SELECT max(o.version) FROM d.process o
-              WHERE o.process_id = t.process_id AND o.tenant = t.tenant AND o.state = 0))",
+              WHERE o.process_id = t.process_id AND o.state = 0))",
         )
         .hidden(),
     ],

@@ -1,13 +1,14 @@
 //! Process instances.
 
 use super::{OF_PROCESS, PROCESS_ID, STATES, TENANT};
-use crate::schema::{Entity, Field, choice, constant, date, flag, integer, json, key, text, variables};
+use crate::schema::{Comparison, Entity, Field, choice, date, flag, integer, json, key, text, variables};
 
 pub(super) const ALL: &[&Entity] = &[&PROCESS_INSTANCES];
 
 const KEY: Field = key("processInstanceKey", "t.key");
 const OF_ELEMENT: &str = "t.key IN (SELECT e.instance FROM element e WHERE {})";
 const OF_INCIDENT: &str = "t.key IN (SELECT i.instance FROM incident i WHERE i.state = 0 AND {})";
+const OF_BATCH: &str = "t.key IN (SELECT b.instance FROM batch_item b WHERE {})";
 
 const HAS_TAG: &str = "EXISTS (SELECT 1 FROM json_each(iif(t.tags = '', '[]', t.tags)) c WHERE {})";
 
@@ -36,13 +37,15 @@ pub const PROCESS_INSTANCES: Entity = Entity {
         TENANT,
         json("tags", "t.tags", "[]").all_of(HAS_TAG, "c.value"),
         text("businessId", "t.business_id"),
-        constant("suspendedDate", "null"),
+        date("suspendedDate", "0"),
         variables("variables", "t.key IN (SELECT v.instance FROM variable v WHERE {})"),
         text("elementId", "e.element_id").within(OF_ELEMENT),
         choice("elementInstanceState", "e.state", STATES).within(OF_ELEMENT),
-        text("errorMessage", "i.message").within(OF_INCIDENT),
+        text("errorMessage", "i.message").compared(Comparison::Phrase).within(OF_INCIDENT),
+        key("batchOperationKey", "b.batch").within(OF_BATCH),
+        key("batchOperationId", "b.batch").within(OF_BATCH),
         integer("incidentErrorHashCode", "i.message_hash").within(OF_INCIDENT),
-        flag("hasElementInstanceIncident", "(e.incident > 0)").of_running().within(OF_ELEMENT),
+        flag("hasElementInstanceIncident", "(e.incidents > 0)").of_running().within(OF_ELEMENT),
         flag(
             "hasRetriesLeft",
             "EXISTS (SELECT 1 FROM job j WHERE j.instance = t.key AND j.state = 6 AND j.retries > 0)",

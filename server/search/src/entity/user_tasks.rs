@@ -1,6 +1,6 @@
 //! User tasks.
 
-use super::{PROCESS_ID, TENANT};
+use super::{BUSINESS_ID, PROCESS_ID, ROOT, TENANT};
 use crate::schema::{Entity, Field, choice, date, integer, json, key, text, variables};
 
 pub(super) const ALL: &[&Entity] = &[&USER_TASKS];
@@ -26,6 +26,8 @@ const IN_GROUPS: &str =
 const IN_USERS: &str =
     "EXISTS (SELECT 1 FROM json_each(iif(t.candidate_users = '', '[]', t.candidate_users)) c
                         WHERE {})";
+const HAS_TAG: &str = "EXISTS (SELECT 1 FROM instance i, json_each(iif(i.tags = '', '[]', i.tags)) c
+                       WHERE i.key = t.instance AND {})";
 
 pub const USER_TASKS: Entity = Entity {
     name: "user-tasks",
@@ -49,9 +51,7 @@ pub const USER_TASKS: Entity = Entity {
         integer("processDefinitionVersion", "ifnull(p.version, 0)").unfilterable(),
         key("processDefinitionKey", "t.definition"),
         key("processInstanceKey", "t.instance"),
-        key("rootProcessInstanceKey", "ifnull((SELECT root FROM instance i WHERE i.key = t.instance), 0)")
-            .unfilterable()
-            .unsortable(),
+        ROOT,
         date("creationDate", "t.created"),
         date("completionDate", "t.ended"),
         date("followUpDate", "t.follow_up"),
@@ -61,16 +61,12 @@ pub const USER_TASKS: Entity = Entity {
         text("externalFormReference", "t.external_form"),
         json("customHeaders", "t.headers", "{}"),
         TENANT,
-        json("tags", "ifnull((SELECT tags FROM instance i WHERE i.key = t.instance), '')", "[]"),
-        text("businessId", "ifnull((SELECT business_id FROM instance i WHERE i.key = t.instance), '')")
-            .unfilterable()
-            .unsortable(),
+        json("tags", "ifnull((SELECT tags FROM instance i WHERE i.key = t.instance), '')", "[]")
+            .all_of(HAS_TAG, "c.value"),
+        BUSINESS_ID,
         text("candidateGroup", "c.value").within(IN_GROUPS),
         text("candidateUser", "c.value").within(IN_USERS),
-        variables(
-            "processInstanceVariables",
-            "t.instance IN (SELECT v.instance FROM variable v WHERE v.scope = v.instance AND {})",
-        ),
+        variables("processInstanceVariables", "t.instance IN (SELECT v.instance FROM variable v WHERE {})"),
         variables("localVariables", "t.element IN (SELECT v.scope FROM variable v WHERE {})"),
     ],
     ..Entity::DEFAULT

@@ -1,11 +1,12 @@
-//! Searches the audit logs of all brokers. Each broker stores the changes that it served, so all of them are queried.
+//! Searches the audit log. A broker fetches the latest entries of all others, and then searches its own copy. Until the
+//! upgrade to release 0.3 is finished, each broker has only its own entries, and all of them are searched.
 
 use std::sync::Arc;
 
 use tidemill_cluster::BrokerId;
 
-use super::PeerClient;
 use super::messages::AuditRequest;
+use super::{AuditCursor, AuditEntries, AuditReplication};
 use crate::entity::AUDIT_LOGS;
 use crate::{
     Condition, Coverage, Found, Lookup, Part, Query, Request, Response, Scope, Search, SearchError, Searcher,
@@ -20,15 +21,21 @@ pub trait LocalAuditLog: Send + Sync + 'static {
     /// The search timed out, or the store failed.
     fn find(&self, query: &Query) -> Result<Found, SearchError>;
 
-    /// The broker that stores the entry with this key.
+    /// The next entries for a peer; `None` after a failure.
+    fn entries_after(&self, cursor: AuditCursor) -> Option<AuditEntries>;
+
+    /// How far the entries of a peer have been merged.
+    fn cursor(&self, peer: BrokerId) -> AuditCursor;
+
+    /// Stores the entries of a peer durably, with their cursor. Returns `false` after a failure.
+    fn merge(&self, peer: BrokerId, entries: AuditEntries) -> bool;
+
+    /// The broker that has written the entry with this key.
     fn broker_of(&self, key: i64) -> BrokerId;
 }
 
 /// Searches the audit logs of all brokers.
-pub struct AuditSearch<L> {
-    local: Arc<L>,
-    peers: Arc<PeerClient>,
-}
+pub struct AuditSearch<L>(Arc<AuditReplication<L>>);
 
 /// The query of a request, limited to some tenants and processes. An entry without a tenant is hidden from a limited
 /// caller, because it can name users and topics of any tenant.
@@ -56,9 +63,9 @@ impl<L: LocalAuditLog> AuditSearch<L> {
     ///
     /// # Errors
     /// A thread cannot be started.
-    pub fn start(local: Arc<L>, peers: Arc<PeerClient>) -> std::io::Result<Arc<Self>> {
-        if let Some(rpc) = &peers.rpc {
-            let local = local.clone();
+    pub fn start(replication: Arc<AuditReplication<L>>) -> std::io::Result<Arc<Self>> {
+        if let Some(rpc) = &replication.peers.rpc {
+            let local = replication.local.clone();
             // After a refusal, the requester reports this broker as missing.
             rpc.serve(1, move |message: AuditRequest| {
                 let request = Request::parse(&message.method, &message.path, "", message.body.as_bytes());
@@ -70,7 +77,7 @@ impl<L: LocalAuditLog> AuditSearch<L> {
                 Some(part)
             })?;
         }
-        Ok(Arc::new(Self { local, peers }))
+        Ok(Arc::new(Self(replication)))
     }
 }
 
@@ -89,17 +96,23 @@ impl<L: LocalAuditLog> Searcher for AuditSearch<L> {
         } else {
             None
         };
-        let (view, deadline_ns) = (&self.peers.view, self.peers.deadline_ns());
+        let (view, deadline_ns) = (&self.0.peers.view, self.0.peers.deadline_ns());
         let mut brokers: Vec<BrokerId> =
             view.map().placement().brokers().iter().copied().map(BrokerId).collect();
-        brokers.retain(|broker| key.is_none_or(|key| self.local.broker_of(key) == *broker));
+        let is_needed = |broker: &BrokerId| key.is_none_or(|key| self.0.local.broker_of(key) == *broker);
+        let mut coverage = Coverage::default();
+        match self.0.catch_up() {
+            Some(failed) => (brokers, coverage.missing_brokers) = (vec![view.broker_id()], failed),
+            None => brokers.retain(is_needed),
+        }
+        coverage.missing_brokers.retain(is_needed);
         // Peers search while this broker does.
         let peers = brokers.iter().filter(|broker| **broker != view.broker_id());
         let calls: Vec<_> =
-            peers.map(|broker| (*broker, self.peers.send(*broker, &message, deadline_ns))).collect();
-        let (mut parts, mut coverage) = (Vec::new(), Coverage::default());
+            peers.map(|broker| (*broker, self.0.peers.send(*broker, &message, deadline_ns))).collect();
+        let mut parts = Vec::new();
         if brokers.contains(&view.broker_id()) {
-            parts.push(Part::Found(self.local.find(&query)?));
+            parts.push(Part::Found(self.0.local.find(&query)?));
         }
         for (broker, wait) in calls {
             match wait() {
@@ -109,10 +122,10 @@ impl<L: LocalAuditLog> Searcher for AuditSearch<L> {
         }
         match (Response::merge(&query, None, parts, coverage)?, key) {
             (Response::Page(mut page), Some(key)) => match page.page.coverage.missing_brokers.first() {
-                Some(broker) => Err(SearchError::Unavailable(format!(
+                Some(broker) if page.items.is_empty() => Err(SearchError::Unavailable(format!(
                     "Broker {broker}, which has this entry, does not answer"
                 ))),
-                None => page
+                _ => page
                     .items
                     .pop()
                     .map(Response::Json)

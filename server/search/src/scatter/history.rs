@@ -11,8 +11,11 @@ use tidemill_core::ids::{Key, PartitionId};
 
 use super::PeerClient;
 use super::messages::{HistoryRequest, HistoryResponse, numbers, partition_ids};
+use crate::limits::SEARCH_PAGE_BYTES_MAX;
+use crate::part::first_beyond;
 use crate::{
-    Coverage, Lookup, Part, Query, Request, Response, Scope, Search, SearchError, Searcher, Statistic,
+    Completeness, Coverage, Found, Lookup, Page, Part, Query, Request, Response, Scope, Search, SearchError,
+    Searcher, Start, Statistic,
 };
 
 /// Threads that serve the requests of peers.
@@ -23,7 +26,10 @@ pub trait LocalHistory: Send + Sync + 'static {
     /// The partitions that it has.
     fn partitions(&self) -> Vec<PartitionId>;
 
-    /// Returns the part of the scope's partitions, and those of them that lag or have a gap.
+    /// Those of them that are being copied from another replica, which is then the better one to search.
+    fn copying(&self) -> Vec<PartitionId>;
+
+    /// Returns the part of the scope's partitions, those of them that lag or have a gap, and what they may lack.
     ///
     /// # Errors
     /// The search timed out, or the store failed.
@@ -32,7 +38,7 @@ pub trait LocalHistory: Send + Sync + 'static {
         query: &Query,
         statistic: Option<&Statistic>,
         scope: &Scope,
-    ) -> Result<(Part, Vec<PartitionId>), SearchError>;
+    ) -> Result<(Part, Vec<PartitionId>, Completeness), SearchError>;
 
     /// Serves a lookup from the scope's partitions.
     ///
@@ -95,26 +101,31 @@ impl<H: LocalHistory> HistorySearch<H> {
     }
 
     fn replicas(&self) -> Replicas<'_> {
-        Replicas {
-            peers: &self.peers,
-            leaders: self.peers.view.live_leaders(),
-            local: self.local.partitions(),
-            failed: Vec::new(),
-        }
+        let (mut local, copying) = (self.local.partitions(), self.local.copying());
+        local.retain(|partition| {
+            !copying.contains(partition) || self.peers.view.map().members(partition.get()).len() == 1
+        });
+        Replicas { peers: &self.peers, leaders: self.peers.view.live_leaders(), local, failed: Vec::new() }
     }
 
     fn serve_peer(&self, request: HistoryRequest) -> Option<HistoryResponse> {
+        let wants_completeness = request.wants_completeness;
         let ((request, mut scope), replicas) = (request.parse(), self.replicas());
         scope.partitions.retain(|partition| replicas.local.contains(partition));
         scope.partitions.first()?;
         let response = request.and_then(|request| match &request.search {
             Search::One(lookup) => Ok(HistoryResponse::of_result(self.local.lookup(lookup, &scope))),
             Search::All(query, statistic) => {
-                let (mut part, mut incomplete) = self.local.part(query, statistic.as_ref(), &scope)?;
+                let (mut part, mut incomplete, completeness) =
+                    self.local.part(query, statistic.as_ref(), &scope)?;
                 part.truncate_for_peer();
                 // The requester may not know yet that the leader has changed.
                 incomplete.extend(self.replicas().not_led_by(self.peers.view.broker_id(), &scope.partitions));
-                Ok(HistoryResponse::Part(numbers(&scope.partitions), part, numbers(&incomplete)))
+                let (searched, incomplete) = (numbers(&scope.partitions), numbers(&incomplete));
+                Ok(match wants_completeness {
+                    true => HistoryResponse::Qualified(searched, part, incomplete, completeness),
+                    false => HistoryResponse::Part(searched, part, incomplete),
+                })
             }
         });
         Some(response.unwrap_or_else(|error| HistoryResponse::of_result(Err(error))))
@@ -152,7 +163,8 @@ impl<H: LocalHistory> HistorySearch<H> {
         query: &Query,
         statistic: Option<&Statistic>,
         scope: &Scope,
-    ) -> Result<Response, SearchError> {
+    ) -> Result<(Vec<Part>, Coverage), SearchError> {
+        let mut history = Completeness::default();
         let (mut replicas, deadline_ns, own) =
             (self.replicas(), self.peers.deadline_ns(), self.peers.view.broker_id());
         let (mut parts, mut missing, mut incomplete) = (Vec::new(), scope.partitions.clone(), Vec::new());
@@ -173,15 +185,24 @@ impl<H: LocalHistory> HistorySearch<H> {
             let mut results = Vec::new();
             if let Some(partitions) = round.get(&own) {
                 let scope = Scope { partitions: partitions.clone(), ..scope.clone() };
-                let (part, lagging) = self.local.part(query, statistic, &scope)?;
+                let (part, lagging, completeness) = self.local.part(query, statistic, &scope)?;
+                history = history.and(completeness);
                 results.push((own, scope.partitions, part, lagging));
             }
             for (broker, wait) in calls {
                 match wait() {
-                    Some(HistoryResponse::Part(searched, part, lagging)) => {
+                    Some(HistoryResponse::Qualified(searched, part, lagging, completeness)) => {
+                        history = history.and(completeness);
                         results.push((broker, partition_ids(searched), part, partition_ids(lagging)));
                     }
-                    Some(problem @ HistoryResponse::Problem(..)) => return problem.into_result(),
+                    // Release 0.2 always samples.
+                    Some(HistoryResponse::Part(searched, part, lagging)) => {
+                        history.is_sampled = true;
+                        results.push((broker, partition_ids(searched), part, partition_ids(lagging)));
+                    }
+                    Some(problem @ HistoryResponse::Problem(..)) => {
+                        return Err(problem.into_result().expect_err("it is a problem"));
+                    }
                     _ => {}
                 }
                 replicas.failed.extend(round[&broker].iter().map(|partition| (*partition, broker)));
@@ -197,16 +218,53 @@ impl<H: LocalHistory> HistorySearch<H> {
         let coverage = Coverage {
             missing_partitions: missing,
             incomplete_partitions: incomplete,
+            history: Some(history),
             ..Coverage::default()
         };
-        Response::merge(query, statistic, parts, coverage)
+        Ok((parts, coverage))
+    }
+
+    /// Gathers a page. While parts end early because of their size, it continues after the last item that is certain.
+    fn list(&self, request: &Request, query: &Query, scope: &Scope) -> Result<Page, SearchError> {
+        let gather = |request: &Request| {
+            let Search::All(query, None) = &request.search else { unreachable!("it is a list search") };
+            let (parts, coverage) = self.gather(request, query, None, scope)?;
+            let parts = parts
+                .into_iter()
+                .filter_map(|part| if let Part::Found(found) = part { Some(found) } else { None });
+            let mut found = Found::merge(query, parts.collect());
+            found.is_truncated |= found.items.len() == query.page.offset() + query.page.limit;
+            Ok::<_, SearchError>((found, coverage))
+        };
+        let ((mut found, mut coverage), mut offset) = (gather(request)?, query.page.offset());
+        while let Some(last) =
+            found.items.last().filter(|_| found.is_truncated).map(|item| item.sort_key.clone())
+        {
+            offset -= found.items.drain(..offset.min(found.items.len())).count();
+            let missing = (offset + query.page.limit).saturating_sub(found.items.len());
+            if missing == 0 || first_beyond(&found.items, SEARCH_PAGE_BYTES_MAX).is_some() {
+                break;
+            }
+            let (next, also) =
+                gather(&request.continued(matches!(query.page.start, Start::Before(_)), &last, missing)?)?;
+            found.items.extend(next.items);
+            found.is_truncated = next.is_truncated;
+            coverage.include(also);
+        }
+        let mut page = Page::of(query, found, offset)?;
+        page.page.coverage = coverage;
+        Ok(page)
     }
 }
 
 impl<H: LocalHistory> Searcher for HistorySearch<H> {
     fn search(&self, request: &Request, scope: &Scope) -> Result<Response, SearchError> {
         match &request.search {
-            Search::All(query, statistic) => self.gather(request, query, statistic.as_ref(), scope),
+            Search::All(query, None) => self.list(request, query, scope).map(Response::Page),
+            Search::All(query, statistic) => {
+                let (parts, coverage) = self.gather(request, query, statistic.as_ref(), scope)?;
+                Response::merge(query, statistic.as_ref(), parts, coverage)
+            }
             Search::One(lookup) => self.lookup(request, lookup, scope),
         }
     }

@@ -6,7 +6,7 @@ use serde_json::value::RawValue;
 use tidemill_cluster::peer_rpc::{PeerRequest, ServiceId};
 use tidemill_core::ids::PartitionId;
 
-use crate::{Part, Request, Response, Scope, SearchError, Visibility};
+use crate::{Completeness, Part, Request, Response, Scope, SearchError, Visibility};
 
 /// A search in some partitions of a peer's history. It is encoded as one line of JSON, followed by the body.
 #[derive(Serialize, Deserialize)]
@@ -17,6 +17,9 @@ pub(super) struct HistoryRequest {
     partitions: Vec<u32>,
     processes: Option<Vec<String>>,
     decisions: Option<Vec<String>>,
+    /// Release 0.2 neither sends nor reads this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) wants_completeness: bool,
     #[serde(skip)]
     body: Vec<u8>,
 }
@@ -56,6 +59,7 @@ impl HistoryRequest {
             partitions: numbers(partitions),
             processes,
             decisions,
+            wants_completeness: true,
             body,
         }
     }
@@ -90,6 +94,8 @@ pub(super) fn partition_ids(numbers: Vec<u32>) -> Vec<PartitionId> {
 pub(super) enum HistoryResponse {
     /// The partitions that were searched, their part, and those of them that are incomplete.
     Part(Vec<u32>, Part, Vec<u32>),
+    /// Like `Part`, for a requester that wants the completeness.
+    Qualified(Vec<u32>, Part, Vec<u32>, Completeness),
     Json(String),
     Xml(String),
     Nothing,
@@ -115,7 +121,7 @@ impl HistoryResponse {
             Self::Json(text) => RawValue::from_string(text).map(Response::Json).map_err(SearchError::storage),
             Self::Xml(text) => Ok(Response::Xml(text)),
             Self::Nothing => Ok(Response::Empty),
-            Self::Part(..) => {
+            Self::Part(..) | Self::Qualified(..) => {
                 Err(SearchError::Internal("Another broker has sent a partial result for a lookup".into()))
             }
             Self::Problem(status, title, detail) => Err(match status {
@@ -167,8 +173,8 @@ mod tests {
         );
         let (request, scope) = HistoryRequest::decode(sent.as_bytes()).unwrap().parse();
         let mut encoded = Vec::new();
-        HistoryRequest::new(&request.unwrap(), &scope.partitions, scope.visibility.as_ref())
-            .encode(&mut encoded);
+        let request = HistoryRequest::new(&request.unwrap(), &scope.partitions, scope.visibility.as_ref());
+        HistoryRequest { wants_completeness: false, ..request }.encode(&mut encoded);
         assert_eq!(encoded, sent.as_bytes());
 
         let item = Item { sort_key: vec![Value::Text("a".into()), Value::Integer(7)], json: "{}".into() };

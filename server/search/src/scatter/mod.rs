@@ -1,6 +1,7 @@
 //! Scatter-gather: sends a search to the brokers that have its data, and merges their parts.
 
 mod audit;
+mod audit_replication;
 mod history;
 mod messages;
 
@@ -14,6 +15,7 @@ use tidemill_core::time::Clock;
 
 use crate::limits::{SEARCH_TIME_MAX, SEARCH_WAIT_MAX};
 pub use audit::{AuditSearch, LocalAuditLog};
+pub use audit_replication::{AuditCursor, AuditEntries, AuditReplication};
 pub use history::{HistorySearch, LocalHistory};
 
 /// The time in which a peer catches up with its log, searches and sends its part.

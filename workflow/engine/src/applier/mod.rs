@@ -68,13 +68,13 @@ use tidemill_record::{
     BatchOperationChunkIntent, BatchOperationCreationIntent, BatchOperationExecutionIntent,
     BatchOperationLifecycleIntent, ClockIntent, ClusterIntent, CommandDistributionIntent as Distribution,
     CompensationSubscriptionIntent, DecisionEvaluationIntent, DecisionIntent, DecisionRequirementsIntent,
-    DeploymentIntent, ErrorIntent, FormIntent, IncidentIntent, Intent, JobBatchIntent, JobIntent,
-    MessageCorrelationIntent, MessageIntent, MessageStartEventSubscriptionIntent, MessageSubscriptionIntent,
-    ProcessEventIntent, ProcessInstanceCreationIntent, ProcessInstanceIntent as Element,
-    ProcessInstanceMigrationIntent, ProcessInstanceModificationIntent, ProcessInstanceResultIntent,
-    ProcessIntent, ProcessMessageSubscriptionIntent, RecordView, ResourceDeletionIntent, SignalIntent,
-    SignalSubscriptionIntent, TimerIntent, TopicIntent, UserTaskIntent, ValueType, VariableDocumentIntent,
-    VariableIntent, VariableItemIntent,
+    DeploymentIntent, ErrorIntent, FormIntent, HistoryDeletionIntent, IncidentIntent, Intent, JobBatchIntent,
+    JobIntent, MessageCorrelationIntent, MessageIntent, MessageStartEventSubscriptionIntent,
+    MessageSubscriptionIntent, ProcessEventIntent, ProcessInstanceCreationIntent,
+    ProcessInstanceIntent as Element, ProcessInstanceMigrationIntent, ProcessInstanceModificationIntent,
+    ProcessInstanceResultIntent, ProcessIntent, ProcessMessageSubscriptionIntent, RecordView,
+    ResourceDeletionIntent, SignalIntent, SignalSubscriptionIntent, TimerIntent, TopicIntent, UserTaskIntent,
+    ValueType, VariableDocumentIntent, VariableIntent, VariableItemIntent,
 };
 
 use crate::definition::Definitions;
@@ -232,6 +232,7 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
         (ValueType::Form, 2) if intent == FormIntent::Created.into() => Some(form_created::apply),
         (ValueType::Form, 1) if intent == FormIntent::Deleted.into() => Some(form_deleted::apply),
         (ValueType::ResourceDeletion, 1) if intent != ResourceDeletionIntent::Delete.into() => Some(none),
+        (ValueType::HistoryDeletion, 1) if intent == HistoryDeletionIntent::Deleted.into() => Some(none),
         (ValueType::Signal, 2) if intent == SignalIntent::Broadcasted.into() => Some(signal::apply_received),
         (ValueType::Clock, 1) => clock::applier(ClockIntent::from_intent(intent)?),
         (ValueType::Signal, 1) if intent == SignalIntent::Broadcasted.into() => Some(none),

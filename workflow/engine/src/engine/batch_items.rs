@@ -2,12 +2,13 @@
 
 use tidemill_model::ElementIndex;
 use tidemill_record::value::{
-    ActivateInstruction, IncidentValue, JobValue, MappingInstruction, ProcessInstanceMigrationValue,
-    ProcessInstanceModificationValue, ProcessInstanceValue, TerminateInstruction, Value,
+    ActivateInstruction, HistoryDeletionValue, IncidentValue, JobValue, MappingInstruction,
+    ProcessInstanceMigrationValue, ProcessInstanceModificationValue, ProcessInstanceValue,
+    TerminateInstruction, Value,
 };
 use tidemill_record::{
-    BatchOperationType, IncidentIntent, Intent, JobIntent, ListBuffer, ProcessInstanceIntent,
-    ProcessInstanceMigrationIntent, ProcessInstanceModificationIntent, ValueType,
+    BatchOperationType, HistoryDeletionIntent, IncidentIntent, Intent, JobIntent, ListBuffer,
+    ProcessInstanceIntent, ProcessInstanceMigrationIntent, ProcessInstanceModificationIntent, ValueType,
 };
 
 use super::Engine;
@@ -64,6 +65,15 @@ impl Engine {
             let watches = self.state.batch_lifecycle(key).is_some_and(|row| row.lifecycle.watch_ms > 0);
             return self.resolution(item.key, operation.retries, watches);
         }
+        if let Some(resource_type) = operation.batch_operation_type.deleted() {
+            let value = HistoryDeletionValue { resource_key: item.key, resource_type, ..Default::default() };
+            return Work::command(ItemCommand::new(
+                item.key,
+                ValueType::HistoryDeletion,
+                HistoryDeletionIntent::Delete,
+                &value,
+            ));
+        }
         let root = self.state.element(item.key).filter(|row| row.process_instance_key == item.key);
         let root = root.filter(|row| row.element_state() != ElementState::Terminating);
         let Some(root) = root else { return Work::none(HAS_ENDED) };
@@ -95,7 +105,9 @@ impl Engine {
                     .collect();
                 self.moves(item.key, &root, &moves)
             }
-            BatchOperationType::ResolveIncident => unreachable!("it was handled before"),
+            BatchOperationType::ResolveIncident
+            | BatchOperationType::DeleteProcessInstance
+            | BatchOperationType::DeleteDecisionInstance => unreachable!("it was handled before"),
         }
     }
 

@@ -3,7 +3,7 @@
 
 use tidemill_record::value::{
     BatchOperationCreationValue, BatchOperationLifecycleValue, ClockValue, CommandDistributionValue,
-    DeploymentValue, ResourceDeletionValue, SignalValue, Value,
+    DeploymentValue, HistoryDeletionValue, ResourceDeletionValue, SignalValue, Value,
 };
 use tidemill_record::{
     Intent, MessageSubscriptionIntent, ProcessMessageSubscriptionIntent, ValueType, partition_of_key,
@@ -94,6 +94,9 @@ impl Engine {
                     resend_as::<ResourceDeletionValue<'_>>(effects, to, what, now_ms, command);
                 }
                 ValueType::Signal => resend_as::<SignalValue<'_>>(effects, to, what, now_ms, command),
+                ValueType::HistoryDeletion => {
+                    resend_as::<HistoryDeletionValue<'_>>(effects, to, what, now_ms, command)
+                }
                 ValueType::Clock => resend_as::<ClockValue<'_>>(effects, to, what, now_ms, command),
                 ValueType::BatchOperationCreation => {
                     resend_as::<BatchOperationCreationValue<'_>>(effects, to, what, now_ms, command);

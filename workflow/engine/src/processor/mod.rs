@@ -10,6 +10,7 @@ mod command_distribution_acknowledge;
 mod decision_evaluate;
 mod deployment_create;
 mod element;
+mod history_delete;
 mod incident_resolve;
 mod instance_of;
 mod job;
@@ -50,12 +51,12 @@ mod variable_document_update;
 use tidemill_record::value::Value;
 use tidemill_record::{
     BatchOperationChunkIntent, BatchOperationCreationIntent, BatchOperationLifecycleIntent, ClockIntent,
-    ClusterIntent, CommandDistributionIntent, DecisionEvaluationIntent, DeploymentIntent, IncidentIntent,
-    JobBatchIntent, JobIntent, Malformed, MessageCorrelationIntent, MessageIntent, MessageSubscriptionIntent,
-    ProcessInstanceBatchIntent, ProcessInstanceCreationIntent, ProcessInstanceIntent as Element,
-    ProcessInstanceMigrationIntent, ProcessInstanceModificationIntent, ProcessMessageSubscriptionIntent,
-    RejectionType, ResourceDeletionIntent, SignalIntent, TimerIntent, TopicIntent, UserTaskIntent, ValueType,
-    VariableDocumentIntent,
+    ClusterIntent, CommandDistributionIntent, DecisionEvaluationIntent, DeploymentIntent,
+    HistoryDeletionIntent, IncidentIntent, JobBatchIntent, JobIntent, Malformed, MessageCorrelationIntent,
+    MessageIntent, MessageSubscriptionIntent, ProcessInstanceBatchIntent, ProcessInstanceCreationIntent,
+    ProcessInstanceIntent as Element, ProcessInstanceMigrationIntent, ProcessInstanceModificationIntent,
+    ProcessMessageSubscriptionIntent, RejectionType, ResourceDeletionIntent, SignalIntent, TimerIntent,
+    TopicIntent, UserTaskIntent, ValueType, VariableDocumentIntent,
 };
 
 pub use batch_operation::remove as remove_batch_operation;
@@ -226,6 +227,9 @@ fn processor(context: &Context<'_, '_, '_>) -> Option<Processor> {
                 | BatchOperationLifecycleIntent::Cancel => Some(batch_operation::change),
                 _ => None,
             }
+        }
+        ValueType::HistoryDeletion if intent == HistoryDeletionIntent::Delete.into() => {
+            Some(history_delete::process)
         }
         ValueType::Topic if intent == TopicIntent::Create.into() => Some(topic_create::process),
         ValueType::Clock if [ClockIntent::Pin.into(), ClockIntent::Reset.into()].contains(&intent) => {

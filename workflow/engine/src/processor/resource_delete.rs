@@ -18,9 +18,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let resource_key = value.resource_key;
     // A client's command has the key of the resource. A distributed command has the key of the deletion.
     let is_from_client = context.header.key == resource_key;
-    let is_process = context.state.is_available(resource_key);
-    let is_form = context.state.form(resource_key).is_some();
-    if !is_process && !is_form && context.state.requirements(resource_key).is_none() {
+    if !exists(context.state, resource_key) {
         if !is_from_client {
             distribute::acknowledge(context, context.header.key);
         }
@@ -38,13 +36,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     }
     let key = if is_from_client { context.next_key() } else { context.header.key };
     context.event(key, ValueType::ResourceDeletion, ResourceDeletionIntent::Deleting, &value);
-    if is_process {
-        deletions::process(context, resource_key);
-    } else if is_form {
-        deletions::form(context, resource_key);
-    } else {
-        deletions::decisions(context, resource_key);
-    }
+    delete(context, resource_key);
     let intent = ResourceDeletionIntent::Deleted;
     let written = context.event(key, ValueType::ResourceDeletion, intent, &found);
     if is_from_client {
@@ -56,9 +48,25 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     Ok(())
 }
 
+/// Deletes a resource that [`exists`] on this partition.
+pub(super) fn delete(context: &mut Context<'_, '_, '_>, key: i64) {
+    if context.state.is_available(key) {
+        deletions::process(context, key);
+    } else if context.state.form(key).is_some() {
+        deletions::form(context, key);
+    } else {
+        deletions::decisions(context, key);
+    }
+}
+
+/// Whether a resource is deployed.
+pub(super) fn exists(state: &State, key: i64) -> bool {
+    state.is_available(key) || state.form(key).is_some() || state.requirements(key).is_some()
+}
+
 /// Why a resource cannot be deleted now. If its deployment were still being distributed, other partitions would create
 /// it again.
-fn obstacle(state: &State, resource_key: i64) -> Option<&'static str> {
+pub(super) fn obstacle(state: &State, resource_key: i64) -> Option<&'static str> {
     if state.running.contains(&resource_key) {
         return Some("there are still running instances");
     }

@@ -58,7 +58,7 @@ pub use process_instance_modification::{
     ActivateInstruction, MoveInstruction, ProcessInstanceModificationValue, TerminateInstruction,
     VariableInstruction,
 };
-pub use resource_deletion::ResourceDeletionValue;
+pub use resource_deletion::{HistoryDeletionValue, ResourceDeletionValue};
 pub use signal::{SignalSubscriptionValue, SignalValue};
 pub use timer::TimerValue;
 pub use topic::TopicValue;

@@ -1,10 +1,11 @@
 //! Commands for deployed resources: deploying and deleting them, and evaluating decisions.
 
 use tidemill_record::value::{
-    DecisionEvaluationValue, DeploymentResource, DeploymentValue, ResourceDeletionValue,
+    DecisionEvaluationValue, DeploymentResource, DeploymentValue, HistoryDeletionValue, ResourceDeletionValue,
 };
 use tidemill_record::{
-    DecisionEvaluationIntent, DeploymentIntent, Document, ResourceDeletionIntent, ValueType,
+    DecisionEvaluationIntent, DeploymentIntent, Document, HistoryDeletionIntent, HistoryDeletionType,
+    ResourceDeletionIntent, ValueType,
 };
 
 use super::{Command, Header, Lane, Scratch, Subject, check_name, put_value};
@@ -42,12 +43,21 @@ impl Command for DeployResource {
 #[derive(Clone, Debug, Default)]
 pub struct DeleteResource {
     pub resource_key: i64,
+    pub deletes_history: bool,
     pub operation_reference: Option<u64>,
 }
 
 impl Command for DeleteResource {
     fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
-        let Self { resource_key, operation_reference } = *self;
+        let Self { resource_key, deletes_history, operation_reference } = *self;
+        if deletes_history {
+            return DeleteHistory {
+                key: resource_key,
+                kind: HistoryDeletionType::Resource,
+                operation_reference,
+            }
+            .encode(scratch);
+        }
         put_value(&ResourceDeletionValue { resource_key, ..Default::default() }, &mut scratch.value);
         // The partition that deployed the resource also deletes it.
         let header = Header::for_key(
@@ -65,6 +75,33 @@ impl Command for DeleteResource {
 
     fn deleted_resource(&self) -> Option<i64> {
         Some(self.resource_key)
+    }
+}
+
+/// Deletes an ended process instance, an evaluation of a decision, or a resource from the history.
+#[derive(Clone, Debug)]
+pub struct DeleteHistory {
+    pub key: i64,
+    pub kind: HistoryDeletionType,
+    pub operation_reference: Option<u64>,
+}
+
+impl Command for DeleteHistory {
+    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
+        let value =
+            HistoryDeletionValue { resource_key: self.key, resource_type: self.kind, ..Default::default() };
+        put_value(&value, &mut scratch.value);
+        let header = Header::for_key(
+            ValueType::HistoryDeletion,
+            HistoryDeletionIntent::Delete,
+            self.key,
+            Lane::Normal,
+        );
+        Ok(header.with_reference(self.operation_reference))
+    }
+
+    fn topic_key(&self) -> i64 {
+        self.key
     }
 }
 

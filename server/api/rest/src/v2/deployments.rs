@@ -14,7 +14,6 @@ use utoipa::openapi::Required;
 
 use crate::Routes;
 use crate::extract::Context;
-use crate::fields::NotOffered;
 use crate::json_body::Optional;
 use crate::key::{Key, KeyOf};
 use crate::problem::{ApiResult, Problem};
@@ -227,8 +226,8 @@ async fn resource(KeyOf(key): KeyOf) -> Problem {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct DeletionRequest {
     operation_reference: Option<u64>,
-    #[serde(default, rename = "deleteHistory")]
-    _delete_history: NotOffered,
+    /// Also deletes the resource and all its instances from the history. This works after an earlier deletion as well.
+    delete_history: Option<bool>,
 }
 
 /// The deleted resource.
@@ -246,7 +245,11 @@ async fn delete_resource(
     Optional(request): Optional<DeletionRequest>,
 ) -> ApiResult<Json<DeletionResponse>> {
     let operation_reference = request.operation_reference;
-    let message = DeleteResource { resource_key, operation_reference };
+    let message = DeleteResource {
+        resource_key,
+        deletes_history: request.delete_history.unwrap_or(false),
+        operation_reference,
+    };
     call(message, &context).await?;
     Ok(Json(DeletionResponse { resource_key: Key(resource_key), batch_operation: None }))
 }

@@ -5,6 +5,7 @@ mod clock;
 mod decisions;
 mod deployments;
 mod expressions;
+mod history_deletion;
 mod identity;
 mod jobs;
 mod messages;
@@ -29,6 +30,7 @@ pub(crate) fn routes(routes: &mut Routes) {
     decisions::routes(routes);
     deployments::routes(routes);
     expressions::routes(routes);
+    history_deletion::routes(routes);
     identity::routes(routes);
     jobs::routes(routes);
     messages::routes(routes);

@@ -10,24 +10,20 @@ use crate::problem::Problem;
 /// These already have a permission, so that callers who lack it get 403.
 #[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
-    use EntityType::{Decision, Job, ProcessInstance, Resource, Variable};
+    use EntityType::{Job, ProcessInstance, Resource, Variable};
     let (audit, batch) = (|entity, operation| Some(AuditKind::new(entity, operation)), |kind| Some(AuditKind::batch(kind)));
     for (route, requirement, audit) in [
         ("GET /v2/system/usage-metrics", Full(SystemRead), None),
         ("POST /v2/resources/search", Full(ProcessRead), None),
-        ("POST /v2/process-instances/{key}/deletion", Full(ProcessChange), audit(ProcessInstance, Delete)),
         ("POST /v2/process-instances/{key}/suspension", Full(ProcessChange), audit(ProcessInstance, Suspend)),
         ("POST /v2/process-instances/{key}/resumption", Full(ProcessChange), audit(ProcessInstance, Resume)),
         ("POST /v2/process-instances/{key}/business-id-assignment", Full(ProcessChange), audit(ProcessInstance, Update)),
         ("POST /v2/process-instances/suspension", Full(ProcessChange), batch(BatchType::SuspendProcessInstance)),
         ("POST /v2/process-instances/resumption", Full(ProcessChange), batch(BatchType::ResumeProcessInstance)),
-        ("POST /v2/process-instances/deletion", Full(ProcessChange), batch(BatchType::DeleteProcessInstance)),
         ("POST /v2/element-instances/wait-states/search", ById(ProcessRead), None),
         ("POST /v2/element-instances/ad-hoc-activities/{key}/activation", Full(ProcessChange), audit(ProcessInstance, Modify)),
         ("POST /v2/jobs/batch-update", Full(ProcessChange), audit(Job, Update)),
         ("POST /v2/conditionals/evaluation", Full(ProcessStart), None),
-        ("POST /v2/decision-instances/{key}/deletion", Full(ProcessChange), audit(Decision, Delete)),
-        ("POST /v2/decision-instances/deletion", Full(ProcessChange), audit(Decision, Delete)),
         ("POST /v2/documents", Full(ProcessStart), None),
         ("POST /v2/documents/batch", Full(ProcessStart), None),
         ("GET /v2/documents/{key}", Full(ProcessRead), None),

@@ -139,7 +139,7 @@ async fn create(
 /// A body with only the client's operation reference.
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Reference {
+pub(super) struct Reference {
     pub(super) operation_reference: Option<u64>,
 }
 

@@ -1,5 +1,7 @@
 //! Serves the search routes that `tidemill_search` declares.
 
+use std::sync::Arc;
+
 use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
@@ -10,7 +12,7 @@ use tidemill_cluster::{DEFAULT_TOPIC, Topic};
 use tidemill_core::ids::{Key, PartitionId};
 use tidemill_dispatch::{RequestContext, topics};
 use tidemill_identity::Permission;
-use tidemill_search::{self as search, ENDPOINTS, Endpoint, Page, Scope, Store, Visibility};
+use tidemill_search::{self as search, ENDPOINTS, Endpoint, Page, Scope, Searcher, Store, Visibility};
 use utoipa::openapi::Type;
 
 use super::Done;
@@ -19,11 +21,10 @@ use crate::extract::Context;
 use crate::json_body::SearchBody;
 use crate::openapi::{Describe, Description, plain};
 use crate::problem::{ApiResult, Problem};
-use crate::state::AppState;
+use crate::state::{AppState, RestState};
 use crate::{Routes, visibility};
 
-const NO_HISTORY: &str =
-    "This broker keeps no history to search in; start it with --history=full or --history=counts";
+const NO_HISTORY: &str = "The history is off on this broker; start it with --history=full";
 const NO_AUDIT: &str =
     "This broker has no audit log, because authentication is off; start it with --auth=basic or --auth=oidc";
 
@@ -88,6 +89,11 @@ pub(super) fn searched_partitions(context: &RequestContext, keys: &[i64]) -> Api
     Ok(topics::visible(&context.principal).iter().filter(is_searched).flat_map(Topic::partitions).collect())
 }
 
+/// The history, unless it is off.
+pub(super) fn history(state: &RestState) -> ApiResult<Arc<dyn Searcher>> {
+    state.backends.history.clone().ok_or_else(|| Problem::new(403, "FORBIDDEN", NO_HISTORY))
+}
+
 async fn serve(
     endpoint: &'static Endpoint,
     State(state): AppState,
@@ -95,13 +101,14 @@ async fn serve(
     uri: Uri,
     SearchBody(body): SearchBody,
 ) -> ApiResult<Found> {
-    let (searcher, absent) = match endpoint.store {
-        Store::History => (&state.backends.history, NO_HISTORY),
-        Store::Audit => (&state.backends.audit, NO_AUDIT),
-    };
     let path = uri.path().strip_prefix("/v2/").expect("search routes are below it");
     let request = endpoint.request(path, uri.query().unwrap_or_default(), &body)?;
-    let searcher = searcher.clone().ok_or_else(|| Problem::new(403, "FORBIDDEN", absent))?;
+    let searcher = match endpoint.store {
+        Store::History => history(&state)?,
+        Store::Audit => {
+            state.backends.audit.clone().ok_or_else(|| Problem::new(403, "FORBIDDEN", NO_AUDIT))?
+        }
+    };
     let principal = &context.principal;
     let scope = match endpoint.store {
         Store::History => Scope {

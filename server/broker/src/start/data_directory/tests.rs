@@ -170,11 +170,11 @@ fn a_directory_names_the_release_that_it_needs() {
     fs::write(&notes, "format = 1\ncluster-id = 7\npartitions = 2\n").unwrap();
     open(&path, None, 1, 8).unwrap().raise_level(Level::LATEST).unwrap();
     let text = fs::read_to_string(&notes).unwrap();
-    assert!(text.contains("format = \"needs Tidemill 0.2.0 or later\"\n"), "{text}");
+    assert!(text.contains("format = \"needs Tidemill 0.3.0 or later\"\n"), "{text}");
     let again = open(&path, None, 1, 8).unwrap();
     assert_eq!((again.identity().level, again.placement().level()), (Level::LATEST, Level::LATEST));
     drop(again);
-    fs::write(&notes, text.replace("0.2.0", "9.0.0")).unwrap();
+    fs::write(&notes, text.replace("0.3.0", "9.0.0")).unwrap();
     let error = open(&path, None, 1, 8).unwrap_err().to_string();
     assert!(error.contains("it needs Tidemill 9.0.0 or later, this is"), "{error}");
     fs::remove_dir_all(&path).unwrap();

@@ -66,6 +66,7 @@ async function find({ filter, sort = [] }: Search, limit: number): Promise<Page<
   return {
     items: [...dated.items, ...others.items].slice(0, limit),
     page: {
+      ...dated.page,
       totalItems: dated.page.totalItems + others.page.totalItems,
       hasMoreTotalItems: dated.page.hasMoreTotalItems || others.page.hasMoreTotalItems,
       endCursor: null,

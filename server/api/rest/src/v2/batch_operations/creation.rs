@@ -14,7 +14,7 @@ use tidemill_dispatch::tenant::Tenants;
 use tidemill_dispatch::{RequestContext, call, topics};
 use tidemill_identity::CallerKind;
 use tidemill_record::BatchOperationType;
-use tidemill_search::entity::{INCIDENTS, PROCESS_INSTANCES};
+use tidemill_search::entity::{DECISION_INSTANCES, INCIDENTS, PROCESS_INSTANCES};
 use tidemill_search::{Condition, Query};
 use tokio::time::sleep;
 use utoipa::ToSchema;
@@ -54,7 +54,7 @@ macro_rules! creation_request {
         #[derive(Default, Deserialize, ToSchema)]
         #[serde(rename_all = "camelCase", deny_unknown_fields)]
         pub(super) struct $name {
-            /// Selects active process instances, as in their search. At least one criterion is required.
+            /// Selects the items, as in their search. At least one criterion is required.
             #[schema(value_type = Object)]
             filter: Option<Filter>,
             operation_reference: Option<u64>,
@@ -80,6 +80,11 @@ macro_rules! creation_request {
 creation_request! {
     /// Process instances to cancel.
     BatchCancellationRequest {}
+}
+
+creation_request! {
+    /// Ended process instances or decision instances to delete from the history.
+    BatchDeletionRequest {}
 }
 
 creation_request! {
@@ -145,6 +150,24 @@ pub(super) async fn cancel(
     Body(mut request): Body<BatchCancellationRequest>,
 ) -> ApiResult<Json<BatchCreationResponse>> {
     let operation = operation(BatchOperationType::CancelProcessInstance);
+    Creation::of_instances(request.common(), operation)?.run(&state, context).await
+}
+
+pub(super) async fn delete_process_instances(
+    State(state): AppState,
+    Context(context): Context,
+    Body(mut request): Body<BatchDeletionRequest>,
+) -> ApiResult<Json<BatchCreationResponse>> {
+    let operation = operation(BatchOperationType::DeleteProcessInstance);
+    Creation::of_instances(request.common(), operation)?.run(&state, context).await
+}
+
+pub(super) async fn delete_decision_instances(
+    State(state): AppState,
+    Context(context): Context,
+    Body(mut request): Body<BatchDeletionRequest>,
+) -> ApiResult<Json<BatchCreationResponse>> {
+    let operation = operation(BatchOperationType::DeleteDecisionInstance);
     Creation::of_instances(request.common(), operation)?.run(&state, context).await
 }
 
@@ -256,12 +279,7 @@ impl Creation {
         let instances = checks.required("filter", common.filter.take());
         checks.finish()?;
         let text = Value::Object(instances.clone()).to_string();
-        let criteria = Criteria {
-            wants_incidents: false,
-            only_roots: operation.operation_type == BatchOperationType::CancelProcessInstance,
-            instances,
-            incidents: Filter::new(),
-        };
+        let criteria = Criteria { operation: operation.operation_type, instances, incidents: Filter::new() };
         Self::new(common, operation, criteria, text)
     }
 
@@ -272,7 +290,7 @@ impl Creation {
             false => json!({"filter": instances, "incidentFilter": incidents}).to_string(),
         };
         let operation = CreateBatchOperation { retries, ..operation(BatchOperationType::ResolveIncident) };
-        let criteria = Criteria { wants_incidents: true, only_roots: false, instances, incidents };
+        let criteria = Criteria { operation: operation.operation_type, instances, incidents };
         Self::new(common, operation, criteria, text)
     }
 
@@ -285,8 +303,13 @@ impl Creation {
         let parse = |entity, filter: &Filter, path| {
             Query::with_filter(entity, &filter.clone().into(), path).map(|it| it.filter)
         };
+        let of_decisions = criteria.operation == BatchOperationType::DeleteDecisionInstance;
         let filters = [
-            parse(&PROCESS_INSTANCES, &criteria.instances, "filter")?,
+            parse(
+                if of_decisions { &DECISION_INSTANCES } else { &PROCESS_INSTANCES },
+                &criteria.instances,
+                "filter",
+            )?,
             parse(&INCIDENTS, &criteria.incidents, "incidentFilter")?,
         ];
         check_criteria(&filters)?;

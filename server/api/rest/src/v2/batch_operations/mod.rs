@@ -31,7 +31,12 @@ use crate::validation::Checks;
 
 #[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
+    routes.tag = "Decision instance";
+    routes.add("POST /v2/decision-instances/deletion", Full(ProcessChange), creation::delete_decision_instances,
+        "Delete all matching evaluations from the history").audit(AuditKind::batch(BatchType::DeleteDecisionInstance));
     routes.tag = "Process instance";
+    routes.add("POST /v2/process-instances/deletion", Full(ProcessChange), creation::delete_process_instances,
+        "Delete all matching ended instances from the history").audit(AuditKind::batch(BatchType::DeleteProcessInstance));
     routes.add("POST /v2/process-instances/cancellation", Full(ProcessChange), creation::cancel,
         "Cancel all matching instances").audit(AuditKind::batch(BatchType::CancelProcessInstance));
     routes.add("POST /v2/process-instances/migration", Full(ProcessChange), creation::migrate,

@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 use tidemill_cluster::Topic;
 use tidemill_core::ids::PartitionId;
 use tidemill_dispatch::topics;
-use tidemill_record::partition_of_key;
+use tidemill_record::{BatchOperationType, partition_of_key};
 use tidemill_search::{Page, Request, Response, Scope, Searcher};
 use utoipa::ToSchema;
 
@@ -19,6 +19,7 @@ use crate::key::Key;
 use crate::problem::{ApiResult, Problem};
 use crate::state::RestState;
 use crate::v2::non_empty;
+use crate::v2::search::history;
 
 /// A filter as the client sent it.
 pub(super) type Filter = Map<String, Value>;
@@ -41,14 +42,12 @@ const EXAMPLES: usize = 20;
 /// The selection criteria.
 #[derive(Clone, Debug)]
 pub(super) struct Criteria {
-    /// Incidents, not process instances.
-    pub(super) wants_incidents: bool,
-    /// Filter of process instances.
+    /// It determines the kind of the items.
+    pub(super) operation: BatchOperationType,
+    /// Filter of process instances, or of decision instances for their deletion.
     pub(super) instances: Map<String, Value>,
     /// Filter of incidents.
     pub(super) incidents: Map<String, Value>,
-    /// Excludes called instances, which end with their callers.
-    pub(super) only_roots: bool,
 }
 
 /// The selected items, in key order.
@@ -158,9 +157,12 @@ impl Selection {
     }
 
     fn add(&mut self, item: &Found<'_>) {
-        let instance = item.process_instance_key.0;
+        let instance = item.process_instance_key.map_or(-1, |key| key.0);
         let is_incident = item.incident_key.is_some();
-        self.items.push((item.incident_key.map_or(instance, |key| key.0), instance));
+        self.items.push((
+            item.incident_key.or(item.decision_evaluation_key).map_or(instance, |key| key.0),
+            instance,
+        ));
         let text = |text: &Option<Cow<'_, str>>| text.as_deref().unwrap_or_default().to_owned();
         let group = Group {
             process_definition_id: text(&item.process_definition_id),
@@ -185,7 +187,9 @@ impl Selection {
 #[serde(rename_all = "camelCase")]
 struct Found<'a> {
     incident_key: Option<Key>,
-    process_instance_key: Key,
+    decision_evaluation_key: Option<Key>,
+    /// A decision can be evaluated without an instance.
+    process_instance_key: Option<Key>,
     #[serde(borrow)]
     process_definition_id: Option<Cow<'a, str>>,
     process_definition_key: Option<Key>,
@@ -203,11 +207,7 @@ pub(super) async fn select(
     criteria: Criteria,
     partitions: Vec<PartitionId>,
 ) -> ApiResult<Selection> {
-    let Some(history) = state.backends.history.clone() else {
-        let detail = "This broker keeps no history in which a filter can find something; start it with \
-                      --history=full or --history=counts";
-        return Err(Problem::new(403, "FORBIDDEN", detail));
-    };
+    let history = history(state)?;
     // The permission to create a batch operation is never limited to some processes.
     let scope = Scope { partitions, ..Scope::default() };
     state.helpers.run(Work::Selection, move || Search { history: &*history, scope }.select(&criteria)).await?
@@ -228,19 +228,32 @@ impl Search<'_> {
             })
         };
         let Criteria { instances, incidents, .. } = criteria;
-        match (criteria.wants_incidents, instances.is_empty()) {
-            (false, _) => {
+        match criteria.operation {
+            BatchOperationType::CancelProcessInstance => {
                 // A called instance ends with its caller and cannot be cancelled separately.
                 let of_roots = json!({"parentProcessInstanceKey": {"$exists": false}});
-                let own = if criteria.only_roots { of_roots } else { json!({}) };
-                add("process-instances/search", &running(own, instances))?;
+                add("process-instances/search", &running(of_roots, instances))?;
             }
-            (true, true) => add("incidents/search", &running(json!({}), incidents))?,
-            (true, false) => {
+            BatchOperationType::MigrateProcessInstance | BatchOperationType::ModifyProcessInstance => {
+                add("process-instances/search", &running(json!({}), instances))?;
+            }
+            BatchOperationType::DeleteProcessInstance => {
+                add(
+                    "process-instances/search",
+                    &json!({"state": ["COMPLETED", "TERMINATED"], "$or": [instances]}),
+                )?;
+            }
+            BatchOperationType::DeleteDecisionInstance => {
+                add("decision-instances/search", &json!(instances))?
+            }
+            BatchOperationType::ResolveIncident if instances.is_empty() => {
+                add("incidents/search", &running(json!({}), incidents))?;
+            }
+            BatchOperationType::ResolveIncident => {
                 let mut keys: Vec<i64> = Vec::new();
                 let filter = running(json!({"hasIncident": true}), instances);
                 self.each_page("process-instances/search", &filter, |items| {
-                    keys.extend(items.iter().map(|item| item.process_instance_key.0));
+                    keys.extend(items.iter().filter_map(|item| item.process_instance_key).map(|key| key.0));
                     check_count(keys.len())
                 })?;
                 for keys in keys.chunks(INSTANCES_PER_SEARCH) {
@@ -358,10 +371,9 @@ mod tests {
     #[test]
     fn recent_writes_are_awaited_or_reported_as_missing() {
         let criteria = Criteria {
-            wants_incidents: false,
+            operation: BatchOperationType::MigrateProcessInstance,
             instances: Map::new(),
             incidents: Map::new(),
-            only_roots: false,
         };
         let select = |lagging: u32| {
             let source = Lagging(AtomicU32::new(lagging));

@@ -1,0 +1,80 @@
+//! Deletes single instances from the history.
+
+use axum::extract::State;
+use serde_json::json;
+use tidemill_auth::declare::*;
+use tidemill_dispatch::commands::DeleteHistory;
+use tidemill_dispatch::{RequestContext, call};
+use tidemill_record::HistoryDeletionType;
+use tidemill_search::entity::{DECISION_INSTANCES, PROCESS_INSTANCES};
+use tidemill_search::{Request, Response, Scope, SearchError};
+
+use super::Done;
+use super::process_instances::Reference;
+use super::search::{history, searched_partitions};
+use crate::Routes;
+use crate::blocking::Work;
+use crate::extract::Context;
+use crate::json_body::Optional;
+use crate::key::KeyOf;
+use crate::problem::{ApiResult, Problem};
+use crate::state::{AppState, RestState};
+
+#[rustfmt::skip]
+pub(super) fn routes(routes: &mut Routes) {
+    routes.tag = "Process instance";
+    routes.add("POST /v2/process-instances/{processInstanceKey}/deletion", Full(ProcessChange), process_instance,
+        "Delete an ended instance from the history").audit(AuditKind::new(EntityType::ProcessInstance, Delete));
+    routes.tag = "Decision instance";
+    routes.add("POST /v2/decision-instances/{decisionEvaluationKey}/deletion", Full(ProcessChange), decision_instance,
+        "Delete an evaluation from the history").audit(AuditKind::new(EntityType::Decision, Delete));
+}
+
+async fn process_instance(
+    KeyOf(key): KeyOf,
+    State(state): AppState,
+    Context(context): Context,
+    Optional(request): Optional<Reference>,
+) -> ApiResult<Done> {
+    let kind = HistoryDeletionType::ProcessInstance;
+    delete(DeleteHistory { key, kind, operation_reference: request.operation_reference }, &state, &context)
+        .await
+}
+
+async fn decision_instance(
+    KeyOf(key): KeyOf,
+    State(state): AppState,
+    Context(context): Context,
+    Optional(request): Optional<Reference>,
+) -> ApiResult<Done> {
+    let kind = HistoryDeletionType::DecisionInstance;
+    delete(DeleteHistory { key, kind, operation_reference: request.operation_reference }, &state, &context)
+        .await
+}
+
+/// Only the history knows whether the key exists.
+async fn delete(deletion: DeleteHistory, state: &RestState, context: &RequestContext) -> ApiResult<Done> {
+    let (key, history) = (deletion.key, history(state)?);
+    let (entity, field) = match deletion.kind {
+        HistoryDeletionType::DecisionInstance => (&DECISION_INSTANCES, "decisionEvaluationKey"),
+        _ => (&PROCESS_INSTANCES, "processInstanceKey"),
+    };
+    let body = json!({"filter": {field: key}, "page": {"limit": 1}}).to_string();
+    let request = Request::parse("POST", &format!("{}/search", entity.name), "", body.as_bytes())?;
+    let scope = Scope { partitions: searched_partitions(context, &[key])?, ..Scope::default() };
+    let Response::Page(found) =
+        state.helpers.run(Work::Search, move || history.search(&request, &scope)).await??
+    else {
+        return Err(Problem::internal("a search did not return a page"));
+    };
+    // A history that lags may still get the instance, and then the deletion.
+    let coverage = &found.page.coverage;
+    if found.items.is_empty()
+        && coverage.missing_partitions.is_empty()
+        && coverage.incomplete_partitions.is_empty()
+    {
+        return Err(SearchError::not_found(entity, key).into());
+    }
+    call(deletion, context).await?;
+    Ok(Done)
+}

@@ -1,1 +1,0 @@
-import{e as a,f as b,g as c,h as d}from"./part-chunk-2B4LOUJK.js";import"./part-chunk-74GJSH4P.js";import"./part-chunk-NTEMHF56.js";import"./part-chunk-WIJO6DQ3.js";import"./part-chunk-4TUCBTAO.js";import"./part-chunk-U3RONBEV.js";export{d as Process,c as heatOf,b as runningByVersion,a as versions};

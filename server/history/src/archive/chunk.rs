@@ -1,0 +1,310 @@
+//! The rows of one table in one block, stored by column.
+//!
+//! ```text
+//! chunk     zlib(row count, column count, column...)
+//! integers  for each row, the difference to the previous one
+//! texts     the length of each, then their bytes
+//! bounds    row count, then the lowest and the highest value of each column
+//! ```
+//!
+//! All numbers are zigzag varints. Column 0 is the position in the log at which the row was archived. The table's own
+//! columns follow; those that were added later are missing and read as 0 or empty.
+
+use std::io::{Read, Write};
+
+use flate2::Compression;
+use flate2::bufread::ZlibDecoder;
+use flate2::write::ZlibEncoder;
+use rusqlite::types::ValueRef;
+
+use crate::database::corruption;
+use crate::tables::TABLES;
+
+/// The column with the position in the log.
+pub const POSITION: usize = 0;
+
+/// The number of a table's column in its chunks.
+pub fn column_number(table: usize, name: &str) -> Option<usize> {
+    TABLES[table].columns.iter().position(|(column, _)| *column == name).map(|at| at + 1)
+}
+
+/// The values of a column.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Column {
+    /// Integers.
+    Integers(Vec<i64>),
+    /// The concatenated texts, and the end of each.
+    Texts(Vec<u8>, Vec<usize>),
+}
+
+impl Column {
+    /// The value in a row.
+    pub fn get(&self, row: usize) -> ValueRef<'_> {
+        match self {
+            Self::Integers(values) => ValueRef::Integer(values[row]),
+            Self::Texts(bytes, ends) => {
+                ValueRef::Text(&bytes[row.checked_sub(1).map_or(0, |it| ends[it])..ends[row]])
+            }
+        }
+    }
+
+    fn push(&mut self, value: ValueRef<'_>) {
+        match (self, value) {
+            (Self::Integers(values), ValueRef::Integer(value)) => values.push(value),
+            (Self::Texts(bytes, ends), ValueRef::Text(text)) => {
+                bytes.extend_from_slice(text);
+                ends.push(bytes.len());
+            }
+            (_, value) => panic!("{value:?} does not have the type of its column"),
+        }
+    }
+}
+
+/// Rows of one table.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Chunk {
+    /// The table's position in [`TABLES`].
+    pub table: usize,
+    /// See the module's description.
+    pub columns: Vec<Column>,
+}
+
+impl Chunk {
+    /// A chunk without rows.
+    pub fn new(table: usize) -> Self {
+        let types = ["INTEGER"].into_iter().chain(TABLES[table].columns.iter().map(|(_, kind)| *kind));
+        let empty = |kind| {
+            if kind == "TEXT" { Column::Texts(Vec::new(), Vec::new()) } else { Column::Integers(Vec::new()) }
+        };
+        Self { table, columns: types.map(empty).collect() }
+    }
+
+    /// The number of rows.
+    pub fn row_count(&self) -> usize {
+        self.integers(POSITION).len()
+    }
+
+    /// The size of all texts.
+    pub fn text_bytes(&self) -> usize {
+        self.columns
+            .iter()
+            .map(|column| if let Column::Texts(bytes, _) = column { bytes.len() } else { 0 })
+            .sum()
+    }
+
+    /// The values of an integer column.
+    pub fn integers(&self, column: usize) -> &[i64] {
+        let Column::Integers(values) = &self.columns[column] else { panic!("column {column} has texts") };
+        values
+    }
+
+    /// The process instance of each row.
+    pub fn owners(&self) -> &[i64] {
+        self.integers(
+            column_number(self.table, TABLES[self.table].owner).expect("tables have their owner's column"),
+        )
+    }
+
+    /// The values of a row, without its position.
+    pub fn cells(&self, row: usize) -> impl Iterator<Item = ValueRef<'_>> {
+        self.columns[1..].iter().map(move |column| column.get(row))
+    }
+
+    /// Appends a row.
+    pub fn push<'a>(&mut self, position: i64, cells: impl Iterator<Item = ValueRef<'a>>) {
+        self.columns[POSITION].push(ValueRef::Integer(position));
+        self.columns[1..].iter_mut().zip(cells).for_each(|(column, cell)| column.push(cell));
+    }
+
+    /// A chunk with only some of the rows.
+    pub fn filtered(&self, keep: impl Fn(usize) -> bool) -> Self {
+        let mut kept = Self::new(self.table);
+        for row in (0..self.row_count()).filter(|row| keep(*row)) {
+            kept.push(self.integers(POSITION)[row], self.cells(row));
+        }
+        kept
+    }
+
+    /// The range of each integer column.
+    pub fn bounds(&self) -> Bounds {
+        let range = |column: &Column| match column {
+            Column::Integers(values) => {
+                values.iter().fold((i64::MAX, i64::MIN), |(low, high), it| (low.min(*it), high.max(*it)))
+            }
+            Column::Texts(..) => (0, 0),
+        };
+        Bounds { row_count: self.row_count() as i64, ranges: self.columns.iter().map(range).collect() }
+    }
+
+    /// The stored form.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut plain = Vec::with_capacity(self.text_bytes() + 2 * self.row_count() * self.columns.len());
+        put_number(self.row_count() as i64, &mut plain);
+        put_number(self.columns.len() as i64, &mut plain);
+        for column in &self.columns {
+            match column {
+                Column::Integers(values) => put_differences(values.iter().copied(), &mut plain),
+                Column::Texts(bytes, ends) => {
+                    put_differences(ends.iter().map(|end| *end as i64), &mut plain);
+                    plain.extend_from_slice(bytes);
+                }
+            }
+        }
+        let mut encoder = ZlibEncoder::new(Vec::new(), Compression::fast());
+        encoder.write_all(&plain).and_then(|()| encoder.finish()).expect("a vector takes all bytes")
+    }
+
+    /// Reads the stored form.
+    pub fn decode(table: usize, stored: &[u8]) -> rusqlite::Result<Self> {
+        let mut plain = Vec::with_capacity(8 * stored.len());
+        ZlibDecoder::new(stored)
+            .read_to_end(&mut plain)
+            .map_err(|error| corruption(format!("an archived block: {error}")))?;
+        Self::parse(table, &plain).ok_or_else(|| corruption("an archived block is malformed"))
+    }
+
+    fn parse(table: usize, mut input: &[u8]) -> Option<Self> {
+        let row_count =
+            usize::try_from(take_number(&mut input)?).ok().filter(|count| *count <= input.len())?;
+        let column_count = usize::try_from(take_number(&mut input)?).ok().filter(|count| *count > 0)?;
+        let mut chunk = Self::new(table);
+        for (at, column) in chunk.columns.iter_mut().enumerate() {
+            let numbers =
+                if at < column_count { take_differences(row_count, &mut input)? } else { vec![0; row_count] };
+            match column {
+                Column::Integers(values) => *values = numbers,
+                Column::Texts(bytes, ends) => {
+                    *ends =
+                        numbers.into_iter().map(|end| usize::try_from(end).ok()).collect::<Option<_>>()?;
+                    ends.is_sorted().then_some(())?;
+                    *bytes = input.split_off(..ends.last().copied().unwrap_or(0))?.to_vec();
+                }
+            }
+        }
+        input.is_empty().then_some(chunk)
+    }
+}
+
+/// The number of rows in a chunk, or in all chunks of a table in a segment, and the ranges of their values.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Bounds {
+    /// The number of rows.
+    pub row_count: i64,
+    ranges: Vec<(i64, i64)>,
+}
+
+impl Bounds {
+    /// The lowest and the highest value of an integer column; `None` without rows.
+    pub fn range(&self, column: usize) -> Option<(i64, i64)> {
+        (self.row_count > 0).then(|| self.ranges.get(column).copied().unwrap_or_default())
+    }
+
+    /// Widens the bounds so that they include other rows.
+    pub fn include(&mut self, other: &Self) {
+        let union = |column| match (self.range(column), other.range(column)) {
+            (Some(own), Some(other)) => (own.0.min(other.0), own.1.max(other.1)),
+            (own, other) => own.or(other).unwrap_or_default(),
+        };
+        self.ranges = (0..self.ranges.len().max(other.ranges.len())).map(union).collect();
+        self.row_count += other.row_count;
+    }
+
+    /// The stored form.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut stored = Vec::new();
+        put_number(self.row_count, &mut stored);
+        for (low, high) in &self.ranges {
+            put_differences([*low, *high].into_iter(), &mut stored);
+        }
+        stored
+    }
+
+    /// Reads the stored form.
+    pub fn decode(mut stored: &[u8]) -> rusqlite::Result<Self> {
+        let mut next = || (!stored.is_empty()).then(|| take_number(&mut stored)).flatten();
+        let row_count = next().ok_or_else(|| corruption("the bounds of an archived block are empty"))?;
+        let ranges = std::iter::from_fn(|| next().and_then(|low| Some((low, low.wrapping_add(next()?)))));
+        Ok(Self { row_count, ranges: ranges.collect() })
+    }
+}
+
+fn put_differences(values: impl Iterator<Item = i64>, out: &mut Vec<u8>) {
+    let mut previous = 0_i64;
+    for value in values {
+        put_number(value.wrapping_sub(std::mem::replace(&mut previous, value)), out);
+    }
+}
+
+fn take_differences(count: usize, input: &mut &[u8]) -> Option<Vec<i64>> {
+    let (mut values, mut value) = (Vec::with_capacity(count), 0_i64);
+    for _ in 0..count {
+        value = value.wrapping_add(take_number(input)?);
+        values.push(value);
+    }
+    Some(values)
+}
+
+fn put_number(number: i64, out: &mut Vec<u8>) {
+    let mut rest = ((number << 1) ^ (number >> 63)) as u64;
+    while rest >= 0x80 {
+        out.push(rest as u8 | 0x80);
+        rest >>= 7;
+    }
+    out.push(rest as u8);
+}
+
+fn take_number(input: &mut &[u8]) -> Option<i64> {
+    let mut zigzag = 0_u64;
+    for shift in (0..64).step_by(7) {
+        let byte = *input.split_off_first()?;
+        zigzag |= u64::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return Some((zigzag >> 1) as i64 ^ -((zigzag & 1) as i64));
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::row::Row;
+    use crate::tables::{Flow, table_number};
+
+    fn flows() -> Chunk {
+        let mut chunk = Chunk::new(table_number("flow").unwrap());
+        for (key, id) in [(i64::MIN, ""), (i64::MAX, "ä"), (7, "next")] {
+            chunk.push(3, Flow { key, instance: 5, definition: -1, element_id: id.into() }.cells());
+        }
+        chunk
+    }
+
+    #[test]
+    fn rows_and_bounds_round_trip() {
+        let chunk = flows();
+        assert_eq!(Chunk::decode(chunk.table, &chunk.encode()).unwrap(), chunk);
+        let bounds = Bounds::decode(&chunk.bounds().encode()).unwrap();
+        assert_eq!([0, 1, 3].map(|it| bounds.range(it).unwrap()), [(3, 3), (i64::MIN, i64::MAX), (-1, -1)]);
+    }
+
+    #[test]
+    fn a_later_column_reads_as_empty() {
+        let mut earlier = flows();
+        earlier.columns.pop();
+        let read = Chunk::decode(earlier.table, &earlier.encode()).unwrap();
+        assert_eq!((&read.columns[..4], read.columns[4].get(2)), (&earlier.columns[..], ValueRef::Text(b"")));
+    }
+
+    #[test]
+    fn a_changed_byte_never_gives_other_rows() {
+        let chunk = flows();
+        let stored = chunk.encode();
+        for at in 0..stored.len() {
+            let mut changed = stored.clone();
+            changed[at] ^= 0x10;
+            for corrupt in [&changed[..], &stored[..at]] {
+                assert!(!Chunk::decode(chunk.table, corrupt).is_ok_and(|read| read != chunk), "byte {at}");
+            }
+        }
+    }
+}

@@ -1,0 +1,324 @@
+//! The archive of ended instances.
+//!
+//! ```text
+//! archive ─▶ segments: files, in the order in which instances ended ─▶ blocks ─▶ one compressed chunk per table
+//! ```
+//!
+//! All rows of an instance are in one block. Only the last block of the last segment grows. Earlier segments change only
+//! when data is erased, and retention removes them whole.
+
+mod chunk;
+mod segment;
+mod selection;
+mod terms;
+
+use std::cell::Cell;
+use std::sync::Arc;
+
+use rusqlite::Connection;
+
+pub use chunk::{Bounds, Chunk, POSITION, column_number};
+pub use segment::{Block, Segment, Summary};
+pub use selection::{Selection, Subset, Values};
+
+use crate::database::{self, io_error};
+use crate::draft::Document;
+use crate::files::Files;
+use crate::limits::{BLOCK_ROWS, BLOCK_TEXT_BYTES};
+use crate::tables::TABLES;
+
+/// A segment has instances of one day, UTC.
+pub const DAY_MS: i64 = 24 * 3600 * 1000;
+
+/// What is erased.
+pub enum Erasure {
+    /// All rows of the selected instances.
+    Instances(Selection),
+    /// The rows that pass the tests themselves.
+    Rows(Selection),
+}
+
+/// The writer of an archive.
+pub struct Archive {
+    files: Files,
+    /// Oldest first. It includes changes that are not committed.
+    segments: Vec<Arc<Summary>>,
+    /// The number of the next segment.
+    next_number: i64,
+    tail: Option<Tail>,
+    /// The numbers of the first and the last segment, and the size of all before the last.
+    earlier_bytes: Cell<Option<((i64, i64), u64)>>,
+    /// The segment that was the last one at the previous commit. Searches read it, so its transaction waits for the next.
+    closing: Option<Connection>,
+}
+
+/// The last segment, while it is open for writing.
+struct Tail {
+    connection: Connection,
+    is_new: bool,
+    day: Option<i64>,
+    /// The size of the file when its last block was written.
+    bytes: u64,
+    number: i64,
+    /// The block as it is stored; empty if it is new.
+    stored: Vec<Chunk>,
+    chunks: Vec<Chunk>,
+    is_changed: bool,
+}
+
+impl Archive {
+    /// Opens the archive. `first_number` is the lowest number for a new segment.
+    pub fn open(files: &Files, first_number: i64) -> rusqlite::Result<Self> {
+        let segments: Vec<_> = summaries(files)?.into_iter().map(Arc::new).collect();
+        let next_number = segments.last().map_or(0, |last| last.number + 1).max(first_number);
+        Ok(Self {
+            files: files.clone(),
+            segments,
+            next_number,
+            tail: None,
+            earlier_bytes: Cell::default(),
+            closing: None,
+        })
+    }
+
+    /// The segments, oldest first.
+    pub fn segments(&self) -> &[Arc<Summary>] {
+        &self.segments
+    }
+
+    /// The size of the files. Only the last one is measured each time.
+    pub fn bytes(&self) -> u64 {
+        let of = |segment: &Arc<Summary>| database::file_bytes(&self.files.segment(segment.number));
+        let Some((last, earlier)) = self.segments.split_last() else { return 0 };
+        let numbers = (self.segments[0].number, last.number);
+        let known = self.earlier_bytes.get().filter(|(known, _)| *known == numbers);
+        let bytes = known.map_or_else(|| earlier.iter().map(of).sum(), |(_, bytes)| bytes);
+        self.earlier_bytes.set(Some((numbers, bytes)));
+        bytes + of(last)
+    }
+
+    /// Adds an instance that has ended at this position and time. A new segment starts with each day, and after
+    /// `segment_bytes`.
+    pub fn append(
+        &mut self,
+        document: &Document,
+        position: i64,
+        time_ms: i64,
+        segment_bytes: u64,
+    ) -> rusqlite::Result<()> {
+        let day = time_ms.div_euclid(DAY_MS);
+        if self.tail.is_none()
+            && let Some(last) = self.segments.last()
+        {
+            self.tail = Some(Tail::open(&self.files, last, false)?);
+        }
+        if self.tail.as_ref().is_some_and(Tail::is_block_full) {
+            self.write_block()?;
+            self.tail.as_mut().expect("it was there").next_block()?;
+        }
+        if self
+            .tail
+            .as_ref()
+            .is_none_or(|tail| tail.day.is_some_and(|own| own != day) || tail.bytes >= segment_bytes)
+        {
+            self.next_segment()?;
+        }
+        let tail = self.tail.as_mut().expect("a segment is open");
+        document.append_to(position, &mut tail.chunks);
+        (tail.day, tail.is_changed) = (Some(day), true);
+        Ok(())
+    }
+
+    fn write_block(&mut self) -> rusqlite::Result<()> {
+        let Some(tail) = self.tail.as_mut().filter(|tail| tail.is_changed) else { return Ok(()) };
+        if tail.connection.is_autocommit() {
+            tail.connection.execute_batch("BEGIN")?;
+        }
+        let segment = Segment(&tail.connection);
+        segment.write_block(tail.number, &tail.stored, &tail.chunks)?;
+        let summary = Arc::make_mut(self.segments.last_mut().expect("the tail is a segment"));
+        for (whole, chunk) in summary.bounds.iter_mut().zip(&tail.chunks) {
+            whole.include(&chunk.bounds());
+            whole.row_count -= tail.stored.get(chunk.table).map_or(0, Chunk::row_count) as i64;
+        }
+        tail.is_changed = false;
+        segment.write_summary(summary)
+    }
+
+    fn next_segment(&mut self) -> rusqlite::Result<()> {
+        self.write_block()?;
+        match self.tail.take() {
+            Some(tail) if tail.is_new => close(tail.connection)?,
+            Some(tail) => self.closing = Some(tail.connection),
+            None => {}
+        }
+        let summary = Summary { number: self.next_number, bounds: vec![Bounds::default(); TABLES.len()] };
+        self.tail = Some(Tail::open(&self.files, &summary, true)?);
+        self.segments.push(Arc::new(summary));
+        self.next_number += 1;
+        self.files.sync().map_err(io_error)
+    }
+
+    /// Does the slow part of a commit, which searches do not see yet.
+    pub fn prepare(&mut self) -> rusqlite::Result<()> {
+        if self.tail.as_ref().is_some_and(|tail| tail.is_changed) {
+            self.write_block()?;
+            let tail = self.tail.as_mut().expect("it was there");
+            tail.stored.clone_from(&tail.chunks);
+        }
+        Ok(())
+    }
+
+    /// Makes everything that was appended durable.
+    pub fn commit(&mut self) -> rusqlite::Result<()> {
+        self.prepare()?;
+        self.closing.take().map_or(Ok(()), close)?;
+        let Some(tail) = &mut self.tail else { return Ok(()) };
+        tail.is_new = false;
+        commit(&tail.connection)
+    }
+
+    /// Closes the file that is written. All changes must be committed.
+    fn close_tail(&mut self) {
+        self.earlier_bytes.set(None);
+        let tail = self.tail.take();
+        assert!(
+            tail.is_none_or(|tail| !tail.is_changed && tail.connection.is_autocommit()),
+            "changes are committed"
+        );
+    }
+
+    /// Removes rows, and overwrites them on disk. Returns `false` if a search has kept an old version in a write-ahead
+    /// log; then the call must be repeated.
+    pub fn erase(&mut self, erasure: &Erasure, is_repeated: bool) -> rusqlite::Result<bool> {
+        self.close_tail();
+        let (Erasure::Instances(selection) | Erasure::Rows(selection)) = erasure;
+        let mut is_complete = true;
+        for summary in &mut self.segments {
+            if !is_repeated && !selection.overlaps(&summary.bounds) {
+                continue;
+            }
+            let connection = database::open(&self.files.segment(summary.number))?;
+            let (segment, transaction) = (Segment(&connection), connection.unchecked_transaction()?);
+            let mut is_changed = false;
+            for number in segment.candidates(selection)?.into_keys() {
+                is_changed |= erase_in_block(segment, number, erasure)?;
+            }
+            if is_changed {
+                Arc::make_mut(summary).bounds = segment.combined_bounds()?;
+                segment.write_summary(summary)?;
+            }
+            transaction.commit()?;
+            if is_changed || is_repeated {
+                database::shrink(&connection, 0)?;
+                is_complete &= database::empty_log(&connection)?;
+            }
+        }
+        Ok(is_complete)
+    }
+
+    /// Removes the rows that were archived at this position in the log or later.
+    pub fn truncate(&mut self, position: i64) -> rusqlite::Result<()> {
+        self.close_tail();
+        let is_later = |bounds: &Bounds| bounds.range(POSITION).is_none_or(|(first, _)| first >= position);
+        // A segment without rows was being created, or all of it was erased.
+        while let Some(last) = self.segments.pop_if(|last| last.bounds.iter().all(is_later)) {
+            database::remove(&self.files.segment(last.number)).map_err(io_error)?;
+            self.next_number = last.number;
+        }
+        let later = (0..TABLES.len())
+            .map(|table| Selection::Row(table, vec![(POSITION, Values::Range(position, i64::MAX))]));
+        self.erase(&Erasure::Rows(Selection::Any(later.collect())), false).map(drop)
+    }
+
+    /// Removes the oldest segment.
+    pub fn remove_oldest(&mut self) -> rusqlite::Result<()> {
+        if self.segments.len() == 1 {
+            self.close_tail();
+        }
+        database::remove(&self.files.segment(self.segments.remove(0).number)).map_err(io_error)
+    }
+
+    /// The keys of a table's rows that are among `keys`.
+    pub fn existing(&self, table: usize, keys: Values) -> rusqlite::Result<Vec<i64>> {
+        let column = column_number(table, "key").expect("rows have keys");
+        let (selection, mut found) = (Selection::Row(table, vec![(column, keys)]), Vec::new());
+        for summary in self.segments.iter().filter(|summary| selection.overlaps(&summary.bounds)) {
+            let connection = database::open_existing(&self.files.segment(summary.number))?;
+            for number in Segment(&connection).candidates(&selection)?.into_keys() {
+                let mut block = Segment(&connection).block(number);
+                let chunk = block.chunk(table)?;
+                found.extend(
+                    (0..chunk.row_count())
+                        .filter(|row| selection.has_row(chunk, *row))
+                        .map(|row| chunk.integers(column)[row]),
+                );
+            }
+        }
+        Ok(found)
+    }
+}
+
+/// Reads the summaries of all segments in a directory, oldest first.
+pub fn summaries(files: &Files) -> rusqlite::Result<Vec<Summary>> {
+    let numbers = files.segments().map_err(io_error)?;
+    numbers.into_iter().map(|number| Summary::read(number, &files.segment(number))).collect()
+}
+
+/// Returns whether the block had any of the rows.
+fn erase_in_block(segment: Segment<'_>, number: i64, erasure: &Erasure) -> rusqlite::Result<bool> {
+    let mut block = segment.block(number);
+    let instances = match erasure {
+        Erasure::Instances(selection) => {
+            selection.instances(&mut block)?.expect("an erasure names its instances")
+        }
+        Erasure::Rows(_) => std::collections::HashSet::new(),
+    };
+    let remaining = |chunk: &Chunk| {
+        let owners = chunk.owners();
+        chunk.filtered(|row| match erasure {
+            Erasure::Instances(_) => !instances.contains(&owners[row]),
+            Erasure::Rows(selection) => !selection.has_row(chunk, row),
+        })
+    };
+    let old = block.into_chunks()?;
+    let new: Vec<Chunk> = old.iter().map(remaining).collect();
+    segment.write_block(number, &old, &new).map(|()| old != new)
+}
+
+fn commit(connection: &Connection) -> rusqlite::Result<()> {
+    if connection.is_autocommit() { Ok(()) } else { connection.execute_batch("COMMIT") }
+}
+
+/// Commits the last changes of a segment. Searches may keep it open, and with it the write-ahead log.
+fn close(connection: Connection) -> rusqlite::Result<()> {
+    commit(&connection)?;
+    connection.busy_timeout(std::time::Duration::ZERO)?;
+    database::empty_log(&connection).map(drop)
+}
+
+impl Tail {
+    fn open(files: &Files, summary: &Summary, is_new: bool) -> rusqlite::Result<Self> {
+        let connection = database::open(&files.segment(summary.number))?;
+        let (segment, transaction) = (Segment(&connection), connection.unchecked_transaction()?);
+        segment.create()?;
+        let number = segment.last_block()?;
+        let (stored, bytes) = (segment.block(number).into_chunks()?, database::used_bytes(&connection)?);
+        transaction.commit()?;
+        let day = summary.times().map(|(_, last_ms)| last_ms.div_euclid(DAY_MS));
+        Ok(Self { connection, is_new, day, bytes, number, chunks: stored.clone(), stored, is_changed: false })
+    }
+
+    fn is_block_full(&self) -> bool {
+        self.chunks.iter().map(Chunk::row_count).sum::<usize>() >= BLOCK_ROWS
+            || self.chunks.iter().map(Chunk::text_bytes).sum::<usize>() >= BLOCK_TEXT_BYTES
+    }
+
+    fn next_block(&mut self) -> rusqlite::Result<()> {
+        assert!(!self.is_changed, "the block is written");
+        (self.number, self.stored, self.chunks) =
+            (self.number + 1, Vec::new(), (0..TABLES.len()).map(Chunk::new).collect());
+        self.bytes = database::used_bytes(&self.connection)?;
+        Ok(())
+    }
+}

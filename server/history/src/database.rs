@@ -1,0 +1,105 @@
+//! Opens and removes SQLite files, and classifies their errors.
+
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+use rusqlite::{Connection, ErrorCode, OpenFlags, ffi};
+
+/// The page cache of a file that is written, in KiB.
+const CACHE_KIB: u32 = 8 << 10;
+/// The suffixes of the files that SQLite keeps next to a database.
+const COMPANIONS: [&str; 2] = ["-wal", "-shm"];
+
+/// Opens or creates a database for writing. Each commit is flushed, and deleted content is overwritten.
+pub fn open(path: &Path) -> rusqlite::Result<Connection> {
+    let connection = Connection::open(path)?;
+    connection.execute_batch(&format!(
+        "PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA secure_delete = ON;
+         PRAGMA journal_size_limit = 8388608; PRAGMA cache_size = -{CACHE_KIB};",
+    ))?;
+    connection.set_prepared_statement_cache_capacity(128);
+    Ok(connection)
+}
+
+/// Opens a database that must exist. Readers of a write-ahead log need write access.
+pub fn open_existing(path: &Path) -> rusqlite::Result<Connection> {
+    Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX)
+}
+
+/// Empties the write-ahead log, which has old versions of pages. Returns `false` if a reader prevents that.
+pub fn empty_log(connection: &Connection) -> rusqlite::Result<bool> {
+    connection
+        .query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get::<_, bool>(0).map(|is_busy| !is_busy))
+}
+
+/// Returns free pages to the file system, if there are more than `kept_bytes` of them.
+pub fn shrink(connection: &Connection, kept_bytes: i64) -> rusqlite::Result<()> {
+    let sql = "SELECT freelist_count * page_size FROM pragma_freelist_count, pragma_page_size";
+    if connection.prepare_cached(sql)?.query_row([], |row| row.get::<_, i64>(0))? > kept_bytes {
+        // It frees one page in each step.
+        let mut statement = connection.prepare("PRAGMA incremental_vacuum")?;
+        let mut steps = statement.query([])?;
+        while steps.next()?.is_some() {}
+    }
+    Ok(())
+}
+
+/// The size of a database without its free pages.
+pub fn used_bytes(connection: &Connection) -> rusqlite::Result<u64> {
+    let sql = "SELECT (page_count - freelist_count) * page_size FROM pragma_page_count, pragma_freelist_count, pragma_page_size";
+    connection.prepare_cached(sql)?.query_row([], |row| row.get(0)).map(i64::unsigned_abs)
+}
+
+/// The size of a database's files.
+pub fn file_bytes(path: &Path) -> u64 {
+    let length = |path: &Path| path.metadata().map_or(0, |metadata| metadata.len());
+    length(path) + COMPANIONS.iter().map(|suffix| length(&with_suffix(path, suffix))).sum::<u64>()
+}
+
+/// Removes a database, if it exists. Open connections can still read it.
+pub fn remove(path: &Path) -> io::Result<()> {
+    for suffix in COMPANIONS.into_iter().chain([""]) {
+        unless_missing(std::fs::remove_file(with_suffix(path, suffix)))?;
+    }
+    Ok(())
+}
+
+/// Renames a corrupt database to `*.damaged`, replacing an earlier one.
+pub fn quarantine(path: &Path) -> io::Result<()> {
+    unless_missing(std::fs::rename(path, with_suffix(path, ".damaged")))?;
+    remove(path)
+}
+
+/// Ignores that a file does not exist.
+pub fn unless_missing(result: io::Result<()>) -> io::Result<()> {
+    result.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
+
+fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(suffix);
+    name.into()
+}
+
+/// Whether SQLite's check finds no corruption in a file.
+pub fn is_intact(path: &Path) -> bool {
+    let check = |connection: Connection| {
+        connection.query_row("PRAGMA quick_check(1)", [], |row| row.get::<_, String>(0))
+    };
+    Connection::open(path).and_then(check).is_ok_and(|result| result == "ok")
+}
+
+/// Whether an error reports corruption.
+pub fn is_corruption(error: &rusqlite::Error) -> bool {
+    matches!(error.sqlite_error_code(), Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase))
+}
+
+/// Reports corruption that SQLite cannot detect.
+pub fn corruption(what: impl ToString) -> rusqlite::Error {
+    rusqlite::Error::SqliteFailure(ffi::Error::new(ffi::SQLITE_CORRUPT), Some(what.to_string()))
+}
+
+/// Reports a failure of the file system.
+pub fn io_error(error: impl ToString) -> rusqlite::Error {
+    rusqlite::Error::SqliteFailure(ffi::Error::new(ffi::SQLITE_IOERR), Some(error.to_string()))
+}

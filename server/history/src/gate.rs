@@ -1,0 +1,58 @@
+//! The state that a store shares with searches.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+
+use crate::archive::Summary;
+use crate::query::Connections;
+
+/// What a search needs to know about the files, as of the last write.
+#[derive(Clone, Debug, Default)]
+pub struct Catalog {
+    /// Whether the store has been opened, so that the files can be read.
+    pub is_open: bool,
+    /// The segments, oldest first.
+    pub segments: Vec<Arc<Summary>>,
+    /// Instances that started at this time or later are complete; 0 if all are.
+    pub complete_since_ms: i64,
+    /// Whether running instances are missing because of a gap in the log.
+    pub is_incomplete: bool,
+}
+
+/// Lets a search see all files of a partition as of one write.
+#[derive(Debug, Default)]
+pub struct Gate {
+    catalog: RwLock<Catalog>,
+    is_suspect: AtomicBool,
+    /// Whether the store is about to copy the history of another replica, or is doing so.
+    pub is_copying: AtomicBool,
+    /// The idle connections of searches.
+    pub connections: Connections,
+}
+
+impl Gate {
+    /// A search holds this until it has started its read transactions.
+    pub fn read(&self) -> RwLockReadGuard<'_, Catalog> {
+        self.catalog.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The store holds this while it commits to several files, or replaces files.
+    pub fn write(&self) -> RwLockWriteGuard<'_, Catalog> {
+        self.catalog.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Reports that a search has found corruption.
+    pub fn suspect(&self) {
+        self.is_suspect.store(true, Ordering::Release);
+    }
+
+    /// Whether corruption was reported, and the files have not been checked since.
+    pub fn is_suspect(&self) -> bool {
+        self.is_suspect.load(Ordering::Acquire)
+    }
+
+    /// Like [`Self::is_suspect`], for the caller that checks the files.
+    pub fn take_suspicion(&self) -> bool {
+        self.is_suspect.swap(false, Ordering::AcqRel)
+    }
+}

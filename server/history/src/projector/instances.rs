@@ -1,0 +1,136 @@
+//! Process instances.
+
+use tidemill_record::value::{
+    BatchOperationChunkValue, ProcessInstanceCreationValue, ProcessInstanceModificationValue,
+    ProcessInstanceValue, Value,
+};
+use tidemill_record::{ProcessInstanceIntent as Intent, RecordHeader, RecordView};
+
+use super::{Projected, Projector, json_list, some};
+use crate::draft::{Ended, Stored};
+use crate::limits::ARCHIVED_INSTANCE_BYTES_MAX;
+use crate::row::Row;
+use crate::sampling::Level;
+use crate::settings::Mode;
+use crate::tables::{BatchItem, Instance, state};
+
+impl Projector {
+    /// Creates the row of an instance unless it exists. Variables come before the instance's own first event, and after a
+    /// gap in the log any event can be the first.
+    pub(super) fn ensure_instance(
+        &mut self,
+        key: i64,
+        definition: i64,
+        stored: &Stored<'_>,
+    ) -> rusqlite::Result<&mut Instance> {
+        if self.draft.instances.get(key, stored)?.is_none() {
+            self.draft.instances.put(Instance { key, definition, root: key, ..Instance::default() });
+            self.draft.counts.of_instances(definition).running += 1;
+            self.key_max = self.key_max.max(key);
+        }
+        Ok(self.draft.instances.0.get_mut(&key).expect("it was loaded or created"))
+    }
+
+    /// An event of the element that stands for the whole process.
+    pub(super) fn instance(
+        &mut self,
+        header: &RecordHeader,
+        intent: Intent,
+        value: &ProcessInstanceValue<'_>,
+        stored: &Stored<'_>,
+    ) -> rusqlite::Result<()> {
+        let (key, definition, time_ms) = (header.key, value.process_definition_key, header.timestamp);
+        let parent = some(value.parent_process_instance_key);
+        let root = if parent == 0 {
+            key
+        } else {
+            self.draft.instances.get(parent, stored)?.map_or(parent, |it| it.root)
+        };
+        let instance = self.ensure_instance(key, definition, stored)?;
+        if instance.started == 0 {
+            (instance.root, instance.parent, instance.parent_element) =
+                (root, parent, some(value.parent_element_instance_key));
+        }
+        match intent {
+            Intent::ElementActivating => {
+                instance.started = time_ms;
+                self.draft.counts.of(definition, value.element_id, time_ms).activated += 1;
+            }
+            Intent::ElementMigrated => {
+                let (before, is_stopped) =
+                    (std::mem::replace(&mut instance.definition, definition), instance.incidents > 0);
+                instance.is_remarkable = 1;
+                self.draft.counts.of_instances(before).leave(is_stopped);
+                self.draft.counts.of_instances(definition).join(is_stopped);
+            }
+            _ => {
+                let (started, incidents) = (instance.started, instance.incidents);
+                let ended_as =
+                    if intent == Intent::ElementCompleted { state::COMPLETED } else { state::TERMINATED };
+                self.draft.counts.of(definition, value.element_id, time_ms).end(ended_as, started, time_ms);
+                self.add_incidents(key, 0, -incidents, time_ms, stored)?;
+                self.end_instance(header, ended_as);
+            }
+        }
+        Ok(())
+    }
+
+    fn end_instance(&mut self, header: &RecordHeader, ended_as: i64) {
+        let instance = self.draft.instances.0.get_mut(&header.key).expect("it was loaded");
+        (instance.state, instance.ended) = (ended_as, header.timestamp);
+        instance.is_remarkable |= i64::from(ended_as == state::TERMINATED);
+        self.draft.counts.of_instances(instance.definition).leave(false);
+        let level = match self.mode {
+            Mode::Full => Level::Full,
+            Mode::Sampled => self.budget.decide(instance, header.timestamp),
+            Mode::Counts => Level::Counts,
+        };
+        if level != Level::Full || instance.bytes <= ARCHIVED_INSTANCE_BYTES_MAX {
+            let (position, time_ms) = (header.position, header.timestamp);
+            self.draft.ended.push(Ended {
+                position,
+                time_ms,
+                level,
+                instance: header.key,
+                decisions: Vec::new(),
+            });
+        }
+    }
+
+    /// Stores the tags and the business id. The instance may not have started yet.
+    pub(super) fn creation(&mut self, record: &RecordView<'_>, stored: &Stored<'_>) -> Projected {
+        if record.header.record_version > 1 {
+            let value = ProcessInstanceCreationValue::take(record.body)?;
+            let instance =
+                self.ensure_instance(value.process_instance_key, value.process_definition_key, stored)?;
+            (instance.tags, instance.business_id) = (json_list(value.tags.iter()), value.business_id.into());
+        }
+        Ok(())
+    }
+
+    pub(super) fn modification(&mut self, record: &RecordView<'_>, stored: &Stored<'_>) -> Projected {
+        let key = ProcessInstanceModificationValue::take(record.body)?.process_instance_key;
+        if let Some(instance) = self.draft.running(key, stored)? {
+            instance.is_remarkable = 1;
+        }
+        Ok(())
+    }
+
+    /// Notes the running instances that a batch operation has selected.
+    pub(super) fn batch_items(&mut self, record: &RecordView<'_>, stored: &Stored<'_>) -> Projected {
+        let value = BatchOperationChunkValue::take(record.body)?;
+        let instances = if value.process_instance_keys.is_empty() {
+            value.item_keys
+        } else {
+            value.process_instance_keys
+        };
+        for (at, key) in instances.iter().enumerate() {
+            let Some(instance) = self.draft.running(key, stored)? else { continue };
+            instance.bytes += BatchItem::own_bytes() as i64;
+            let (definition, batch) = (instance.definition, value.batch_operation_key);
+            let item = BatchItem { key: self.key_of(&record.header, at), instance: key, definition, batch };
+            self.draft.batch_items.put(item);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,128 @@
+//! A pool of connections for searches. Opening a file and reading its schema costs more than most queries.
+
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use rusqlite::Connection;
+use rusqlite::functions::{Context, FunctionFlags};
+use tidemill_search::Visibility;
+
+use super::visibility;
+use crate::limits::SEARCH_CONNECTIONS_KEPT_MAX;
+use crate::tables::{TABLES, Table};
+use crate::{database, values};
+
+/// Prepared statements that a connection keeps.
+const STATEMENTS_KEPT: usize = 32;
+
+/// What a connection shows.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Target {
+    /// The file; `None` for empty tables of instances in memory.
+    pub path: Option<PathBuf>,
+    /// The file that is attached as `d`.
+    pub definitions: Option<PathBuf>,
+    /// The result of the SQL function `tenant()`.
+    pub tenant: String,
+    /// The caller's limits.
+    pub visibility: Option<Visibility>,
+}
+
+/// A connection that is in use.
+#[derive(Debug)]
+pub struct Lent {
+    pub connection: Connection,
+    target: Target,
+    generation: u64,
+}
+
+/// The idle connections of a partition.
+#[derive(Debug, Default)]
+pub struct Connections {
+    kept: Mutex<Vec<Lent>>,
+    /// Grows when a file is removed.
+    generation: AtomicU64,
+}
+
+fn connect(target: &Target) -> rusqlite::Result<Connection> {
+    let connection = target.path.as_deref().map_or_else(in_memory, database::open_existing)?;
+    connection.set_prepared_statement_cache_capacity(STATEMENTS_KEPT);
+    if let Some(definitions) = &target.definitions {
+        connection.execute("ATTACH ? AS d", [definitions.to_string_lossy()])?;
+    }
+    if let Some(visibility) = &target.visibility {
+        connection.execute_batch(&visibility::views(visibility))?;
+    }
+    let (flags, tenant) =
+        (FunctionFlags::SQLITE_UTF8 | FunctionFlags::SQLITE_DETERMINISTIC, target.tenant.clone());
+    let of_text = |change: fn(&str) -> String| {
+        move |call: &mut Context<'_>| call.get_raw(0).as_str().map(change).map_err(database::corruption)
+    };
+    connection.create_scalar_function("tenant", 0, flags, move |_| Ok(tenant.clone()))?;
+    connection.create_scalar_function(
+        "canonical",
+        1,
+        flags,
+        of_text(|json| values::canonical(json).into_owned()),
+    )?;
+    connection.create_scalar_function(
+        "preview",
+        1,
+        flags,
+        of_text(|json| values::preview(json).to_owned()),
+    )?;
+    connection.create_scalar_function("folded", 1, flags, of_text(str::to_lowercase))?;
+    connection.pragma_update(None, "query_only", target.path.is_some())?;
+    Ok(connection)
+}
+
+/// Rows are inserted for a single query, so only the index of their instances pays off.
+fn in_memory() -> rusqlite::Result<Connection> {
+    let connection = Connection::open_in_memory()?;
+    for Table { name, columns, owner } in TABLES {
+        let others: String = columns[1..].iter().map(|(column, kind)| format!(", {column} {kind}")).collect();
+        connection.execute_batch(&format!("CREATE TABLE {name} (key INTEGER PRIMARY KEY{others})"))?;
+        if *owner != "key" {
+            connection.execute_batch(&format!("CREATE INDEX {name}_by_0 ON {name} ({owner})"))?;
+        }
+    }
+    Ok(connection)
+}
+
+impl Connections {
+    fn lock(&self) -> MutexGuard<'_, Vec<Lent>> {
+        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// An idle or a new connection.
+    pub fn take(&self, target: Target) -> rusqlite::Result<Lent> {
+        let mut kept = self.lock();
+        if let Some(at) = kept.iter().rposition(|it| it.target == target) {
+            return Ok(kept.remove(at));
+        }
+        let generation = self.generation.load(Ordering::Acquire);
+        drop(kept);
+        Ok(Lent { connection: connect(&target)?, target, generation })
+    }
+
+    /// Keeps a connection for the next search, without its cached pages.
+    pub fn give_back(&self, lent: Lent) {
+        let is_ready = lent.connection.execute_batch("ROLLBACK; PRAGMA shrink_memory").is_ok();
+        let mut kept = self.lock();
+        let is_current = lent.generation == self.generation.load(Ordering::Acquire);
+        if is_ready && is_current {
+            if kept.len() == SEARCH_CONNECTIONS_KEPT_MAX {
+                kept.remove(0);
+            }
+            kept.push(lent);
+        }
+    }
+
+    /// Closes all connections, because they would keep the space of a removed file. Those in use close when they return.
+    pub fn close(&self) {
+        let mut kept = self.lock();
+        self.generation.fetch_add(1, Ordering::AcqRel);
+        kept.clear();
+    }
+}

@@ -1,0 +1,343 @@
+//! List searches: the first items in the requested order, and their total.
+//!
+//! Segments and blocks are read in the order of the best item that their bounds allow. Once the page is full, those that
+//! cannot improve it are only counted, within a budget.
+
+use std::cmp::Ordering;
+use std::collections::HashSet;
+
+use rusqlite::types::ValueRef;
+use tidemill_search::limits::{SEARCH_COUNT_MAX, SEARCH_PAGE_BYTES_MAX};
+use tidemill_search::{Found, Item, Kind, Page, Query, SearchError, Start, Value};
+
+use super::reader::Reader;
+use super::sources::{Sources, View, candidates};
+use super::sql::{self, MANY, Plan, Sql};
+use super::{pruning, render};
+use crate::archive::{Bounds, Selection, Summary, Values};
+use crate::row::Row as _;
+use crate::tables::{Instance, TABLES, index_of};
+
+/// The steps for counting matches, which take about 50 ms. After that, the response reports that there may be more.
+const COUNT_STEPS_MAX: i64 = 400_000;
+/// The memory for the items that were found.
+const FOUND_BYTES_MAX: usize = SEARCH_PAGE_BYTES_MAX;
+
+/// A match: the values of the sort fields and of the key, and those of the returned fields.
+struct Row {
+    sort_key: Vec<Value>,
+    values: Vec<Value>,
+}
+
+impl Row {
+    fn byte_count(&self) -> usize {
+        let text = |value: &Value| if let Value::Text(text) = value { text.len() } else { 0 };
+        size_of::<Self>()
+            + self
+                .sort_key
+                .iter()
+                .chain(&self.values)
+                .map(|value| size_of::<Value>() + text(value))
+                .sum::<usize>()
+    }
+}
+
+/// The first matches so far, in scan order.
+struct Merged {
+    found: Vec<Row>,
+    /// The number of wanted matches. It falls when they take too much memory.
+    wanted: usize,
+    bytes: usize,
+    is_truncated: bool,
+}
+
+impl Merged {
+    fn insert(&mut self, at: usize, item: Row) {
+        self.bytes += item.byte_count();
+        self.found.insert(at, item);
+        while self.found.len() > self.wanted || (self.bytes > FOUND_BYTES_MAX && self.found.len() > 1) {
+            self.is_truncated |= self.found.len() <= self.wanted;
+            let gone = self.found.pop().expect("there is one");
+            self.bytes -= gone.byte_count();
+            self.wanted = self.wanted.min(self.found.len());
+        }
+    }
+}
+
+impl Sources {
+    /// The first matches of all partitions, from the start of the page on.
+    pub fn find(&self, query: &Query) -> Result<Found, SearchError> {
+        let (mut finder, mut segments) = (Finder::new(query), Vec::new());
+        let selections =
+            self.0.iter().map(|view| pruning::of_query(query, view)).collect::<Result<Vec<_>, _>>()?;
+        for (view, selection) in self.0.iter().zip(&selections) {
+            // Instances leave this file when they end, so searching it for ended ones would usually read all rows in vain.
+            if !is_for_ended_instances(query) || has_ended_instances(&view.running)? {
+                finder.read_file(&view.running, true)?;
+            }
+            let selected = view.segments.iter().filter(|summary| selection.overlaps(&summary.bounds));
+            segments.extend(
+                selected.map(|summary| (finder.extremes(&summary.bounds, true), view, selection, summary)),
+            );
+        }
+        segments.sort_by(|one, other| query.compare(&one.0, &other.0));
+        for (_, view, selection, summary) in segments {
+            finder.read_segment(view, selection, summary)?;
+        }
+        finder.finish()
+    }
+
+    /// Evaluates a query on these partitions only.
+    pub(super) fn page(&self, query: &Query) -> Result<Page, SearchError> {
+        Page::merge(query, vec![self.find(query)?])
+    }
+}
+
+/// The first matches in one file.
+pub fn find_in_file(query: &Query, reader: &Reader) -> Result<Found, SearchError> {
+    let mut finder = Finder::new(query);
+    finder.read_file(reader, true)?;
+    finder.finish()
+}
+
+fn is_for_ended_instances(query: &Query) -> bool {
+    let is_instance =
+        pruning::table_of(query.entity).is_some_and(|table| TABLES[table].name == Instance::TABLE);
+    is_instance
+        && query.filter.required_values("state").is_some_and(|states| !states.contains(&Value::Integer(0)))
+}
+
+fn has_ended_instances(running: &Reader) -> Result<bool, SearchError> {
+    let (count, _) =
+        running.count(&Sql::new("SELECT 1 FROM main.instance WHERE ended > 0", []), 1, &mut { i64::MAX })?;
+    Ok(count > 0)
+}
+
+struct Finder<'q> {
+    query: &'q Query,
+    merged: Merged,
+    /// The statements for a block: its items, and one row for each match.
+    of_block: [Sql; 2],
+    /// The tables that they read.
+    tables: Vec<usize>,
+    /// The columns of the first values of the sort key, each with whether it ascends.
+    columns: Vec<(usize, bool)>,
+    total: u64,
+    /// The keys of deployed resources, which several partitions have.
+    keys: HashSet<i64>,
+    count_steps_left: i64,
+    /// Whether matches may not have been counted.
+    has_more: bool,
+}
+
+impl<'q> Finder<'q> {
+    fn new(query: &'q Query) -> Self {
+        let wanted = query.page.offset() + query.page.limit;
+        let of_block = [sql::items(query, &Plan::ByFilter, &[], wanted), sql::matching(query, &[])];
+        let fields = query.sort.iter().map(|(field, _)| *field).chain([query.entity.key]);
+        let columns = fields.zip(query.scan_directions()).map_while(|(field, ascends)| {
+            let is_number = !matches!(field.kind, Kind::Text(_)) && field.kind.ranks().is_none();
+            Some((
+                pruning::column_of(pruning::table_of(query.entity)?, field.source).filter(|_| is_number)?,
+                ascends,
+            ))
+        });
+        Self {
+            query,
+            merged: Merged { found: Vec::new(), wanted, bytes: 0, is_truncated: false },
+            tables: of_block[0].tables(),
+            of_block,
+            columns: columns.collect(),
+            total: 0,
+            keys: HashSet::new(),
+            count_steps_left: COUNT_STEPS_MAX,
+            has_more: false,
+        }
+    }
+
+    /// The start of the best or the worst sort key that bounds allow.
+    fn extremes(&self, bounds: &[Bounds], best: bool) -> Vec<Value> {
+        let Some(table) = pruning::table_of(self.query.entity) else { return Vec::new() };
+        let extreme = |(column, ascends): &(usize, bool)| {
+            bounds[table]
+                .range(*column)
+                .map(|(low, high)| Value::Integer(if *ascends == best { low } else { high }))
+        };
+        self.columns.iter().map_while(extreme).collect()
+    }
+
+    fn cursor(&self) -> Option<&'q [Value]> {
+        if let Start::After(cursor) | Start::Before(cursor) = &self.query.page.start {
+            Some(cursor)
+        } else {
+            None
+        }
+    }
+
+    /// The sort key of the last match, once there are enough.
+    fn last(&self) -> Option<&[Value]> {
+        self.merged.found.get(self.merged.wanted.checked_sub(1)?).map(|row| &row.sort_key[..])
+    }
+
+    /// Whether rows within these bounds can be on the page.
+    fn may_improve(&self, bounds: &[Bounds]) -> bool {
+        let is_after =
+            self.last().is_some_and(|last| self.query.compare(&self.extremes(bounds, true), last).is_gt());
+        let is_before =
+            self.cursor().is_some_and(|it| self.query.compare(&self.extremes(bounds, false), it).is_lt());
+        !is_after && !is_before
+    }
+
+    /// The rows whose first sort value is between the cursor and the last match.
+    fn improving(&self) -> Selection {
+        let (Some(table), Some((column, ascends))) =
+            (pruning::table_of(self.query.entity), self.columns.first())
+        else {
+            return Selection::EVERYTHING;
+        };
+        let [from, to] = [self.cursor(), self.last()].map(|sort_key| sort_key?[0].as_integer());
+        let (low, high) = if *ascends { (from, to) } else { (to, from) };
+        Selection::Row(
+            table,
+            vec![(*column, Values::Range(low.unwrap_or(i64::MIN), high.unwrap_or(i64::MAX)))],
+        )
+    }
+
+    /// Whether the next source is counted.
+    fn counts(&mut self) -> bool {
+        self.has_more |= self.count_steps_left <= 0 || self.total >= SEARCH_COUNT_MAX;
+        !self.has_more
+    }
+
+    fn count(&mut self, reader: &Reader, sql: Option<&Sql>) -> Result<(), SearchError> {
+        let sql = sql.unwrap_or(&self.of_block[1]);
+        let (count, is_complete) =
+            reader.count(sql, SEARCH_COUNT_MAX - self.total, &mut self.count_steps_left)?;
+        self.total += count;
+        self.has_more |= !is_complete;
+        Ok(())
+    }
+
+    fn read_segment(
+        &mut self,
+        view: &View,
+        selection: &Selection,
+        summary: &Summary,
+    ) -> Result<(), SearchError> {
+        let may_improve = self.may_improve(&summary.bounds);
+        let is_needed = self.counts() || may_improve;
+        let Some(segment) = is_needed.then(|| view.segment(summary)).transpose()?.flatten() else {
+            return Ok(());
+        };
+        if self.tables.iter().all(|table| TABLES[*table].name == Instance::TABLE)
+            && !pruning::needs_terms(&self.query.filter)
+        {
+            return self.read_file(&segment, may_improve);
+        }
+        let blocks = candidates(&segment, selection)?.into_iter();
+        let mut order: Vec<_> =
+            blocks.map(|(block, bounds)| (self.extremes(&bounds, true), block, bounds)).collect();
+        order.sort_by(|one, other| self.query.compare(&one.0, &other.0));
+        for (_, block, bounds) in order {
+            let (counts, may_improve) = (self.counts(), self.may_improve(&bounds));
+            let narrowed = match (counts, may_improve) {
+                (false, false) => continue,
+                (false, true) => Some(Selection::All(vec![self.improving(), selection.clone()])),
+                (true, _) => None,
+            };
+            let selection = narrowed.as_ref().unwrap_or(selection);
+            let Some(reader) =
+                view.load((&segment, block), selection, &self.tables, &mut self.count_steps_left)?
+            else {
+                continue;
+            };
+            if may_improve {
+                merge(self.query, &self.of_block[0], reader, &mut self.merged)?;
+            }
+            if counts {
+                self.count(reader, None)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Searches a database that may be large, by its indexes.
+    fn read_file(&mut self, reader: &Reader, may_improve: bool) -> Result<(), SearchError> {
+        let query = self.query;
+        if query.entity.is_deployed {
+            merge(query, &self.of_block[0], reader, &mut self.merged)?;
+            reader
+                .rows(&self.of_block[1], |row| row.get(0).map(|key| self.keys.insert(key)).map(|_| true))?;
+            self.total = self.keys.len() as u64;
+            return Ok(());
+        }
+        let has_many =
+            |sql: &Sql, many: usize| reader.count(sql, many as u64, &mut { i64::MAX }).and_then(complete);
+        let probes = sql::probes(&query.filter).into_iter();
+        let are_many = probes.map(|probe| Ok(has_many(&probe.sql, probe.many)? == probe.many as u64));
+        let are_many = are_many.collect::<Result<Vec<bool>, SearchError>>()?;
+        let matching = sql::matching(query, &are_many);
+        if may_improve {
+            // A few matches are found by the filter and then sorted. Many are met soon in any order.
+            let index =
+                query.sort.first().map(|(field, _)| index_of(query.entity.from, &field.sort_source()));
+            let count = (index != Some(None)).then(|| has_many(&matching, MANY)).transpose()?;
+            let plan =
+                if count == Some(MANY as u64) { Plan::InOrder(index.flatten()) } else { Plan::ByFilter };
+            merge(query, &sql::items(query, &plan, &are_many, self.merged.wanted), reader, &mut self.merged)?;
+            if let Some(count) = count.filter(|count| *count < MANY as u64) {
+                self.total += count;
+                return Ok(());
+            }
+        }
+        if self.counts() { self.count(reader, Some(&matching)) } else { Ok(()) }
+    }
+
+    fn finish(self) -> Result<Found, SearchError> {
+        let Merged { found, is_truncated, wanted, .. } = self.merged;
+        let has_all =
+            !is_truncated && found.len() < wanted && matches!(self.query.page.start, Start::Offset(_));
+        let has_more = !has_all && (self.has_more || self.total >= SEARCH_COUNT_MAX);
+        let total = self.total.max(found.len() as u64);
+        let item =
+            |Row { sort_key, values }| Ok(Item { sort_key, json: render::item(self.query.entity, &values)? });
+        Ok(Found {
+            items: found.into_iter().map(item).collect::<Result<_, _>>()?,
+            total,
+            has_more,
+            is_truncated,
+        })
+    }
+}
+
+fn complete((count, is_complete): (u64, bool)) -> Result<u64, SearchError> {
+    if is_complete { Ok(count) } else { Err(SearchError::TimedOut) }
+}
+
+/// Adds the items of a database to those of the others, and keeps the first ones.
+fn merge(query: &Query, items: &Sql, reader: &Reader, merged: &mut Merged) -> Result<(), SearchError> {
+    let key_length = query.sort.len() + 1;
+    let read = |row: &rusqlite::Row<'_>, columns: std::ops::Range<usize>| {
+        let value = |at: usize| match row.get_ref(at)? {
+            ValueRef::Integer(number) => Ok(Value::Integer(number)),
+            _ => row.get(at).map(Value::Text),
+        };
+        columns.map(value).collect::<rusqlite::Result<Vec<Value>>>()
+    };
+    let take = |row: &rusqlite::Row<'_>| {
+        let sort_key = read(row, 0..key_length)?;
+        let at =
+            merged.found.partition_point(|other| query.compare(&other.sort_key, &sort_key) == Ordering::Less);
+        // Items arrive in order, so no later one can be on the page either.
+        if at >= merged.wanted {
+            return Ok(false);
+        }
+        // All partitions have the same deployed resources.
+        if !(query.entity.is_deployed && merged.found.get(at).is_some_and(|other| other.sort_key == sort_key))
+        {
+            merged.insert(at, Row { sort_key, values: read(row, key_length..row.as_ref().column_count())? });
+        }
+        Ok(true)
+    };
+    reader.rows(items, take).map(drop)
+}

@@ -1,0 +1,28 @@
+//! Evaluates queries.
+//!
+//! ```text
+//! Query ─▶ SQL ───────▶ open.db
+//!       │           ├─▶ a segment's table of instances, if the query needs no other table
+//!       │           └─▶ an in-memory database with the selected instances of one block
+//!       └▶ Selection ─▶ which segments, blocks and instances are read
+//! ```
+//!
+//! All three run the same SQL, and their results are merged. A selection only saves work: it may select too much, but never
+//! too little.
+
+mod connections;
+mod find;
+mod lookup;
+mod pruning;
+mod reader;
+mod render;
+mod sources;
+mod sql;
+mod statistics;
+mod visibility;
+
+pub use connections::Connections;
+pub use find::find_in_file;
+pub use lookup::Span;
+pub use reader::{Limits, Reader};
+pub use sources::{Sources, View};

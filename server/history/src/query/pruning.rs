@@ -1,0 +1,150 @@
+//! Derives from a filter which archived instances can match. What it cannot analyse selects everything.
+
+use tidemill_search::Operator::{Eq, Ge, Gt, Le, Lt};
+use tidemill_search::schema::Comparison;
+use tidemill_search::{Condition, Entity, Field, Query, SearchError, Test, Value, Visibility};
+
+use super::sources::View;
+use super::sql::{self, Link, Sql};
+use crate::archive::{Selection, Values, column_number};
+use crate::row::Row;
+use crate::tables::{DecisionInstance, Variable, state, table_number};
+use crate::values;
+
+/// Columns of instances that have terms, but no index in SQL.
+const ONLY_TERMS: [&str; 3] = ["t.business_id", "t.root", "t.parent_element"];
+
+/// The archived table with the items of an entity.
+pub fn table_of(entity: &Entity) -> Option<usize> {
+    table_number(entity.from.split(' ').next()?)
+}
+
+/// The column that an expression such as `t.started` names.
+pub fn column_of(table: usize, source: &str) -> Option<usize> {
+    column_number(table, source.split_once('.')?.1)
+}
+
+/// Whether a filter on instances needs the archive's terms to be fast.
+pub fn needs_terms(filter: &Condition) -> bool {
+    filter.conjuncts().iter().any(|condition| match condition {
+        Condition::Is(field, test) => operands(test).is_some() && ONLY_TERMS.contains(&field.filter_source),
+        _ => false,
+    })
+}
+
+/// The instances whose rows can match a query.
+pub fn of_query(query: &Query, view: &View) -> Result<Selection, SearchError> {
+    of_filter(query.entity, &query.filter, view)
+}
+
+/// Like [`of_query`].
+pub fn of_filter(entity: &Entity, filter: &Condition, view: &View) -> Result<Selection, SearchError> {
+    let Some(table) = table_of(entity) else { return Ok(Selection::NOTHING) };
+    let mut all = vec![of_condition(entity, table, filter, view)?, Selection::Row(table, Vec::new())];
+    if let Some(Visibility::Processes(_)) = view.visibility() {
+        all.push(of_definitions(table, &Sql::new("1", []), view)?);
+    }
+    Ok(Selection::All(all))
+}
+
+fn of_condition(
+    entity: &Entity,
+    table: usize,
+    condition: &Condition,
+    view: &View,
+) -> Result<Selection, SearchError> {
+    let each = |parts: &[Condition]| {
+        parts.iter().map(|it| of_condition(entity, table, it, view)).collect::<Result<_, _>>()
+    };
+    let (field, test) = match condition {
+        Condition::All(all) => return each(all).map(Selection::All),
+        Condition::Any(any) => return each(any).map(Selection::Any),
+        Condition::Variable(_, name, tests) => {
+            let table = table_number(Variable::TABLE).expect("a table of instances");
+            let column = |name| column_number(table, name).expect("a column of variables");
+            let name = (column("name"), Values::Texts([name.clone().into_bytes()].into()));
+            let hashes = tests.iter().filter_map(hashes).map(|values| (column("hash"), values));
+            return Ok(Selection::Row(table, hashes.chain([name]).collect()));
+        }
+        Condition::Is(field, test) => (field, test),
+    };
+    if requires_running(entity, field, test) {
+        return Ok(Selection::NOTHING);
+    }
+    let table = match Link::of(condition) {
+        Some(link) if link.rows == "d.process" => {
+            return of_definitions(table, &sql::test(field, test), view);
+        }
+        Some(link) => link.table(),
+        None => Some(table).filter(|_| field.within.is_empty()),
+    };
+    let Some(table) = table.filter(|_| *test != Test::Exists(false) || field.within.is_empty()) else {
+        return Ok(Selection::EVERYTHING);
+    };
+    let tested = match field.comparison {
+        Comparison::Plain if field.name == "decisionEvaluationInstanceKey" => {
+            let evaluation = |value: &Value| value.as_text()?.split('-').next()?.parse().ok();
+            let keys = operands(test).map(|values| Values::of(values.iter().filter_map(evaluation)));
+            return Ok(keys.map_or(Selection::EVERYTHING, |keys| {
+                Selection::column(DecisionInstance::TABLE, "evaluation", keys)
+            }));
+        }
+        Comparison::Plain => column_of(table, field.filter_source).zip(values_of(field, test)),
+        Comparison::Json => column_number(table, "hash").zip(hashes(test)),
+        Comparison::Phrase => None,
+    };
+    Ok(Selection::Row(table, tested.into_iter().collect()))
+}
+
+/// Rows of the process definitions that meet a condition.
+fn of_definitions(table: usize, condition: &Sql, view: &View) -> Result<Selection, SearchError> {
+    let (mut sql, mut keys) = (Sql::new("SELECT key FROM d.process WHERE ", []), Vec::new());
+    sql.append(condition);
+    view.running.rows(&sql, |row| row.get(0).map(|key| keys.push(key)).map(|()| true))?;
+    Ok(Selection::Row(
+        table,
+        column_number(table, "definition").map(|column| (column, Values::of(keys))).into_iter().collect(),
+    ))
+}
+
+/// The only values that pass a test.
+fn operands(test: &Test) -> Option<&[Value]> {
+    match test {
+        Test::Compare(Eq, value) => Some(std::slice::from_ref(value)),
+        Test::In(true, values) => Some(values),
+        _ => None,
+    }
+}
+
+fn hashes(test: &Test) -> Option<Values> {
+    operands(test).map(|values| Values::of(values.iter().filter_map(Value::as_text).map(values::hash)))
+}
+
+fn values_of(field: &Field, test: &Test) -> Option<Values> {
+    let is_text = field.kind.null() == Some(Value::Text(String::new()));
+    match (test, operands(test)) {
+        (_, Some(values)) if is_text => {
+            Some(Values::Texts(values.iter().filter_map(Value::as_text).map(Into::into).collect()))
+        }
+        (_, Some(values)) => Some(Values::of(values.iter().filter_map(Value::as_integer))),
+        (Test::Compare(Gt | Ge, Value::Integer(first)), _) => Some(Values::Range(*first, i64::MAX)),
+        (Test::Compare(Lt | Le, Value::Integer(last)), _) => Some(Values::Range(i64::MIN, *last)),
+        (Test::Exists(exists), _) if field.kind.null() == Some(Value::Integer(0)) => {
+            Some(if *exists { Values::Range(1, i64::MAX) } else { Values::Range(0, 0) })
+        }
+        _ => None,
+    }
+}
+
+/// Whether only the rows of running instances can pass a test.
+fn requires_running(entity: &Entity, field: &Field, test: &Test) -> bool {
+    let runs = |state: &Value| matches!(state, Value::Integer(it) if entity.running_states.contains(it));
+    match (field.source, test) {
+        ("t.state", _) => operands(test).is_some_and(|states| states.iter().all(runs)),
+        // An ended instance has no active element and no open incident.
+        ("e.state", Test::Compare(Eq, state)) => *state == Value::Integer(state::ACTIVE),
+        ("i.message" | "i.message_hash", _) => *test != Test::Exists(false),
+        (_, Test::Compare(Eq, Value::Integer(flag))) => *flag == 1 && field.is_of_running,
+        _ => false,
+    }
+}

@@ -1,0 +1,228 @@
+//! The databases on which a search runs its SQL.
+
+use std::cell::OnceCell;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use rusqlite::{Connection, params_from_iter};
+use tidemill_search::{Aggregates, SearchError, Visibility, add_to};
+
+use super::connections::Target;
+use super::reader::{Limits, Reader, search_error};
+use super::sql::Sql;
+use crate::archive::{Block, Bounds, Segment, Selection, Subset, Summary};
+use crate::files::Files;
+use crate::gate::Gate;
+use crate::tables::{TABLES, Table};
+
+/// The cost of reading a block and of copying one of its rows, in steps of SQLite that take the same time.
+const STEPS_PER_BLOCK: u64 = 500;
+const STEPS_PER_ROW: u64 = 8;
+
+/// The selected partitions.
+pub struct Sources(pub Vec<View>);
+
+/// A partition as of one write.
+pub struct View {
+    files: Files,
+    gate: Arc<Gate>,
+    tenant: String,
+    limits: Arc<Limits>,
+    pub(super) running: Reader,
+    pub(super) segments: Vec<Arc<Summary>>,
+    /// The last segment grows, so its transaction starts together with that of `running`.
+    last: Option<Rc<Reader>>,
+    scratch: OnceCell<Reader>,
+}
+
+impl View {
+    /// Returns `None` while the files cannot be read.
+    pub fn open(
+        files: Files,
+        gate: Arc<Gate>,
+        tenant: String,
+        limits: &Arc<Limits>,
+    ) -> Result<Option<Self>, SearchError> {
+        let catalog = gate.read();
+        if !catalog.is_open {
+            return Ok(None);
+        }
+        let running = Reader::open(target(&files, Some(files.running()), &tenant, limits), &gate, limits)
+            .map_err(search_error)?;
+        let (segments, limits) = (catalog.segments.clone(), Arc::clone(limits));
+        let mut view = Self {
+            files,
+            gate: Arc::clone(&gate),
+            tenant,
+            limits,
+            running,
+            segments,
+            last: None,
+            scratch: OnceCell::new(),
+        };
+        view.last = catalog.segments.last().map(|last| view.segment(last)).transpose()?.flatten();
+        Ok(Some(view))
+    }
+
+    fn reader(&self, path: Option<PathBuf>) -> rusqlite::Result<Reader> {
+        Reader::open(target(&self.files, path, &self.tenant, &self.limits), &self.gate, &self.limits)
+    }
+
+    pub(super) fn visibility(&self) -> Option<&Visibility> {
+        self.limits.visibility.as_ref()
+    }
+
+    /// Opens a segment; `None` if retention has just removed it.
+    pub(super) fn segment(&self, summary: &Summary) -> Result<Option<Rc<Reader>>, SearchError> {
+        self.limits.charge(0)?;
+        if self.last.is_some() && self.segments.last().is_some_and(|last| last.number == summary.number) {
+            return Ok(self.last.clone());
+        }
+        let path = self.files.segment(summary.number);
+        match self.reader(Some(path.clone())) {
+            Err(_) if !path.exists() => Ok(None),
+            reader => reader.map(|reader| Some(Rc::new(reader))).map_err(search_error),
+        }
+    }
+
+    /// Copies the selected instances of a block into memory, with their rows in `tables`. Returns `None` if there are none,
+    /// and subtracts the cost from `budget`.
+    pub(super) fn load(
+        &self,
+        (segment, block): (&Reader, i64),
+        selection: &Selection,
+        tables: &[usize],
+        budget: &mut i64,
+    ) -> Result<Option<&Reader>, SearchError> {
+        self.limits.charge(STEPS_PER_BLOCK)?;
+        *budget -= STEPS_PER_BLOCK as i64;
+        let mut block = Segment(segment.connection()).block(block);
+        let instances = selection.instances(&mut block).map_err(search_error)?;
+        if instances.as_ref().is_some_and(|instances| instances.is_empty()) {
+            return Ok(None);
+        }
+        if self.scratch.get().is_none() {
+            drop(self.scratch.set(self.reader(None).map_err(search_error)?));
+        }
+        let scratch = self.scratch.get().expect("it was just set");
+        let row_count =
+            copy_rows(&mut block, &instances, tables, scratch.connection()).map_err(search_error)?;
+        self.limits.charge(row_count * STEPS_PER_ROW)?;
+        *budget -= (row_count * STEPS_PER_ROW) as i64;
+        Ok(Some(scratch))
+    }
+}
+
+fn target(files: &Files, path: Option<PathBuf>, tenant: &str, limits: &Limits) -> Target {
+    Target {
+        path,
+        definitions: Some(files.definitions()),
+        tenant: tenant.to_owned(),
+        visibility: limits.visibility.clone(),
+    }
+}
+
+fn copy_rows(
+    block: &mut Block<'_>,
+    instances: &Subset,
+    tables: &[usize],
+    scratch: &Connection,
+) -> rusqlite::Result<u64> {
+    let mut count = 0;
+    for table in tables {
+        let (Table { name, columns, .. }, chunk) = (&TABLES[*table], block.chunk(*table)?);
+        scratch.prepare_cached(&format!("DELETE FROM main.{name}"))?.execute([])?;
+        let marks = vec!["?"; columns.len()].join(",");
+        let mut insertion =
+            scratch.prepare_cached(&format!("INSERT OR IGNORE INTO main.{name} VALUES ({marks})"))?;
+        for (row, owner) in chunk.owners().iter().enumerate() {
+            if instances.as_ref().is_none_or(|instances| instances.contains(owner)) {
+                count += insertion.execute(params_from_iter(chunk.cells(row)))? as u64;
+            }
+        }
+    }
+    Ok(count)
+}
+
+/// The blocks of a segment that may have selected instances.
+pub(super) fn candidates(
+    segment: &Reader,
+    selection: &Selection,
+) -> Result<BTreeMap<i64, Vec<Bounds>>, SearchError> {
+    Segment(segment.connection()).candidates(selection).map_err(search_error)
+}
+
+impl Sources {
+    /// Runs a statement on the running instances and on the selected ended ones, until `take` returns `false`.
+    pub(super) fn rows(
+        &self,
+        select: impl Fn(&View) -> Result<Selection, SearchError>,
+        sql: &Sql,
+        mut take: impl FnMut(&rusqlite::Row<'_>) -> rusqlite::Result<bool>,
+    ) -> Result<(), SearchError> {
+        let tables = sql.tables();
+        let mut run = |reader: &Reader| {
+            let mut goes_on = true;
+            reader.rows(sql, |row| take(row).inspect(|more| goes_on = *more)).map(|_| goes_on)
+        };
+        for view in &self.0 {
+            if !run(&view.running)? {
+                return Ok(());
+            }
+            let selection = select(view)?;
+            for summary in view.segments.iter().rev().filter(|summary| selection.overlaps(&summary.bounds)) {
+                let Some(segment) = view.segment(summary)? else { continue };
+                for block in candidates(&segment, &selection)?.into_keys() {
+                    if let Some(reader) = view.load((&segment, block), &selection, &tables, &mut 0)?
+                        && !run(reader)?
+                    {
+                        return Ok(());
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The first row of a statement.
+    pub(super) fn first<T>(
+        &self,
+        selection: &Selection,
+        sql: &Sql,
+        read: impl Fn(&rusqlite::Row<'_>) -> rusqlite::Result<T>,
+    ) -> Result<Option<T>, SearchError> {
+        let mut found = None;
+        self.rows(
+            |_| Ok(selection.clone()),
+            sql,
+            |row| read(row).map(|value| found = Some(value)).map(|()| false),
+        )?;
+        Ok(found)
+    }
+
+    /// Sums the rows of statements. Each row has `name_count` names, then its numbers.
+    pub(super) fn sum(
+        &self,
+        select: impl Fn(&View) -> Result<Selection, SearchError>,
+        name_count: usize,
+        statements: &[Sql],
+    ) -> Result<Aggregates, SearchError> {
+        let mut sums = Aggregates::new();
+        for sql in statements {
+            self.rows(&select, sql, |row| {
+                let names =
+                    (0..name_count).map(|at| row.get(at)).collect::<rusqlite::Result<Vec<String>>>()?;
+                // A sum over no rows is NULL.
+                let number = |at| row.get::<_, Option<i64>>(at).map(Option::unwrap_or_default);
+                let numbers = (name_count..row.as_ref().column_count())
+                    .map(number)
+                    .collect::<rusqlite::Result<Vec<i64>>>()?;
+                add_to(&mut sums, names, &numbers);
+                Ok(true)
+            })?;
+        }
+        Ok(sums)
+    }
+}

@@ -1,0 +1,182 @@
+//! Computes the aggregates of statistics in SQL. [`Statistic`] documents their names and numbers.
+
+use rusqlite::types::Value;
+use serde_json::json;
+use tidemill_search::entity::{JOBS, MESSAGE_SUBSCRIPTIONS, PROCESS_INSTANCES, VARIABLES};
+use tidemill_search::{
+    Aggregates, Condition, HOUR_MS, JobStatistic, Query, Response, SearchError, Statistic, TimeSpan, rows_of,
+};
+
+use super::pruning::{of_filter, of_query};
+use super::sources::{Sources, View};
+use super::sql::{Sql, condition};
+use crate::archive::{Selection, Values};
+use crate::tables::BODY;
+
+const RUNNING: &str = "SELECT ifnull(p.process_id, ''), tenant(), CAST(t.definition AS TEXT),
+                         ifnull(p.name, ''), CAST(ifnull(p.version, 0) AS TEXT), t.running - t.stopped, t.stopped
+                       FROM now t LEFT JOIN d.process p ON p.key = t.definition
+                       WHERE t.element_id = '' AND t.running > 0";
+
+const DURATIONS: &str =
+    "sum(c.activated), sum(c.completed), sum(c.terminated), sum(c.incidents), sum(c.total_ms)
+                         FROM count c WHERE c.definition = ?1 AND c.hour >= ?2";
+
+/// Created, completed and failed jobs in a time span, which is bound three times.
+const JOB_COUNTS: &str = "sum(t.created >= ? AND t.created < ?),
+                          sum(t.state = 2 AND t.ended >= ? AND t.ended < ?),
+                          sum(t.state IN (4, 6, 12) AND t.updated >= ? AND t.updated < ?)";
+
+/// `start`, then a filter, then `end`.
+fn filtered(mut start: Sql, filter: &Condition, end: &str) -> Sql {
+    start.append(&condition(filter));
+    start.append(&Sql::new(end, []));
+    start
+}
+
+/// Selects no ended instances.
+#[allow(clippy::unnecessary_wraps, reason = "it has the signature of a selection")]
+fn running(_: &View) -> Result<Selection, SearchError> {
+    Ok(Selection::NOTHING)
+}
+
+/// Counts elements by their state. The items of a multi-instance activity count instead of its body.
+fn elements(condition: &str) -> String {
+    format!(
+        "SELECT t.element_id, sum(t.state = 0 AND t.incidents = 0), sum(t.state = 2), sum(t.state = 0 AND t.incidents > 0),
+           sum(t.state = 1) FROM element t WHERE (t.element_type <> {BODY} OR t.incidents > 0) AND {condition}"
+    )
+}
+
+impl Sources {
+    pub fn aggregate(&self, statistic: &Statistic, query: &Query) -> Result<Aggregates, SearchError> {
+        match *statistic {
+            Statistic::ByProcess | Statistic::ByVersion(_) => self.sum(running, 5, &[Sql::new(RUNNING, [])]),
+            Statistic::ByError => {
+                let sql = "SELECT CAST(message_hash AS TEXT), message, count(DISTINCT instance) FROM incident
+                           WHERE state = 0 GROUP BY message_hash, message";
+                self.sum(running, 2, &[Sql::new(sql, [])])
+            }
+            Statistic::ByDefinition(hash) => {
+                let sql = "SELECT ifnull(p.process_id, ''), CAST(t.definition AS TEXT), ifnull(p.name, ''),
+                             CAST(ifnull(p.version, 0) AS TEXT), tenant(), count(DISTINCT t.instance)
+                           FROM incident t LEFT JOIN d.process p ON p.key = t.definition
+                           WHERE t.state = 0 AND t.message_hash = ? GROUP BY t.definition";
+                self.sum(running, 5, &[Sql::new(sql, [hash.into()])])
+            }
+            // Without a filter, the counters include ended instances that were not stored.
+            Statistic::Elements(key) if query.filter.is_empty() => {
+                let active = "SELECT element_id, running - stopped, 0, stopped, 0 FROM now
+                               WHERE definition = ? AND element_id <> ''";
+                let ended = "SELECT c.element_id, 0, sum(c.terminated), 0, sum(c.completed) FROM count c
+                             LEFT JOIN d.process p ON p.key = c.definition
+                             WHERE c.definition = ? AND c.element_id <> ifnull(p.process_id, '') GROUP BY c.element_id";
+                self.sum(running, 1, &[active, ended].map(|sql| Sql::new(sql, [key.into()])))
+            }
+            Statistic::Elements(key) => {
+                let from = PROCESS_INSTANCES.from;
+                let sql =
+                    elements(&format!("t.definition = ? AND t.instance IN (SELECT t.key FROM {from} WHERE "));
+                let own = Selection::column("element", "definition", Values::of([key]));
+                self.sum(
+                    |view| Ok(Selection::All(vec![own.clone(), of_query(query, view)?])),
+                    1,
+                    &[filtered(Sql::new(sql, [key.into()]), &query.filter, ") GROUP BY t.element_id")],
+                )
+            }
+            Statistic::Durations { definition, since_ms } => {
+                let elements = format!("SELECT 'element', c.element_id, {DURATIONS} GROUP BY c.element_id");
+                // Counts that are older than the retention period are summed up at hour 0.
+                let hours = format!(
+                    "SELECT 'hour', CAST(c.hour AS TEXT), {DURATIONS}
+                       AND c.element_id = (SELECT process_id FROM d.process WHERE key = ?1) GROUP BY c.hour"
+                );
+                let parameters = [definition, since_ms.div_euclid(HOUR_MS)];
+                self.sum(
+                    running,
+                    2,
+                    &[elements, hours].map(|sql| Sql::new(sql, parameters.map(Value::Integer))),
+                )
+            }
+            Statistic::VariableNames(key) => {
+                let sql =
+                    format!("SELECT t.name, count(*) FROM {} WHERE t.definition = ? AND ", VARIABLES.from);
+                let own = Selection::column("variable", "definition", Values::of([key]));
+                self.sum(
+                    |_| Ok(own.clone()),
+                    1,
+                    &[filtered(Sql::new(sql, [key.into()]), &query.filter, " GROUP BY t.name")],
+                )
+            }
+            Statistic::Subscriptions => {
+                let sql = format!(
+                    "SELECT ifnull(p.process_id, ''), tenant(), CAST(t.definition AS TEXT),
+                       count(DISTINCT nullif(t.instance, 0)), count(*) FROM {} WHERE t.state = 0 AND ",
+                    MESSAGE_SUBSCRIPTIONS.from
+                );
+                self.sum(running, 3, &[filtered(Sql::new(sql, []), &query.filter, " GROUP BY t.definition")])
+            }
+            Statistic::Jobs(statistic, span) => self.jobs(statistic, span, &query.filter),
+        }
+    }
+
+    fn jobs(
+        &self,
+        statistic: JobStatistic,
+        span: TimeSpan,
+        filter: &Condition,
+    ) -> Result<Aggregates, SearchError> {
+        let TimeSpan { from, to, step_ms } = span;
+        let (names, groups, also) = match statistic {
+            JobStatistic::Global => ("''", "1", ""),
+            JobStatistic::Types => ("t.job_type, t.worker", "1, 2", ""),
+            JobStatistic::Workers => ("t.worker", "1", ""),
+            JobStatistic::Series => {
+                ("CAST((t.created - ?) / ? AS TEXT)", "1", "t.created >= ? AND t.created < ? AND ")
+            }
+            JobStatistic::Errors => {
+                ("t.error_code, t.error_message, t.worker", "1, 2, 3", "t.error_message <> '' AND ")
+            }
+        };
+        let parameters = match statistic {
+            JobStatistic::Series => [vec![from, step_ms], [from, to].repeat(4)].concat(),
+            _ => [from, to].repeat(3),
+        };
+        let sql = Sql::new(
+            format!(
+                "SELECT {names}, {JOB_COUNTS} FROM job t WHERE {also} t.updated >= ? AND t.created <= ? AND "
+            ),
+            parameters.into_iter().chain([from, to]).map(Value::Integer),
+        );
+        // A job's last update is not before its creation, nor after its end.
+        let in_span = [("updated", Values::Range(from, i64::MAX)), ("created", Values::Range(i64::MIN, to))];
+        let in_span =
+            Selection::All(in_span.map(|(column, values)| Selection::column("job", column, values)).into());
+        self.sum(
+            |view| Ok(Selection::All(vec![in_span.clone(), of_filter(&JOBS, filter, view)?])),
+            groups.split(',').count(),
+            &[filtered(sql, filter, &format!(" GROUP BY {groups}"))],
+        )
+    }
+
+    pub(super) fn element_counts(&self, instance: i64) -> Result<Response, SearchError> {
+        let sql = Sql::new(elements("t.instance = ? GROUP BY t.element_id"), [instance.into()]);
+        let own = |_: &View| Ok(Selection::column("element", "instance", Values::of([instance])));
+        Ok(Response::json(&Statistic::Elements(instance).render(self.sum(own, 1, &[sql])?)))
+    }
+
+    pub(super) fn sequence_flows(&self, key: i64) -> Result<Response, SearchError> {
+        let sql = "SELECT DISTINCT t.element_id, CAST(t.definition AS TEXT), ifnull(p.process_id, ''),
+                     CAST(ifnull((SELECT root FROM instance i WHERE i.key = t.instance), 0) AS TEXT),
+                     tenant(), 0
+                   FROM flow t LEFT JOIN d.process p ON p.key = t.definition WHERE t.instance = ?";
+        let own = |_: &View| Ok(Selection::column("flow", "instance", Values::of([key])));
+        let flows = rows_of(self.sum(own, 5, &[Sql::new(sql, [key.into()])])?);
+        let items = flows.map(|([element, definition, process, root, tenant], [_])| {
+            json!({"sequenceFlowId": format!("{key}_{element}"), "processInstanceKey": key.to_string(),
+                   "rootProcessInstanceKey": root, "processDefinitionKey": definition, "processDefinitionId": process,
+                   "elementId": element, "tenantId": tenant})
+        });
+        Ok(Response::json(&json!({"items": items.collect::<Vec<_>>()})))
+    }
+}

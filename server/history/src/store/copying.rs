@@ -1,0 +1,65 @@
+//! Replaces a history that has a gap by that of another replica.
+
+use std::sync::atomic::Ordering;
+
+use super::Store;
+use crate::replication::{self, Status};
+use crate::settings::Mode;
+
+/// The first and the longest delay between attempts. Other replicas may be down, or have the same gap.
+const DELAY_NS: (u64, u64) = (250_000_000, 60_000_000_000);
+
+/// The time of the next attempt.
+#[derive(Default)]
+pub(super) struct Backoff {
+    next_ns: u64,
+    delay_ns: u64,
+}
+
+impl Store {
+    /// Schedules an attempt, if there is a gap.
+    pub(super) fn expect_copy(&mut self) {
+        self.copy_backoff = Backoff::default();
+        self.gate
+            .is_copying
+            .store(self.marks.gap_end > 0 && self.history.cluster().is_some(), Ordering::Release);
+    }
+
+    pub(super) fn is_copy_due(&self) -> bool {
+        self.marks.gap_end > 0 && self.history.clock.monotonic_ns() >= self.copy_backoff.next_ns
+    }
+
+    /// Returns whether a copy has arrived. Then the store must be opened again. The local log starts at `first_index`.
+    pub(super) fn copy(&mut self, first_index: u64) -> bool {
+        let own = Status::of(&self.marks);
+        let is_full = self.history.settings.mode == Mode::Full;
+        let replicas =
+            self.history.cluster().map(|cluster| cluster.replicas(self.partition)).unwrap_or_default();
+        let mut better: Vec<_> =
+            replicas.into_iter().filter_map(|replica| Some((replica.status()?, replica))).collect();
+        better.retain(|(other, _)| {
+            other.gap_end < own.gap_end && (!is_full || other.complete_since_ms <= own.complete_since_ms)
+        });
+        better.sort_by_key(|(other, _)| (other.gap_end, other.complete_since_ms));
+        // The local log must continue the copy.
+        better.retain(|(other, _)| {
+            other.place.index + 1 >= first_index && other.place.next_position > own.gap_end
+        });
+        let is_expected = !better.is_empty();
+        for (_, mut replica) in better {
+            self.gate.is_copying.store(true, Ordering::Release);
+            tracing::info!(partition = self.partition, "copying the history from {replica}");
+            match replication::download(&self.files, &mut *replica, self.archive.segments()) {
+                Ok(()) => return true,
+                Err(error) => tracing::warn!(
+                    partition = self.partition,
+                    "the history was not copied from {replica}: {error}"
+                ),
+            }
+        }
+        self.gate.is_copying.store(is_expected, Ordering::Release);
+        let delay_ns = (2 * self.copy_backoff.delay_ns).clamp(DELAY_NS.0, DELAY_NS.1);
+        self.copy_backoff = Backoff { next_ns: self.history.clock.monotonic_ns() + delay_ns, delay_ns };
+        false
+    }
+}

@@ -1,0 +1,64 @@
+//! Writes deployed resources.
+
+use rusqlite::{Connection, params};
+
+use crate::draft::Definitions;
+use crate::row::Row;
+use crate::tables::{Decision, Form, Process, Requirements};
+
+/// The tables with a row for each resource.
+pub const TABLES: [&str; 4] = [Process::TABLE, Decision::TABLE, Requirements::TABLE, Form::TABLE];
+
+/// Creates the tables, unless they exist.
+pub fn create(connection: &Connection) -> rusqlite::Result<()> {
+    Process::create(connection)?;
+    Decision::create(connection)?;
+    Requirements::create(connection)?;
+    Form::create(connection)?;
+    connection.execute_batch(
+        "CREATE TABLE IF NOT EXISTS main.element_name (definition INTEGER NOT NULL, element_id TEXT NOT NULL,
+           name TEXT NOT NULL, PRIMARY KEY (definition, element_id)) STRICT, WITHOUT ROWID",
+    )
+}
+
+/// Writes changes. Writing them a second time, after a crash, has no effect.
+pub fn write(connection: &mut Connection, new: &Definitions) -> rusqlite::Result<()> {
+    let transaction = connection.transaction()?;
+    for (process, names) in &new.processes {
+        put_all(&transaction, std::slice::from_ref(process))?;
+        let mut statement =
+            transaction.prepare_cached("INSERT OR IGNORE INTO main.element_name VALUES (?, ?, ?)")?;
+        for (element_id, name) in names {
+            statement.execute(params![process.key, element_id, name])?;
+        }
+    }
+    put_all(&transaction, &new.decisions)?;
+    put_all(&transaction, &new.requirements)?;
+    put_all(&transaction, &new.forms)?;
+    for key in &new.deleted {
+        for table in TABLES {
+            // Ended instances still refer to it.
+            transaction.execute(&format!("UPDATE main.{table} SET state = 1 WHERE key = ?"), [key])?;
+        }
+    }
+    transaction.commit()
+}
+
+fn put_all<T: Row>(connection: &Connection, rows: &[T]) -> rusqlite::Result<()> {
+    let mut statement = connection.prepare_cached(&T::insertion())?;
+    rows.iter().try_for_each(|row| row.put(&mut statement))
+}
+
+/// Deletes resources, with their elements and decisions.
+pub fn erase(connection: &mut Connection, keys: &[i64]) -> rusqlite::Result<()> {
+    let transaction = connection.transaction()?;
+    for (table, column) in TABLES
+        .map(|table| (table, "key"))
+        .into_iter()
+        .chain([("decision", "requirements"), ("element_name", "definition")])
+    {
+        let mut statement = transaction.prepare(&format!("DELETE FROM main.{table} WHERE {column} = ?"))?;
+        keys.iter().try_for_each(|key| statement.execute([key]).map(drop))?;
+    }
+    transaction.commit()
+}

@@ -1,0 +1,99 @@
+//! Deletes instances, evaluations and resources on request, and overwrites them on disk.
+//!
+//! A deletion is noted in the table `deletion`, in the transaction that acknowledges its record. It is executed directly
+//! afterwards, and again after a crash.
+
+use rusqlite::{Connection, params};
+use tidemill_record::HistoryDeletionType;
+
+use super::{Store, definitions};
+use crate::archive::{Erasure, Selection, Values};
+use crate::database::{self, io_error};
+
+/// Creates the table, unless it exists.
+pub(super) fn create(connection: &Connection) -> rusqlite::Result<()> {
+    connection.execute_batch(
+        "CREATE TABLE IF NOT EXISTS main.deletion (kind INTEGER NOT NULL, key INTEGER NOT NULL,
+           is_repeated INTEGER NOT NULL DEFAULT 0, PRIMARY KEY (kind, key)) STRICT, WITHOUT ROWID",
+    )
+}
+
+/// Notes deletions. It must be called in a transaction.
+pub(super) fn note(
+    connection: &Connection,
+    deletions: &[(HistoryDeletionType, i64)],
+) -> rusqlite::Result<()> {
+    let mut statement =
+        connection.prepare_cached("INSERT OR IGNORE INTO main.deletion (kind, key) VALUES (?, ?)")?;
+    deletions.iter().try_for_each(|(kind, key)| statement.execute(params![*kind as i64, key]).map(drop))
+}
+
+fn keys(connection: &Connection, sql: &str, parameter: i64) -> rusqlite::Result<Vec<i64>> {
+    connection.prepare_cached(sql)?.query_map([parameter], |row| row.get(0))?.collect()
+}
+
+impl Store {
+    /// Executes the noted deletions. Nothing may wait to be written.
+    pub(super) fn erase(&mut self) -> rusqlite::Result<()> {
+        let sql = "SELECT max(is_repeated) FROM main.deletion";
+        let Some(is_repeated) = self.running.prepare_cached(sql)?.query_row([], |row| row.get(0))? else {
+            return Ok(());
+        };
+        self.remove_day_files(i64::MIN).map_err(io_error)?;
+        let noted = |kind| keys(&self.running, "SELECT key FROM main.deletion WHERE kind = ?", kind as i64);
+        let mut instances = noted(HistoryDeletionType::ProcessInstance)?;
+        let (evaluations, resources) =
+            (noted(HistoryDeletionType::DecisionInstance)?, noted(HistoryDeletionType::Resource)?);
+        let mut decisions = Vec::new();
+        for resource in &resources {
+            decisions.extend(keys(
+                &self.definitions,
+                "SELECT key FROM main.decision WHERE requirements = ?",
+                *resource,
+            )?);
+            instances.extend(keys(
+                &self.running,
+                "SELECT key FROM main.instance WHERE definition = ? AND state <> 0",
+                *resource,
+            )?);
+        }
+
+        let any = |table, columns: [(&str, &[i64]); 2]| {
+            Selection::Any(
+                columns
+                    .map(|(column, keys)| Selection::column(table, column, Values::of(keys.iter().copied())))
+                    .into(),
+            )
+        };
+        let of_instances =
+            Erasure::Instances(any("instance", [("key", &instances), ("definition", &resources)]));
+        let of_decisions =
+            Erasure::Rows(any("decision_instance", [("evaluation", &evaluations), ("decision", &decisions)]));
+        let mut is_complete =
+            self.archive.erase(&of_instances, is_repeated)? & self.archive.erase(&of_decisions, false)?;
+
+        self.running.execute_batch("BEGIN; UPDATE main.deletion SET is_repeated = 1")?;
+        instances.iter().try_for_each(|key| self.delete_instance(*key))?;
+        let rows = [
+            ("decision_instance", "evaluation", &evaluations),
+            ("decision_instance", "decision", &decisions),
+        ];
+        for (table, column, keys) in rows.into_iter().chain([("count", "definition", &resources)]) {
+            let mut statement =
+                self.running.prepare_cached(&format!("DELETE FROM main.{table} WHERE {column} = ?"))?;
+            keys.iter().try_for_each(|key| statement.execute([key]).map(drop))?;
+        }
+        for resource in &resources {
+            self.running
+                .execute("DELETE FROM main.subscription WHERE instance = 0 AND definition = ?", [resource])?;
+        }
+        self.commit()?;
+        is_complete &= database::empty_log(&self.running)?;
+        if !resources.is_empty() {
+            definitions::erase(&mut self.definitions, &resources)?;
+            is_complete &= database::empty_log(&self.definitions)?;
+        }
+        // Otherwise a search has kept old pages, and the next write tries again.
+        if is_complete { self.running.execute_batch("DELETE FROM main.deletion") } else { Ok(()) }
+    }
+}

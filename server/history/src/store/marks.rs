@@ -1,0 +1,99 @@
+//! The state of a store besides its rows. It is in the table `mark` of `open.db`, and is committed with the rows.
+
+use rusqlite::{Connection, params};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use tidemill_sinks::Place;
+
+use crate::database::corruption;
+
+/// The version of the files. Release 0.2 has 4.
+pub const VERSION: i64 = 5;
+
+/// The value of [`Marks::archive_from`] while the position is not known.
+pub const UNKNOWN: i64 = i64::MAX;
+
+/// Each field is a row; `None` is a missing one. Times are epoch milliseconds.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Marks {
+    /// See [`VERSION`]; 0 for a new file.
+    #[serde(rename = "form")]
+    pub version: i64,
+    index: i64,
+    next_position: i64,
+    chain: Option<i64>,
+    /// The highest key that a stored row can have.
+    pub key_max: i64,
+    /// The time of the last record.
+    pub last_ms: i64,
+    /// The fields of the sampling budget.
+    pub budget_left: Option<i64>,
+    pub budget_pace: i64,
+    pub budget_as_of: i64,
+    /// The last position of the last gap in the log; 0 without one.
+    pub gap_end: i64,
+    /// The time of the first record after that gap; 0 until it has come.
+    pub known_since: Option<i64>,
+    /// While running instances are missing because of a gap: the highest key before it.
+    pub unsure_key: Option<i64>,
+    /// Instances that ended before this time may have been left out by sampling, or lost with a file.
+    pub sampled_until: i64,
+    /// Retention has removed instances that ended before this time.
+    pub expired_until: i64,
+    /// The number of the oldest segment that should exist.
+    pub first_segment: i64,
+    /// The archive already has what ended before this position, although the log is read again. If this is [`UNKNOWN`],
+    /// the archive is truncated at the next record.
+    pub archive_from: i64,
+}
+
+impl Marks {
+    /// Creates the table, unless it exists.
+    pub fn create(connection: &Connection) -> rusqlite::Result<()> {
+        connection.execute_batch(
+            "CREATE TABLE IF NOT EXISTS main.mark (name TEXT PRIMARY KEY, number INTEGER NOT NULL) STRICT",
+        )
+    }
+
+    /// Reads the marks of a database.
+    pub fn read(connection: &Connection) -> rusqlite::Result<Self> {
+        let mut statement = connection.prepare("SELECT name, number FROM main.mark")?;
+        let rows = statement.query_map([], |row| Ok((row.get(0)?, row.get::<_, i64>(1)?.into())))?;
+        serde_json::from_value(Value::Object(rows.collect::<rusqlite::Result<Map<_, _>>>()?))
+            .map_err(corruption)
+    }
+
+    /// Replaces the marks of a database. It must be called in a transaction.
+    pub fn write(&self, connection: &Connection) -> rusqlite::Result<()> {
+        let Ok(Value::Object(marks)) = serde_json::to_value(self) else {
+            unreachable!("marks are plain data")
+        };
+        connection.prepare_cached("DELETE FROM main.mark")?.execute([])?;
+        let mut statement = connection.prepare_cached("INSERT INTO main.mark VALUES (?, ?)")?;
+        for (name, number) in marks.iter().filter_map(|(name, value)| Some((name, value.as_i64()?))) {
+            statement.execute(params![name, number])?;
+        }
+        Ok(())
+    }
+
+    /// The position in the log up to which the rows are complete.
+    pub fn place(&self) -> Place {
+        Place {
+            index: self.index as u64,
+            next_position: self.next_position.max(1),
+            chain: self.chain.map(|it| it as u64),
+        }
+    }
+
+    /// See [`Self::place`].
+    pub fn set_place(&mut self, place: Place) {
+        (self.index, self.next_position, self.chain) =
+            (place.index as i64, place.next_position, place.chain.map(|it| it as i64));
+    }
+
+    /// Instances that started at this time or later are complete; 0 if all are.
+    pub fn complete_since_ms(&self) -> i64 {
+        self.known_since.unwrap_or(0).max(self.sampled_until).max(self.expired_until)
+    }
+}

@@ -1,0 +1,316 @@
+//! Writes the history of one partition.
+//!
+//! A write commits three files, each durably, in this order:
+//!
+//! ```text
+//! 1  definitions.db   deployed resources       writing them again has no effect
+//! 2  the archive      ended instances          rows beyond the position of step 3 are removed at the next start
+//! 3  open.db          running instances, counters, and the position in the log
+//! ```
+//!
+//! A search that started between 2 and 3 would find an instance twice, so the [`Gate`] is closed for that time.
+
+mod copying;
+mod corruption;
+mod definitions;
+mod erasure;
+mod filling;
+pub(crate) mod marks;
+mod migration;
+mod retention;
+
+use std::sync::{Arc, LazyLock};
+
+use rusqlite::Connection;
+use tidemill_sinks::{Batch, Failure, Gap, Place, Present, Sink};
+
+use crate::archive::Archive;
+use crate::counts::Counts;
+use crate::database::{self, io_error};
+use crate::draft::{Document, Draft, KeyMap, Stored};
+use crate::files::Files;
+use crate::gate::{Catalog, Gate};
+use crate::limits::{ARCHIVE_SEGMENT_BYTES, SEGMENTS_PER_SHARE};
+use crate::projector::Projector;
+use crate::sampling::Level;
+use crate::tables::{TABLES, Table, create_tables};
+use crate::{History, replication};
+use copying::Backoff;
+use marks::{Marks, UNKNOWN, VERSION};
+
+/// For each table, the statements that read and delete the rows of an instance.
+static SELECTIONS: LazyLock<Vec<String>> = LazyLock::new(|| of_instance("SELECT *"));
+static DELETIONS: LazyLock<Vec<String>> = LazyLock::new(|| of_instance("DELETE"));
+
+fn of_instance(verb: &str) -> Vec<String> {
+    TABLES
+        .iter()
+        .map(|Table { name, owner, .. }| format!("{verb} FROM main.{name} WHERE {owner} = ?"))
+        .collect()
+}
+
+/// The writer of a partition's history. After an error it must be dropped and opened again.
+pub struct Store {
+    partition: u32,
+    history: History,
+    files: Files,
+    gate: Arc<Gate>,
+    running: Connection,
+    definitions: Connection,
+    archive: Archive,
+    projector: Projector,
+    /// The marks as of the last delivered batch.
+    marks: Marks,
+    /// The place of the last write.
+    durable: Place,
+    /// The counters from this time on are replaced, because the log is read again.
+    recount_from_ms: Option<i64>,
+    /// The day on which old counters were last summed up.
+    folded_day: Option<i64>,
+    copy_backoff: Backoff,
+}
+
+impl Store {
+    /// Opens the history of a partition. Corrupt files are set aside, and their content is read from the log again.
+    pub(crate) fn open(partition: u32, history: History, gate: Arc<Gate>) -> Result<Self, Failure> {
+        let files = history.settings.files(partition);
+        files.create().and_then(|()| replication::finish_copy(&files, &gate)).map_err(Failure::of)?;
+        let checked =
+            if gate.take_suspicion() { corruption::quarantine(&files, &gate, false) } else { Ok(()) };
+        match checked.and_then(|()| Self::try_open(partition, &history, &gate)) {
+            Err(error) if database::is_corruption(&error) => {
+                tracing::error!(partition, "the history is corrupt: {error}");
+                corruption::quarantine(&files, &gate, true).map_err(Failure::of)?;
+                Self::try_open(partition, &history, &gate)
+            }
+            opened => opened,
+        }
+        .map_err(|error| Failure(format!("the history cannot be opened: {error}")))
+    }
+
+    fn try_open(partition: u32, history: &History, gate: &Arc<Gate>) -> rusqlite::Result<Self> {
+        let files = history.settings.files(partition);
+        let running = database::open(&files.running())?;
+        Marks::create(&running)?;
+        let marks = Marks::read(&running)?;
+        if marks.version > VERSION {
+            return Err(io_error(format!("it has version {}, from a later release", marks.version)));
+        }
+        let definitions = database::open(&files.definitions())?;
+        definitions::create(&definitions)?;
+        let mut store = Self {
+            partition,
+            history: history.clone(),
+            gate: Arc::clone(gate),
+            archive: Archive::open(&files, marks.first_segment)?,
+            projector: Projector::new(partition, &history.settings),
+            durable: marks.place(),
+            files,
+            running,
+            definitions,
+            marks,
+            recount_from_ms: None,
+            folded_day: None,
+            copy_backoff: Backoff::default(),
+        };
+        store.recover()?;
+        Ok(store)
+    }
+
+    /// Makes the files agree with each other.
+    fn recover(&mut self) -> rusqlite::Result<()> {
+        let is_current = self.marks.version == VERSION;
+        if is_current {
+            self.archive.truncate(self.durable.next_position.max(self.marks.archive_from))?;
+            self.gate.connections.close();
+        } else {
+            let last = self.archive.segments().iter().filter_map(|segment| segment.last_position()).max();
+            self.marks.archive_from = last.map_or(0, |position| position + 1);
+            self.migrate_archive()?;
+        }
+        self.running.execute_batch("BEGIN")?;
+        Counts::create(&self.running)?;
+        erasure::create(&self.running)?;
+        if is_current || self.marks.version == 0 {
+            create_tables(&self.running)
+        } else {
+            self.migrate_running()
+        }?;
+        self.marks.version = VERSION;
+        self.note_missing_segments();
+        let Marks { key_max, budget_left, budget_pace, budget_as_of, .. } = self.marks;
+        self.projector.key_max = key_max;
+        if let Some(left) = budget_left {
+            self.projector.budget.restore(left, budget_pace, budget_as_of);
+        }
+        self.commit()?;
+        self.files.sync().map_err(io_error)?;
+        self.expect_copy();
+        self.erase()
+    }
+
+    fn stored(&self) -> Stored<'_> {
+        Stored { connection: &self.running, key_max: self.marks.key_max }
+    }
+
+    /// Writes the draft.
+    fn write(&mut self) -> rusqlite::Result<()> {
+        let mut draft = self.projector.take_draft();
+        if !draft.definitions.is_empty() {
+            definitions::write(&mut self.definitions, &draft.definitions)?;
+        }
+        self.running.execute_batch("BEGIN")?;
+        self.archive_ended(&mut draft)?;
+        draft.write_rows(&self.stored())?;
+        if let Some(time_ms) = self.recount_from_ms.take() {
+            Counts::forget_from(&self.running, time_ms)?;
+        }
+        draft.counts.write(&self.running)?;
+        erasure::note(&self.running, &draft.deletions)?;
+        self.commit()?;
+        self.erase()
+    }
+
+    /// Commits the archive, and the open transaction of the running instances with the marks.
+    fn commit(&mut self) -> rusqlite::Result<()> {
+        let (marks, budget) = (&mut self.marks, &self.projector.budget);
+        (marks.budget_left, marks.budget_pace, marks.budget_as_of) =
+            (Some(budget.left), budget.pace_left, budget.as_of_ms);
+        marks.key_max = self.projector.key_max;
+        marks.write(&self.running)?;
+        self.archive.prepare()?;
+        let mut catalog = self.gate.write();
+        self.archive.commit()?;
+        self.running.execute_batch("COMMIT")?;
+        *catalog = Catalog {
+            is_open: true,
+            segments: self.archive.segments().to_vec(),
+            complete_since_ms: marks.complete_since_ms(),
+            is_incomplete: marks.unsure_key.is_some(),
+        };
+        self.durable = marks.place();
+        Ok(())
+    }
+
+    /// Moves the instances that have ended from the draft and the tables to the archive.
+    fn archive_ended(&mut self, draft: &mut Draft) -> rusqlite::Result<()> {
+        let instances = draft.ended.iter().filter(|ended| ended.instance > 0);
+        let mut documents: KeyMap<Box<Document>> =
+            instances.map(|ended| (ended.instance, Box::default())).collect();
+        draft.move_rows(&mut documents);
+        for ended in draft.ended.drain(..) {
+            let mut document = documents.remove(&ended.instance).unwrap_or_default();
+            document.decisions.extend(ended.decisions);
+            if (1..=self.marks.key_max).contains(&ended.instance) {
+                if ended.level == Level::Full {
+                    document.load(&self.running, &SELECTIONS, ended.instance)?;
+                }
+                self.delete_instance(ended.instance)?;
+            }
+            if ended.level != Level::Full {
+                self.marks.sampled_until = self.marks.sampled_until.max(ended.time_ms + 1);
+                *document = Document { instances: document.instances, ..Document::default() };
+            }
+            if ended.level != Level::Counts && ended.position >= self.marks.archive_from {
+                self.archive.append(&document, ended.position, ended.time_ms, self.segment_bytes())?;
+            }
+        }
+        Ok(())
+    }
+
+    fn segment_bytes(&self) -> u64 {
+        (self.history.settings.share() / SEGMENTS_PER_SHARE)
+            .clamp(ARCHIVE_SEGMENT_BYTES.0, ARCHIVE_SEGMENT_BYTES.1)
+    }
+
+    /// Deletes an instance from the tables of the running ones.
+    fn delete_instance(&self, key: i64) -> rusqlite::Result<()> {
+        DELETIONS.iter().try_for_each(|sql| self.running.prepare_cached(sql)?.execute([key]).map(drop))
+    }
+
+    fn project(&mut self, batch: &Batch) -> rusqlite::Result<()> {
+        for record in batch.records_where(Projector::wants) {
+            let record = record.map_err(io_error)?;
+            let time_ms = record.header.timestamp;
+            if self.marks.archive_from == UNKNOWN {
+                self.archive.truncate(record.header.position)?;
+                self.gate.write().segments = self.archive.segments().to_vec();
+                self.gate.connections.close();
+                (self.marks.archive_from, self.recount_from_ms) = (0, Some(time_ms));
+            }
+            if self.marks.known_since == Some(0) {
+                self.marks.known_since = Some(time_ms);
+            }
+            self.marks.last_ms = time_ms;
+            self.projector
+                .take(&record, &Stored { connection: &self.running, key_max: self.marks.key_max })?;
+        }
+        self.marks.set_place(batch.place());
+        Ok(())
+    }
+
+    /// Forgets the running instances. What the log still has replaces the archive from its first record on.
+    fn reset(&mut self) -> rusqlite::Result<()> {
+        self.running.execute_batch("BEGIN")?;
+        for table in TABLES.iter().map(|table| table.name).chain(["now"]) {
+            self.running.execute(&format!("DELETE FROM main.{table}"), [])?;
+        }
+        let mut marks = Marks::default();
+        (marks.version, marks.archive_from) = (VERSION, UNKNOWN);
+        (marks.sampled_until, marks.expired_until) = (self.marks.sampled_until, self.marks.expired_until);
+        marks.first_segment = self.marks.first_segment;
+        (self.marks, self.projector) = (marks, Projector::new(self.partition, &self.history.settings));
+        self.commit()
+    }
+}
+
+impl Sink for Store {
+    fn acknowledged(&self) -> Place {
+        self.durable
+    }
+
+    fn deliver(&mut self, batch: &Batch) -> Result<(), Failure> {
+        self.project(batch).map_err(|error| self.failed(&error))?;
+        if self.projector.is_full() { self.flush() } else { Ok(()) }
+    }
+
+    fn flush(&mut self) -> Result<(), Failure> {
+        self.write().and_then(|()| self.expire()).map_err(|error| self.failed(&error))
+    }
+
+    fn skip(&mut self, gap: Gap, next: Place) -> Result<(), Failure> {
+        if gap.record_count() > 0 {
+            let marks = &mut self.marks;
+            (marks.gap_end, marks.known_since, marks.unsure_key) =
+                (gap.last_position, Some(0), Some(marks.key_max));
+            self.expect_copy();
+        }
+        self.marks.set_place(next);
+        self.flush()
+    }
+
+    fn restart(&mut self) -> Result<(), Failure> {
+        self.reset().map_err(|error| self.failed(&error))
+    }
+
+    fn needs_repair(&self) -> bool {
+        self.gate.is_suspect() || self.is_copy_due()
+    }
+
+    fn is_recovering(&self) -> bool {
+        self.gate.is_copying.load(std::sync::atomic::Ordering::Acquire)
+    }
+
+    fn repair(&mut self, first_index: u64) -> bool {
+        // Opening checks the files.
+        self.gate.is_suspect() || self.copy(first_index)
+    }
+
+    fn lacks_state(&self) -> bool {
+        self.marks.unsure_key.is_some()
+    }
+
+    fn take_state(&mut self, state: &mut dyn Present) -> Result<(), Failure> {
+        self.fill(state)
+    }
+}

@@ -1,0 +1,80 @@
+//! Removes the oldest segments when the history is too old or too large.
+
+use super::Store;
+use super::marks::UNKNOWN;
+use crate::archive::DAY_MS;
+use crate::counts::Counts;
+use crate::database::{self, io_error};
+
+/// Free pages of the file of running instances that are kept for the next ones.
+const FREE_BYTES_KEPT: i64 = 4 << 20;
+
+impl Store {
+    /// Applies the limits. Nothing may wait to be written.
+    pub(super) fn expire(&mut self) -> rusqlite::Result<()> {
+        let settings = &self.history.settings;
+        // Neither a test that moves the controlled clock ahead nor a wrong system clock alone removes anything.
+        let now_ms = self.marks.last_ms.min(self.history.clock.wall().ms());
+        let oldest_ms = now_ms - i64::from(settings.days) * DAY_MS;
+        database::shrink(&self.running, FREE_BYTES_KEPT)?;
+        // Running instances cannot be removed, so they must not displace everything else.
+        let share = settings.share();
+        let bytes_max = share - database::used_bytes(&self.running)?.min(share / 2);
+        let segments = self.archive.segments();
+        let mut bytes: u64 = self.archive.bytes();
+        let mut count = 0;
+        for segment in segments {
+            let last_ms = segment.times().map(|(_, last_ms)| last_ms);
+            let is_last = count + 1 == segments.len();
+            if !last_ms.map_or(!is_last, |it| it < oldest_ms) && (is_last || bytes <= bytes_max) {
+                break;
+            }
+            bytes = bytes.saturating_sub(database::file_bytes(&self.files.segment(segment.number)));
+            self.marks.expired_until = self.marks.expired_until.max(last_ms.map_or(0, |it| it + 1));
+            (self.marks.first_segment, count) = (segment.number + 1, count + 1);
+        }
+        let large = self.large_instances(self.marks.expired_until.max(oldest_ms))?;
+        if count > 0 || !large.is_empty() {
+            self.running.execute_batch("BEGIN")?;
+            for (key, ended_ms) in large {
+                self.delete_instance(key)?;
+                self.marks.expired_until = self.marks.expired_until.max(ended_ms + 1);
+            }
+            // Searches report the new limit before anything is missing.
+            self.commit()?;
+            (0..count).try_for_each(|_| self.archive.remove_oldest())?;
+            self.gate.write().segments = self.archive.segments().to_vec();
+            self.gate.connections.close();
+        }
+        if self.folded_day.replace(now_ms / DAY_MS) != Some(now_ms / DAY_MS) {
+            Counts::fold(&self.running, oldest_ms)?;
+            self.remove_day_files(oldest_ms).map_err(io_error)?;
+        }
+        Ok(())
+    }
+
+    /// The key and the end of instances that were too large for the archive and ended before a time.
+    fn large_instances(&self, before_ms: i64) -> rusqlite::Result<Vec<(i64, i64)>> {
+        let mut statement = self
+            .running
+            .prepare_cached("SELECT key, ended FROM main.instance WHERE ended > 0 AND ended < ?")?;
+        statement.query_map([before_ms], |row| Ok((row.get(0)?, row.get(1)?)))?.collect()
+    }
+
+    /// Makes searches report segments that are gone although retention has not removed them. A log that is read again
+    /// restores them, or has a gap that is reported instead.
+    pub(super) fn note_missing_segments(&mut self) {
+        if self.marks.archive_from == UNKNOWN {
+            return;
+        }
+        let segments = self.archive.segments();
+        let mut expected = self.marks.first_segment;
+        for segment in segments {
+            if segment.number > expected {
+                let first_ms = segment.times().map_or(self.marks.last_ms, |(first_ms, _)| first_ms);
+                self.marks.sampled_until = self.marks.sampled_until.max(first_ms + 1);
+            }
+            expected = expected.max(segment.number + 1);
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! A history with a gap is replaced by that of another replica, and then equals one that has seen the whole log.
+
+use std::io::{self, Write};
+use std::sync::{Arc, Mutex};
+
+use tidemill_history::{Cluster, Export, History, HistoryFile, Replica, Status};
+use tidemill_sinks::{Gap, OpenSink, Place, Sink};
+
+use crate::crashes::{assert_same, log};
+use crate::streams::{Folder, Log, history};
+
+type Hook = Arc<Mutex<dyn FnMut(&str) -> io::Result<()> + Send>>;
+
+/// Another history in this process. The hook runs before each file is read.
+struct Peer(History, Hook, Mutex<Option<Export>>);
+
+impl std::fmt::Display for Peer {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("the peer")
+    }
+}
+
+impl Replica for Peer {
+    fn status(&self) -> Option<Status> {
+        self.0.export(1).unwrap().map(|export| export.status)
+    }
+
+    fn open(&mut self) -> io::Result<Vec<HistoryFile>> {
+        self.2.get_mut().unwrap().insert(self.0.export(1)?.unwrap()).files()
+    }
+
+    fn read(&mut self, name: &str, out: &mut dyn Write) -> io::Result<()> {
+        self.1.lock().unwrap()(name)?;
+        io::copy(&mut self.2.get_mut().unwrap().as_mut().unwrap().read(name)?, out).map(drop)
+    }
+}
+
+impl Cluster for Peer {
+    fn tenant(&self, _: u32) -> Option<String> {
+        None
+    }
+
+    fn replicas(&self, _: u32) -> Vec<Box<dyn Replica>> {
+        vec![Box::new(Self(self.0.clone(), self.1.clone(), Mutex::default()))]
+    }
+
+    fn is_upgrade_finished(&self) -> bool {
+        true
+    }
+}
+
+fn feed_up_to(log: &Log, store: &mut Box<dyn Sink>, index: u64) {
+    let from = store.acknowledged();
+    log.batches(from, (index - from.index) as usize).take(1).for_each(|batch| store.deliver(&batch).unwrap());
+    store.flush().unwrap();
+}
+
+/// An empty history whose log starts after `next`.
+fn with_gap(folder: &Folder, peer: Peer, next: Place) -> (History, Box<dyn Sink>) {
+    let history = history(&folder.0).with_cluster(Arc::new(peer));
+    let mut store = history.open(1).unwrap();
+    store.skip(Gap { first_position: 1, last_position: next.next_position - 1 }, next).unwrap();
+    assert!(store.needs_repair() && history.copying() == [1]);
+    (history, store)
+}
+
+#[test]
+fn a_copy_of_a_history_that_is_being_written_continues_from_its_own_place() {
+    let (source, target, log) = (Folder::new("copy-source"), Folder::new("copy-target"), Arc::new(log()));
+    let (peer, count) = (history(&source.0), log.entries.len() as u64);
+    let mut writer = peer.open(1).unwrap();
+    feed_up_to(&log, &mut writer, count / 2);
+    let (shared, mut index) = (log.clone(), count / 2);
+    let writes = move |_: &str| {
+        index += count / 8;
+        feed_up_to(&shared, &mut writer, index);
+        Ok(())
+    };
+    let next = log.entries[count as usize / 3].1;
+    let (copy, mut store) =
+        with_gap(&target, Peer(peer.clone(), Arc::new(Mutex::new(writes)), Mutex::default()), next);
+    assert!(store.repair(next.index + 1));
+    drop(store);
+    let mut store = copy.open(1).unwrap();
+    assert_eq!((store.acknowledged().index, copy.completeness().since_ms), (count / 2, 0));
+    assert!(copy.copying().is_empty() && copy.incomplete().is_empty() && !store.needs_repair());
+    log.feed(&mut store);
+    log.feed(&mut peer.open(1).unwrap());
+    assert_same(&target.0, &source.0);
+}
+
+#[test]
+fn a_failed_or_useless_copy_changes_nothing() {
+    let (source, log) = (Folder::new("failing-source"), log());
+    let peer = history(&source.0);
+    feed_up_to(&log, &mut peer.open(1).unwrap(), 1_000);
+    let fails = |name: &str| if name.starts_with("ended") { Err(io::Error::other("lost")) } else { Ok(()) };
+    // In the second case, the peer has not reached the end of the gap.
+    for (entry, is_retried) in [(500, true), (2_000, false)] {
+        let (target, next) = (Folder::new("failing-target"), log.entries[entry].1);
+        let (copy, mut store) =
+            with_gap(&target, Peer(peer.clone(), Arc::new(Mutex::new(fails)), Mutex::default()), next);
+        assert!(!store.repair(next.index + 1));
+        assert_eq!(store.is_recovering(), is_retried);
+        drop(store);
+        assert_eq!(copy.open(1).unwrap().acknowledged(), next);
+        assert!(copy.incomplete() == [1] && !target.0.join("1/incoming").exists());
+    }
+}

@@ -1,0 +1,78 @@
+//! Retention removes the oldest instances first, and reports from when the history is complete.
+
+use serde_json::json;
+use tidemill_core::time::{Clock, Timestamp};
+use tidemill_history::{History, Masks, Mode, Settings};
+use tidemill_search::rfc3339;
+use tidemill_sinks::OpenSink;
+
+use crate::crowd::{Crowd, Size};
+use crate::streams::{Folder, START_MS, search};
+
+const DAY_MS: i64 = 24 * 3600 * 1000;
+const COUNT: u64 = 9_000;
+
+/// Instances that end at an even rate. Returns the history, and the number of those since it is complete.
+fn filled(
+    folder: &Folder,
+    (mode, bytes, days): (Mode, u64, u32),
+    span_ms: i64,
+    now_ms: i64,
+) -> (History, u64) {
+    let history = History::new(
+        Settings::new(&folder.0, mode, bytes, days, Masks::default()),
+        Clock::simulated(Timestamp(now_ms)).0,
+    );
+    Crowd::fill(&history, Size { ended: COUNT, span_ms, running: 0, incidents: 0 }, START_MS);
+    let since_ms = history.completeness().since_ms;
+    let expected = (0..COUNT)
+        .filter(|number| START_MS + *number as i64 * span_ms / COUNT as i64 >= since_ms)
+        .count() as u64;
+    let since = json!({"startDate": {"$gte": rfc3339(since_ms)}});
+    assert_eq!(total(&history, &since), expected, "all instances since {since} are there");
+    (history, expected)
+}
+
+fn total(history: &History, filter: &serde_json::Value) -> u64 {
+    search(history, "process-instances", json!({"filter": filter, "page": {"limit": 1}}))["page"]["totalItems"].as_u64().unwrap()
+}
+
+#[test]
+fn old_days_expire_only_when_the_records_and_the_system_clock_agree() {
+    let (span_ms, limits) = (30 * DAY_MS, (Mode::Full, 1 << 30, 10));
+    let folder = Folder::new("expired");
+    let (history, kept) = filled(&folder, limits, span_ms, START_MS + span_ms);
+    assert!((COUNT / 3..=COUNT * 11 / 30).contains(&kept), "{kept}");
+    assert_eq!(total(&history, &json!({})), kept);
+    assert_eq!(filled(&Folder::new("travelled"), limits, span_ms, START_MS).1, COUNT);
+}
+
+#[test]
+fn the_size_limit_removes_the_oldest_segments() {
+    let folder = Folder::new("too-large");
+    let (history, kept) = filled(&folder, (Mode::Full, 2 << 20, 100), 30 * DAY_MS, START_MS);
+    assert!((1_000..COUNT - 1_000).contains(&kept), "{kept}");
+    assert_eq!(total(&history, &json!({})), kept);
+    let reopened = crate::streams::history(&folder.0);
+    drop(reopened.open(1).unwrap());
+    assert_eq!(reopened.completeness().since_ms, history.completeness().since_ms);
+}
+
+#[test]
+fn only_sampling_leaves_instances_out_and_it_says_so() {
+    for (mode, is_sampled) in [(Mode::Full, false), (Mode::Sampled, true), (Mode::Counts, true)] {
+        let folder = Folder::new("modes");
+        let (history, kept) = filled(&folder, (mode, 1 << 30, 30), 500, START_MS);
+        assert_eq!((history.completeness().is_sampled, kept < COUNT), (is_sampled, is_sampled), "{mode:?}");
+    }
+}
+
+#[test]
+fn a_missing_segment_is_reported() {
+    let folder = Folder::new("missing");
+    drop(filled(&folder, (Mode::Full, 1 << 30, 30), 4 * DAY_MS, START_MS));
+    std::fs::remove_file(folder.0.join("1/ended/000002.db")).unwrap();
+    let history = crate::streams::history(&folder.0);
+    drop(history.open(1).unwrap());
+    assert!(history.completeness().since_ms > START_MS + 2 * DAY_MS);
+}

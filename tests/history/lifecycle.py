@@ -1,0 +1,151 @@
+#!/usr/bin/env python3
+"""The history of one broker: its modes, large data, and deletion on request.
+
+  lifecycle.py [WORD...]
+"""
+
+import json
+import os
+import pathlib
+import sqlite3
+import sys
+import urllib.error
+import urllib.request
+import zlib
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "broker"))
+
+from checks import Suite, eventually, expect
+from common import PATIENCE_SECONDS, ROOT, Broker
+
+suite = Suite("history lifecycle")
+FULL = ["--history", "full"]
+ONE_TASK = ROOT / "tests" / "processes" / "one_task.bpmn"
+
+
+def call(broker, path, body=None, method=None):
+    data = None if body is None else json.dumps(body).encode()
+    request = urllib.request.Request(f"http://{broker.http}{path}", data, {"content-type": "application/json"}, method=method)
+    try:
+        with urllib.request.urlopen(request, timeout=PATIENCE_SECONDS) as response:
+            return response.status, json.loads(response.read() or "null")
+    except urllib.error.HTTPError as error:
+        return error.code, json.loads(error.read())
+
+
+def search(broker, entity, filter=None, **more):
+    def settled():
+        status, response = call(broker, f"/v2/{entity}/search", {"filter": filter, **more})
+        expect(status == 200, response)
+        return "incompletePartitions" not in response["page"] and response
+
+    return eventually("the history catches up", settled, seconds=PATIENCE_SECONDS)
+
+
+def create(broker, variables=None, cancel=False, **more):
+    status, response = call(broker, "/v2/process-instances", {"processDefinitionId": "one_task", "variables": {"type": "work", **(variables or {})}, **more})
+    expect(status == 200, response)
+    if cancel:
+        expect(call(broker, f"/v2/process-instances/{response['processInstanceKey']}/cancellation", {})[0] == 204, "cancel")
+    return response["processInstanceKey"]
+
+
+def files_with(broker, secret):
+    """The files of the history that have a text, in plain or in compressed form."""
+    found = []
+    for path in (broker.data_dir / "history").rglob("*.db*"):
+        parts = [path.read_bytes()]
+        if path.parent.name == "ended" and path.suffix == ".db":
+            with sqlite3.connect(f"file:{path}?mode=ro", uri=True) as database:
+                parts += [zlib.decompress(data) for (data,) in database.execute("SELECT data FROM chunk")]
+        found += [path.name] * any(secret.encode() in part for part in parts)
+    return found
+
+
+@suite.check("a new data directory has the full history, and a directory keeps its mode")
+def modes():
+    def mode(*flags):
+        broker.stop()
+        broker.flags = list(flags)
+        broker.start()
+        status, response = call(broker, "/v2/process-instances/search", {})
+        return "off" if status == 403 else "sampled" if response["page"].get("isSampled") else "full"
+
+    broker = Broker()
+    broker.popen = {"env": {name: value for name, value in os.environ.items() if name != "TIDEMILL_HISTORY"}}
+    with broker:
+        seen = [mode(), mode("--history", "sampled"), mode(), mode("--history", "off"), mode()]
+        expect(seen == ["full", "sampled", "sampled", "off", "off"], seen)
+        # Release 0.2 did not store the mode.
+        (broker.data_dir / "history.mode").unlink()
+        expect(mode() == "sampled", "a directory with a history")
+        (broker.data_dir / "history.mode").unlink()
+        (broker.data_dir / "history").rename(broker.data_dir.parent / "removed")
+        expect(mode() == "off", "a directory without a history")
+
+
+@suite.check("the load generator finds every instance, and notices when the history lacks some")
+def verified_load():
+    load = ["load", "--duration", "1", "--warmup", "0", "--quiet", "--verify-history"]
+    with Broker(flags=FULL) as broker:
+        broker.run(*load, f"http://{broker.http}")
+    with Broker(flags=["--history", "counts"]) as broker:
+        done = broker.run(*load, f"http://{broker.http}", check=False)
+        expect(done.returncode and "the history is not complete" in done.stderr, done.stderr)
+        expect("does not keep every ended instance" in broker.run("search", "instances").stderr, "the command line says so")
+
+
+@suite.check("deleted instances, batches and definitions leave no trace in the files")
+def deletion():
+    with Broker(flags=FULL) as broker:
+        definition = json.loads(broker.run("deploy", str(ONE_TASK), "--json").stdout)
+        kept, running = create(broker, {"name": "Kept Person"}, cancel=True), create(broker, {"name": "Erika One"}, businessId="Erika")
+        search(broker, "variables")
+        path = f"/v2/process-instances/{running}/deletion"
+        expect(call(broker, path, {})[0] == 409, "a running instance stays")
+        broker.run("cancel", running)
+        search(broker, "variables")
+        expect(files_with(broker, "Erika"), "the test finds the value before the deletion")
+        expect([call(broker, path, {})[0] for _ in range(2)] == [204, 404], "it is deleted once")
+        expect(not files_with(broker, "Erika"), files_with(broker, "Erika"))
+
+        ended = {create(broker, {"name": "Max Many"}, cancel=True) for _ in range(5)}
+        active = create(broker, {"name": "Max Many"})
+        by_name = {"variables": [{"name": "name", "value": '"Max Many"'}]}
+        batch = call(broker, "/v2/process-instances/deletion", {"filter": by_name})[1]["batchOperationKey"]
+        eventually("the batch", lambda: call(broker, f"/v2/batch-operations/{batch}")[1]["state"] == "COMPLETED")
+        left = {item["processInstanceKey"] for item in search(broker, "process-instances")["items"]}
+        expect(left == {kept, active}, f"{left}; {ended} were to be deleted")
+
+        path = f"/v2/resources/{search(broker, 'process-definitions')['items'][0]['processDefinitionKey']}/deletion"
+        expect(call(broker, path, {"deleteHistory": True})[0] == 409, f"an instance of {definition} runs")
+        broker.run("cancel", active)
+        expect([call(broker, path, body)[0] for body in ({}, {"deleteHistory": True})] == [200, 200], "also after its deletion")
+        broker.kill()
+        broker.start()
+        for entity in ("process-definitions", "process-instances", "element-instances", "variables", "jobs"):
+            expect(not search(broker, entity)["items"], f"{entity} are left")
+        expect(not files_with(broker, "Kept Person") + files_with(broker, "one_task"), files_with(broker, "one_task"))
+
+
+@suite.check("large values and instances are kept whole, and large pages are complete or refused")
+def large():
+    with Broker(partitions=1, flags=FULL) as broker:
+        broker.run("deploy", str(ONE_TASK))
+        key, values = create(broker), {f"v{number:02}": f"{number}" + "x" * (1 << 20) for number in range(20)}
+        for name, value in values.items():
+            expect(call(broker, f"/v2/element-instances/{key}/variables", {"variables": {name: value}}, "PUT")[0] == 204, name)
+        broker.run("cancel", key)
+        expect(len(search(broker, "process-instances", {"state": "TERMINATED"})["items"]) == 1, "too large for the archive")
+        path = "/v2/variables/search?truncateValues=false"
+        first = call(broker, path, {})[1]
+        rest = call(broker, path, {"page": {"after": first["page"]["endCursor"]}})[1]
+        expect(first["page"]["isTruncated"] and "isTruncated" not in rest["page"], first["page"])
+        expect({item["name"]: json.loads(item["value"]) for item in first["items"] + rest["items"]} == {"type": "work", **values}, "all values")
+        names = [item["name"] for item in call(broker, path, {"page": {"from": 18}})[1]["items"]]
+        expect(names == ["v17", "v18", "v19"] and call(broker, path, {"page": {"from": 1}})[0] == 400, names)
+        expect(call(broker, f"/v2/process-instances/{key}/deletion", {})[0] == 204 and not search(broker, "variables")["items"], key)
+
+
+if __name__ == "__main__":
+    sys.exit(suite.main())

@@ -1,0 +1,331 @@
+#!/usr/bin/env python3
+"""Compares the search API of real brokers with a naive model of the committed records.
+
+  oracle.py [--seeds FIRST..END] [--per-cluster N]
+
+Each seed deploys random processes, runs random operations, and checks random filters, sort orders and page walks. The
+operations include restarts, leader changes, deletions, and a clock that moves by days in both directions. Seeds share a
+cluster, which has one or three brokers in turn. Every response must also parse as its model in Camunda's Python SDK,
+which is generated from the OpenAPI description.
+"""
+
+import argparse
+import collections
+import contextlib
+import http.client
+import json
+import pathlib
+import random
+import sys
+import tempfile
+
+sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("broker", "cluster")]
+
+import processes
+from camunda_orchestration_sdk import models as sdk
+from checks import eventually
+from cluster import Cluster
+from common import PATIENCE_SECONDS, TIDEMILL
+from model import ENTITIES, Model
+from networks import Loopback
+from queries import Queries, wire
+
+PARTITIONS = 2
+FLAGS = ["--history", "full", "--history-days", "36500", "--controlled-clock"]
+DAY_MS = 86_400_000
+# For each entity: the SDK's prefix of its models, and the field by which one item is fetched.
+SCHEMAS = {
+    "process-definitions": ("ProcessDefinition", "processDefinitionKey"),
+    "process-instances": ("ProcessInstance", "processInstanceKey"),
+    "element-instances": ("ElementInstance", "elementInstanceKey"),
+    "variables": ("Variable", "variableKey"),
+    "jobs": ("Job", None),
+    "incidents": ("Incident", "incidentKey"),
+    "user-tasks": ("UserTask", "userTaskKey"),
+    "message-subscriptions": ("MessageSubscription", None),
+    "correlated-message-subscriptions": ("CorrelatedMessageSubscription", None),
+    "decision-instances": ("DecisionInstance", "decisionEvaluationInstanceKey"),
+}
+
+
+class Unsettled(Exception):
+    """A history still lags."""
+
+
+class Run:
+    """One cluster, and the model of everything that it has committed."""
+
+    def __init__(self, cluster):
+        self.cluster, self.model, self.rng = cluster, Model(), random.Random(0)
+        self.positions = dict.fromkeys(range(1, PARTITIONS + 1), 0)
+        self.connections, self.counts, self.process_ids = {}, collections.Counter(), []
+        self.leaders = cluster.until_led()
+        self.deploy("price.dmn", processes.DECISION)
+
+    def send(self, method, path, body=None, broker=None, kind="application/json"):
+        broker = broker or self.rng.choice(self.cluster.brokers)
+        if broker.node not in self.connections:
+            self.connections[broker.node] = http.client.HTTPConnection(broker.http, timeout=PATIENCE_SECONDS)
+        data = body if isinstance(body, bytes | None) else json.dumps(body)
+        self.connections[broker.node].request(method, path, data, {"content-type": kind})
+        response = self.connections[broker.node].getresponse()
+        return response.status, response.read()
+
+    def command(self, path, body=None, method="POST"):
+        """The model may be behind, so a command can be rejected."""
+        status, text = self.send(method, f"/v2/{path}", body or {})
+        assert status in (200, 204, 404, 409, 503), f"{path} {body}: {status} {text}"
+        return json.loads(text) if status == 200 else None
+
+    def query(self, path, body=None):
+        status, text = self.send("GET" if body is None else "POST", f"/v2/{path}", body)
+        assert status == 200, f"{path} {body}: {status} {text[:500]}"
+        response = json.loads(text)
+        page = response.get("page", {})
+        if "incompletePartitions" in page or "missingPartitions" in page:
+            raise Unsettled
+        assert page.get("completeSince") is None and "isSampled" not in page, page
+        return response
+
+    def deploy(self, name, content):
+        form = f'--b\r\nContent-Disposition: form-data; name="resources"; filename="{name}"\r\n\r\n{content}\r\n--b--\r\n'
+        status, text = self.send("POST", "/v2/deployments", form.encode(), kind="multipart/form-data; boundary=b")
+        assert status == 200, f"{text}\n{content}"
+
+    def read_records(self):
+        """Returns whether there were new ones."""
+        before = dict(self.positions)
+        for partition in self.positions:
+            leader = self.cluster.brokers[self.leaders[partition]]
+            while True:
+                status, text = self.send("GET", f"/records?partition={partition}&from={self.positions[partition]}", broker=leader)
+                assert status == 200, text
+                if not text:
+                    break
+                for record in map(json.loads, text.splitlines()):
+                    self.model.take(record)
+                    self.positions[partition] = record["position"] + 1
+        return before != self.positions
+
+    def pick(self, entity, *states):
+        rows = [row for row in self.model.rows[entity].values() if not states or row["state"] in states]
+        # The newest ones more often, so that most instances end.
+        return self.rng.choice(rows[-8:] if self.rng.random() < 0.7 else rows) if rows else {"_key": (1 << 51) + (1 << 40)}
+
+    def create(self):
+        rng = self.rng
+        body = {"processDefinitionId": rng.choice(self.process_ids[-3:]), "variables": self.variables()}
+        named = {"businessId": f"order-{rng.randint(1, 5)}", "tags": rng.sample(["red", "urgent"], rng.randint(0, 2))}
+        self.command("process-instances", body | (named if rng.random() < 0.4 else {}))
+
+    def variables(self):
+        return processes.variables(self.rng) | {"n": self.rng.randint(0, 4)}
+
+    def work(self):
+        rng = self.rng
+        activation = {"type": rng.choice(processes.JOB_TYPES), "worker": rng.choice(processes.PEOPLE), "requestTimeout": -1}
+        for job in (self.command("jobs/activation", activation | {"timeout": DAY_MS, "maxJobsToActivate": 4}) or {}).get("jobs", []):
+            outcomes = [
+                ("completion", {"variables": processes.variables(rng)}),
+                ("failure", {"retries": rng.randint(0, 1), "errorMessage": "The card was Declined by the bank"}),
+                ("error", {"errorCode": "gone"}),
+                (None, None),
+            ]
+            ((action, body),) = rng.choices(outcomes, [12, 3, 1, 1])
+            if action:
+                self.command(f"jobs/{job['jobKey']}/{action}", body)
+
+    def resolve(self):
+        incident = self.pick("incidents", "ACTIVE")
+        if incident.get("jobKey"):
+            self.command(f"jobs/{incident['jobKey']}", {"changeset": {"retries": 1}}, "PATCH")
+        self.command(f"incidents/{incident['_key']}/resolution")
+
+    def disturb(self):
+        rng, cluster = self.rng, self.cluster
+        broker = rng.choice(cluster.brokers)
+        if cluster.size > 1 and rng.random() < 0.6:
+            self.send("POST", f"/cluster/transfer?partition={rng.randint(1, PARTITIONS)}&to={broker.node}")
+        else:
+            broker.kill()
+            broker.start()
+            self.connections.pop(broker.node, None)
+        self.leaders = cluster.until_led()
+        cluster.brokers[0].run("status", "--wait", PATIENCE_SECONDS)
+
+    def operate(self):
+        rng, pick, command = self.rng, self.pick, self.command
+
+        def running():
+            return pick("process-instances", "ACTIVE")["_key"]
+
+        def of_process():
+            return {"filter": {"processDefinitionId": rng.choice(self.process_ids)}}
+
+        def publish(name):
+            return command("messages/publication", {"name": name, "correlationKey": str(rng.randint(0, 4)), "variables": {"n": 2}})
+
+        def evaluation():
+            return pick("decision-instances").get("decisionEvaluationKey", 1 << 51)
+
+        def delete_definition():
+            command(f"resources/{pick('process-definitions')['_key']}/deletion", {"deleteHistory": rng.random() < 0.5})
+
+        operations = [
+            (80, self.create),
+            (120, self.work),
+            (20, self.resolve),
+            (25, lambda: command(f"user-tasks/{pick('user-tasks', 'CREATED')['_key']}/completion", {"variables": self.variables()})),
+            (8, lambda: command(f"user-tasks/{pick('user-tasks', 'CREATED')['_key']}/assignment", {"assignee": "bob"})),
+            (25, lambda: publish(processes.MESSAGE)),
+            (8, lambda: publish(f"begin{rng.choice(self.process_ids[-3:])}")),
+            (20, lambda: command(f"process-instances/{running()}/cancellation")),
+            (12, lambda: command(f"element-instances/{running()}/variables", {"variables": self.variables()}, "PUT")),
+            (5, lambda: command("decision-definitions/evaluation", {"decisionDefinitionId": "price", "variables": {"n": 1}})),
+            (5, lambda: command(f"process-instances/{pick('process-instances')['_key']}/deletion")),
+            (2, lambda: command(f"decision-instances/{evaluation()}/deletion")),
+            (3, lambda: command(f"process-instances/{rng.choice(['cancellation', 'incident-resolution', 'deletion'])}", of_process())),
+            (2, delete_definition),
+            (3, lambda: self.send("POST", "/actuator/clock/add", {"offsetMilli": rng.choice([DAY_MS, DAY_MS // 2, -DAY_MS])})),
+            (1, lambda: self.send("DELETE", "/actuator/clock")),
+            (1, self.disturb),
+        ]
+        weights, actions = zip(*operations, strict=True)
+        rng.choices(actions, weights)[0]()
+
+    def seed(self, seed):
+        self.rng = rng = random.Random(seed)
+        callable_ids = []
+        # A process only calls those with a lower number, so calls end.
+        for number in sorted(rng.sample(range(6), rng.randint(1, 3))):
+            self.deploy(f"p{number}.bpmn", processes.Generator(rng, list(callable_ids)).process(f"p{number}"))
+            callable_ids.append(f"p{number}")
+        self.process_ids += callable_ids
+        for step in range(40):
+            self.operate()
+            if step % 4 == 3:
+                self.read_records()
+        self.refresh()
+        for check in [self.check_search] * 16 + [self.check_item] * 4 + [self.check_instance] * 2 + [self.check_running]:
+            self.settled(check, rng.random())
+
+    def refresh(self):
+        self.items = self.model.items()
+
+    def settled(self, check, seed):
+        """Repeats a check that fails while records still arrive."""
+        for _ in range(50):
+            try:
+                return check(Queries(random.Random(seed), self.items, self.model.batches))
+            except (AssertionError, Unsettled) as error:
+                with contextlib.suppress(AssertionError):
+                    self.leaders = self.cluster.until_led()
+                    eventually("more records", self.read_records, seconds=1)
+                    self.refresh()
+                    continue
+                if not isinstance(error, Unsettled):
+                    raise
+        raise AssertionError("the cluster does not come to rest")
+
+    def entity(self, queries):
+        return queries.rng.choice([entity for entity in [*ENTITIES, "process-instances", "process-instances"] if self.items[entity]])
+
+    def compare(self, what, found, rows):
+        expected = [{field: wire(field, value) for field, value in row.items() if field[0] != "_"} for row in rows]
+        for at, (item, row) in enumerate(zip(found, expected, strict=False)):
+            differences = {field: (str(item[field])[:99], str(row[field])[:99]) for field in row if item[field] != row[field]}
+            assert not differences, f"{what}: item {at} has (found, expected) {differences}"
+        assert len(found) == len(expected), f"{what}: {len(found)} items instead of {len(expected)}"
+        self.counts["items"] += len(found)
+
+    def check_search(self, queries):
+        rng, entity = queries.rng, self.entity(queries)
+        tests, holds = queries.filter(entity)
+        sort, rows = queries.sorted(entity, [row for row in self.items[entity] if holds(row)])
+        limit = rng.choice([1, 3, 10, 25])
+
+        def page(start, first, end):
+            body = {"filter": tests, "sort": sort, "page": {"limit": limit} | start}
+            response, what = self.query(f"{entity}/search", body), f"{entity} {json.dumps(body)}"
+            getattr(sdk, SCHEMAS[entity][0] + "SearchQueryResult").from_dict(response)
+            self.compare(what, response["items"], rows[max(first, 0) : end])
+            total, has_more = response["page"]["totalItems"], response["page"]["hasMoreTotalItems"]
+            assert total <= len(rows) if has_more else total == len(rows), f"{what}: total {total} instead of {len(rows)}"
+            self.counts["pages"] += 1
+            return response["page"]
+
+        at = rng.choice([0, rng.randint(0, len(rows))])
+        info = page({"from": at}, at, at + limit)
+        for _ in range(2):
+            if info["startCursor"] and rng.random() < 0.4:
+                info, at = page({"before": info["startCursor"]}, at - limit, at), at - limit
+                if at < 0:
+                    return
+            elif info["endCursor"]:
+                info, at = page({"after": info["endCursor"]}, at + limit, at + 2 * limit), at + limit
+
+    def check_item(self, queries):
+        entity = self.entity(queries)
+        (schema, field), row = SCHEMAS[entity], dict(queries.rng.choice(self.items[entity]))
+        if field:
+            item = self.query(f"{entity}/{row[field]}")
+            getattr(sdk, schema + ("GetQueryResult" if entity == "decision-instances" else "Result")).from_dict(item)
+            if entity == "variables":
+                row.update(value=row["_value"], isTruncated=False)
+            self.compare(f"{entity}/{row[field]}", [item], [row])
+            assert [rule["ruleId"] for rule in item.get("matchedRules", [])] == row.get("_rules", []), item
+
+    def check_instance(self, queries):
+        if not self.items["process-instances"]:
+            return
+        instance = queries.rng.choice(self.items["process-instances"])
+        path, counts = f"process-instances/{instance['_key']}", collections.Counter()
+        for element in queries.of_instance("element-instances", instance):
+            state = {"ACTIVE": "active", "COMPLETED": "completed", "TERMINATED": "canceled"}[element["state"]]
+            if element["hasIncident"] or element["type"] != "MULTI_INSTANCE_BODY":
+                counts[element["elementId"], "incidents" if element["hasIncident"] else state] += 1
+        found = self.query(f"{path}/statistics/element-instances")["items"]
+        found = {(item["elementId"], name): count for item in found for name, count in item.items() if name != "elementId" and count}
+        assert found == counts, f"{path}: {found} instead of {counts}"
+        flows = {item["elementId"] for item in self.query(f"{path}/sequence-flows")["items"]}
+        assert flows == self.model.flows.get(instance["_key"], set()), f"{path}: {flows}"
+        tree = {instance["_key"]}
+        for row in sorted(self.items["process-instances"], key=lambda row: row["_key"]):
+            tree |= {row["_key"]} if row["parentProcessInstanceKey"] in tree else set()
+        incidents = sorted((row for row in self.items["incidents"] if row["_instance"] in tree), key=lambda row: row["_key"])
+        self.compare(f"{path}/incidents", self.query(f"{path}/incidents/search", {"page": {"limit": 1000}})["items"], incidents)
+
+    def check_running(self, _):
+        running = [row for row in self.items["process-instances"] if row["state"] == "ACTIVE"]
+        counts = collections.Counter((row["processDefinitionId"], row["hasIncident"]) for row in running)
+        found = collections.Counter()
+        for item in self.query("process-definitions/statistics/process-instances", {})["items"]:
+            for has_incident, word in ((True, "With"), (False, "Without")):
+                found[item["processDefinitionId"], has_incident] += item[f"activeInstances{word}IncidentCount"]
+        assert found == counts, f"{found} instead of {counts}"
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--seeds", default="0..20")
+    parser.add_argument("--per-cluster", type=int, default=20)
+    arguments = parser.parse_args()
+    (first, end), step, counts = map(int, arguments.seeds.split("..")), arguments.per_cluster, collections.Counter()
+    for start in range(first, end, step):
+        size = 1 if start // step % 2 == 0 else 3
+        with tempfile.TemporaryDirectory(prefix="tidemill-oracle-") as folder:
+            with Cluster(pathlib.Path(folder), TIDEMILL, Loopback(), size, PARTITIONS, flags=FLAGS) as cluster:
+                run = Run(cluster)
+                for seed in range(start, min(start + step, end)):
+                    try:
+                        run.seed(seed)
+                    except Exception:
+                        print(f"FAIL seed {seed}: oracle.py --seeds {start}..{seed + 1} --per-cluster {step}\n{cluster.logs()}")
+                        raise
+                counts += run.counts + collections.Counter({entity: len(rows) for entity, rows in run.items.items()})
+    print(", ".join(f"{count} {name}" for name, count in counts.items()))
+    print(f"history oracle: {end - first} passed, 0 failed, 0 skipped")
+
+
+if __name__ == "__main__":
+    main()
