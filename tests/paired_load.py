@@ -11,7 +11,7 @@ better than 1 is better for --tidemill. Without --other one binary is measured a
 
 What a setting costs is measured with one binary for both:
 
-    tests/paired_load.py --other target/release/tidemill --settings "--history full" one_task
+    tests/paired_load.py --other target/release/tidemill --other-settings "--history off" one_task
     tests/paired_load.py --other target/release/tidemill --login one_task
 
 So is REST beside gRPC, with polls for jobs on both sides, because REST has no streams:
@@ -85,6 +85,7 @@ def parse_arguments():
     parser.add_argument("--tidemill", default=str(ROOT / "target/release/tidemill"), help="the binary")
     parser.add_argument("--other", help="a binary to compare it with")
     parser.add_argument("--settings", default="", help="more flags for the broker of --tidemill")
+    parser.add_argument("--other-settings", default="", help="more flags for the broker of --other")
     parser.add_argument("--login", action="store_true", help="TLS and a basic login for the broker of --tidemill")
     parser.add_argument("--by-rest", action="store_true", help="load the broker of --tidemill by REST")
     parser.add_argument("--partitions", type=int, default=1)
@@ -135,7 +136,7 @@ def main():
                 settings, more = settings + login.settings, {"scheme": "https://", "environment": login.environment}
             brokers.append(LoadedBroker("tidemill", arguments.tidemill, folder, settings, **more))
             if arguments.other:
-                brokers.append(LoadedBroker("other", arguments.other, folder, partitions))
+                brokers.append(LoadedBroker("other", arguments.other, folder, partitions + shlex.split(arguments.other_settings)))
             results = run_rounds(brokers, arguments, folder)
         finally:
             for broker in brokers:

@@ -43,6 +43,7 @@ impl LogHold {
         holds.retain(|other| other.strong_count() > 0);
         holds.push(Arc::downgrade(&hold));
         drop(holds);
+        journal.shared.holds.change(|_| hold.is_recovering.store(is_strict, Ordering::Relaxed));
         Self { journal, hold, is_exceeded: false.into() }
     }
 
@@ -86,8 +87,8 @@ impl LogHold {
         }
     }
 
-    /// Tells whether the consumer is restoring entries that it has missed. A strict one that needs entries before the start
-    /// of the log counts as doing so.
+    /// Tells whether the consumer is restoring entries that it has missed. A strict one counts as doing so until the first
+    /// call, and while it needs entries before the start of the log.
     pub fn set_recovering(&self, is_recovering: bool) {
         let lacks_entries = || self.hold.next_index.load(Ordering::Acquire) < self.journal.first_index();
         let is_recovering = is_recovering || (self.hold.is_strict.load(Ordering::Relaxed) && lacks_entries());
@@ -166,14 +167,10 @@ impl Holds {
 
     /// The log restarts after a snapshot, so all its followers will miss entries.
     pub(crate) fn note_gap(&self) {
-        let follows = |hold: &Arc<Hold>| {
-            hold.unread.load(Ordering::Relaxed) > 0 && hold.is_strict.load(Ordering::Relaxed)
-        };
         self.change(|holds| {
-            holds
-                .iter()
-                .filter(|hold| follows(hold))
-                .for_each(|it| it.is_recovering.store(true, Ordering::Relaxed))
+            for hold in holds.iter().filter(|hold| hold.is_strict.load(Ordering::Relaxed)) {
+                hold.is_recovering.store(true, Ordering::Relaxed);
+            }
         });
     }
 

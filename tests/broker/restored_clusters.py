@@ -110,8 +110,12 @@ def wait_for_instances(broker, keys):
 
 
 def wait_until_healthy(brokers):
-    for broker in brokers:
-        wait_for("a healthy cluster", lambda it=broker: (request(it, "GET", "/health") or {}).get("status") == "UP")
+    try:
+        for broker in brokers:
+            wait_for("a healthy cluster", lambda it=broker: (request(it, "GET", "/health") or {}).get("status") == "UP")
+    except AssertionError as error:
+        states = (f"broker {it.node}: {request(it, 'GET', '/health')}\n{it.log()}" for it in brokers)
+        raise AssertionError("\n".join([str(error), *states])) from error
 
 
 def launch_in_order(brokers):

@@ -13,7 +13,7 @@ use crate::overview::{Archives, Overview, complete_backups};
 use crate::{BackupError, BackupId, Begun, Progress, Store};
 
 /// The partition whose log has topics and changes of the cluster.
-const CATALOG_PARTITION: u32 = 1;
+pub(crate) const CATALOG_PARTITION: u32 = 1;
 
 /// What is wanted back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

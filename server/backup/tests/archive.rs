@@ -10,8 +10,10 @@ use tidemill_backup::{
 use tidemill_core::ids::Index;
 use tidemill_core::io::Io;
 use tidemill_journal::Journal;
+use tidemill_record::value::{TopicValue, Value};
+use tidemill_record::{TopicIntent, ValueType};
 
-use crate::log::{CLUSTER, Folder, append_at, back_up, open, verify};
+use crate::log::{CLUSTER, Folder, append_at, append_event, back_up, open, verify};
 
 /// A log whose entries are a second apart, and a store for it.
 pub struct Site {
@@ -108,6 +110,36 @@ fn a_restore_goes_back_to_any_second_of_a_log_that_was_sent_bit_by_bit() {
     assert!(beyond.contains("ends at 1970-01-01T00:01:00.5 UTC"), "{beyond}");
     assert_eq!(list(&site.store).unwrap()[0].log_to_ms, Some(60_500));
     assert_eq!(verify(&site.store, id).unwrap().log_to_ms, Some(60_500));
+}
+
+/// The broker was killed after it had sent the catalog's log, and before it had sent that of the new partitions.
+#[test]
+fn the_restorable_time_ends_before_a_topic_whose_log_is_not_archived() {
+    let mut site = Site::new("new-topic");
+    site.back_up(1);
+    let mut stream = site.stream().unwrap();
+    site.write(2);
+    let mut topic = Vec::new();
+    TopicValue { name: "new", first_partition: 2, partition_count: 2, ..TopicValue::default() }
+        .put(&mut topic);
+    append_event(
+        &mut *site.io,
+        &mut site.journal,
+        3400,
+        (ValueType::Topic, TopicIntent::Created.into()),
+        &topic,
+    );
+    site.write(3);
+    site.send(&mut stream);
+    let restorable_ms = || list(&site.store).unwrap()[0].log_to_ms;
+    assert_eq!(restorable_ms(), Some(3399));
+    assert_eq!(site.restored("before", Wanted::Latest).unwrap(), 3);
+
+    let idle = |partition| Mark { partition, term: 1, index: 0, covered_ms: 5000 };
+    keep_marks(&site.store, CLUSTER, 1, &[idle(2)]).unwrap();
+    assert_eq!(restorable_ms(), Some(3399), "partition 3 is still missing");
+    keep_marks(&site.store, CLUSTER, 1, &[idle(2), idle(3)]).unwrap();
+    assert_eq!(restorable_ms(), Some(5000));
 }
 
 /// Brokers were killed again and again before they sent any log, while backups were made.

@@ -10,7 +10,7 @@ use tidemill_backup::{
 use tidemill_core::ids::Term;
 use tidemill_core::io::{BackendChoice, DurableMethod, Io, Token, open_io};
 use tidemill_journal::{Identity, Journal, Options};
-use tidemill_record::{JobIntent, RecordHeader, RecordType, RejectionType, ValueType, put_record};
+use tidemill_record::{Intent, JobIntent, RecordHeader, RecordType, RejectionType, ValueType, put_record};
 
 pub const CLUSTER: u64 = 7;
 
@@ -65,6 +65,18 @@ pub fn append(io: &mut dyn Io, journal: &mut Journal, count: usize) -> Cut {
 
 /// Adds an entry with a record of this time, epoch ms.
 pub fn append_at(io: &mut dyn Io, journal: &mut Journal, time_ms: i64, body_bytes: usize) -> Cut {
+    let body: Vec<u8> = (0..body_bytes).map(|at| ((at as u64 * 2_654_435_761) >> 13) as u8).collect();
+    append_event(io, journal, time_ms, (ValueType::Job, JobIntent::Created.into()), &body)
+}
+
+/// Adds an entry with one event of this value type and intent.
+pub fn append_event(
+    io: &mut dyn Io,
+    journal: &mut Journal,
+    time_ms: i64,
+    (value_type, intent): (ValueType, Intent),
+    body: &[u8],
+) -> Cut {
     let position = journal.next_position();
     let header = RecordHeader {
         position: position.get(),
@@ -72,16 +84,15 @@ pub fn append_at(io: &mut dyn Io, journal: &mut Journal, time_ms: i64, body_byte
         source_position: -1,
         timestamp: time_ms,
         operation_reference: -1,
-        value_type: ValueType::Job,
-        intent: JobIntent::Created.into(),
+        value_type,
+        intent,
         record_type: RecordType::Event,
         rejection_type: RejectionType::NullVal,
         record_version: 1,
         flags: 0,
     };
     let mut record = Vec::new();
-    let body: Vec<u8> = (0..body_bytes).map(|at| ((at as u64 * 2_654_435_761) >> 13) as u8).collect();
-    put_record(&mut record, &header, "", |out| out.extend_from_slice(&body));
+    put_record(&mut record, &header, "", |out| out.extend_from_slice(body));
     journal.append(Term::new(2), position, &record, 1).unwrap();
     settle(io, journal);
     end_of(journal)

@@ -253,6 +253,10 @@ impl Following {
     fn set_skipping(&self, skips: bool) {
         self.control.update(|state| state.skips = skips);
         self.hold.set_strict(!skips && self.on_lag == OnLag::Refuse);
+        if skips {
+            // A sink that cannot be opened must not block a move either.
+            self.hold.set_recovering(false);
+        }
     }
 
     fn status(&self, clock: &Clock) -> SinkStatus {

@@ -2,8 +2,9 @@
 
 use std::sync::atomic::Ordering;
 
+use tidemill_core::time::Clock;
 use tidemill_sinks::limits::SINK_LAG_RECORDS_MAX;
-use tidemill_sinks::{OnLag, SinkState};
+use tidemill_sinks::{Follower, OnLag, SinkState};
 
 use crate::log::Log;
 use crate::target::{Target, caught_up, setup, start, until};
@@ -106,6 +107,17 @@ fn a_slow_sink_applies_backpressure_early_unless_it_is_paused_or_told_to_skip() 
     caught_up(&sinks, "books");
     assert!(!log.is_hold_exceeded() && sinks.list()[0].skipped_records == 0);
     sinks.stop();
+}
+
+/// A move completes, and the only other copy may be removed, as soon as no consumer is recovering.
+#[test]
+fn a_strict_sink_counts_as_recovering_until_it_has_been_opened() {
+    let (log, target) = (Log::new(6), Target::new());
+    let setup = setup("books", &target, u64::MAX, OnLag::Refuse);
+    let mut follower = Follower::new(setup, 1, log.handle(), Clock::system());
+    assert!(log.has_recovering_consumer());
+    follower.turn();
+    assert!(!log.has_recovering_consumer());
 }
 
 #[test]

@@ -69,6 +69,10 @@ impl Log {
         self.journal.compact_keeping(Index::new(last), 0)
     }
 
+    pub fn has_recovering_consumer(&self) -> bool {
+        self.journal.has_recovering_consumer()
+    }
+
     pub fn is_hold_exceeded(&self) -> bool {
         self.journal.is_hold_exceeded()
     }

@@ -4,6 +4,7 @@
 //! log/CLUSTER/PARTITION/FIRST-LAST-BEFORE-AFTER-FROM-TO    entries FIRST to LAST with the chain values before and after
 //!                                                          them, and the times of their first and last record
 //! log/CLUSTER/reached-BROKER                               up to when the store has all that the broker leads
+//! log/CLUSTER/topic-PARTITION-COUNT-TIME                   empty: a topic with these partitions was created at this time
 //! ```
 //!
 //! Invariants
@@ -11,8 +12,11 @@
 //! 2. A piece continues the log only where its chain values say so, whoever wrote it: two brokers that both take
 //!    themselves for the leader may write pieces that overlap.
 //! 3. What is needed is log behind a backup. Without a complete backup nothing is sent.
+//! 4. A topic's object is written before the piece that creates the topic, so a listing shows every partition that a
+//!    restore needs.
 
 mod follow;
+mod new_topic;
 mod piece;
 mod prune;
 mod reach;

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use tidemill_journal::{Identity, chain_start};
 
 use super::Piece;
+use super::new_topic::NewTopic;
 use super::piece::folder;
 use crate::manifest::{read, write};
 use crate::{BackupError, Cut, Store};
@@ -43,6 +44,7 @@ pub(crate) struct Archive {
     cluster_id: u64,
     pieces: BTreeMap<u32, Vec<Piece>>,
     marks: Vec<Mark>,
+    topics: Vec<NewTopic>,
     /// Why files of marks were ignored. That can only shorten the reach, and their broker overwrites them.
     pub(crate) corrupt_marks: Vec<BackupError>,
 }
@@ -56,10 +58,12 @@ pub(crate) fn list_pieces(store: &Store, identity: Identity) -> Result<Vec<Piece
 impl Archive {
     pub(crate) fn read(store: &Store, cluster_id: u64) -> Result<Self, BackupError> {
         let (mut pieces, mut marks) = (BTreeMap::<u32, Vec<Piece>>::new(), Vec::new());
-        let mut corrupt_marks = Vec::new();
+        let (mut topics, mut corrupt_marks) = (Vec::new(), Vec::new());
         for object in store.list(&folder(cluster_id))? {
             if let Some(piece) = Piece::of_object(&object.name) {
                 pieces.entry(piece.identity.partition).or_default().push(piece);
+            } else if let Some(topic) = NewTopic::of_object(&object.name) {
+                topics.push(topic);
             } else if object.name.contains("/reached-") {
                 match BackupError::of_object(read::<Vec<Mark>>(store, &object.name))? {
                     Ok(found) => marks.extend(found.unwrap_or_default()),
@@ -68,7 +72,7 @@ impl Archive {
             }
         }
         pieces.values_mut().for_each(|pieces| pieces.sort_unstable_by_key(|piece| (piece.first, piece.last)));
-        Ok(Self { cluster_id, pieces, marks, corrupt_marks })
+        Ok(Self { cluster_id, pieces, marks, topics, corrupt_marks })
     }
 
     /// The partitions that have any.
@@ -133,16 +137,32 @@ impl Archive {
     pub(crate) fn reach(&self, cuts: &[Cut], cut_ms: i64) -> Option<i64> {
         let behind = cuts.iter().map(|cut| self.reach_ms(cut.partition, cut.index, cut.chain));
         let mut reach_ms = behind.min()?;
-        for (partition, pieces) in &self.pieces {
-            if cuts.iter().any(|cut| cut.partition == *partition) {
-                continue;
+        for (partition, created_ms) in self.creation_times() {
+            if cuts.iter().all(|cut| cut.partition != partition) {
+                // Its topic is newer than the backup. A restore to a time before its creation does not need it.
+                let start = chain_start(Identity { cluster: self.cluster_id, partition });
+                reach_ms = reach_ms.min(self.reach_ms(partition, 0, start).max(created_ms - 1));
             }
-            // It has come since the backup, with a topic.
-            let identity = Identity { cluster: self.cluster_id, partition: *partition };
-            let began_ms = pieces.iter().map(|piece| piece.from_ms).min().unwrap_or(0);
-            reach_ms = reach_ms.min(self.reach_ms(*partition, 0, chain_start(identity)).max(began_ms - 1));
         }
         (reach_ms > cut_ms).then_some(reach_ms)
+    }
+
+    /// The earliest time at which each partition is known to exist. Release 0.2 wrote no objects for topics, so pieces
+    /// count too.
+    fn creation_times(&self) -> BTreeMap<u32, i64> {
+        let of_pieces = self.pieces.values().flatten().map(|piece| (piece.identity.partition, piece.from_ms));
+        let of_topics = self
+            .topics
+            .iter()
+            .flat_map(|topic| topic.partitions.clone().map(|partition| (partition, topic.created_ms)));
+        let mut times = BTreeMap::new();
+        for (partition, time_ms) in of_pieces.chain(of_topics) {
+            times
+                .entry(partition)
+                .and_modify(|known: &mut i64| *known = time_ms.min(*known))
+                .or_insert(time_ms);
+        }
+        times
     }
 }
 
@@ -165,7 +185,13 @@ mod tests {
             index,
             covered_ms,
         });
-        Archive { cluster_id: 7, pieces: all, marks: marks.collect(), corrupt_marks: Vec::new() }
+        Archive {
+            cluster_id: 7,
+            pieces: all,
+            marks: marks.collect(),
+            topics: Vec::new(),
+            corrupt_marks: Vec::new(),
+        }
     }
 
     const CUTS: [Cut; 2] = [

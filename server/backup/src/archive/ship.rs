@@ -6,9 +6,11 @@
 use tidemill_journal::{Identity, JournalHandle, ReadError, chain_start};
 
 use super::Piece;
+use super::new_topic::NewTopic;
 use super::reach::Archive;
 use crate::content::{KeptEntry, put_entry};
 use crate::limits::{BASE_COUNT_MAX, LOG_PIECE_BYTES_MAX};
+use crate::moment::CATALOG_PARTITION;
 use crate::overview::{complete_backups, is_making};
 use crate::{BackupError, Cut, Progress, Store};
 
@@ -70,6 +72,7 @@ struct Gathered {
     end: Point,
     /// Times of the first and the last record, epoch ms.
     times_ms: Option<(i64, i64)>,
+    topics: Vec<NewTopic>,
 }
 
 /// The log of a partition on its way to the store.
@@ -144,6 +147,9 @@ impl LogStream {
         while self.sent.index < end {
             progress.check()?;
             let new = self.gather(self.sent, end)?;
+            for topic in &new.topics {
+                store.put(&topic.object(self.identity.cluster), &[])?;
+            }
             let (mut joined, mut bytes) = (self.recent.len(), new.bytes.len());
             while let Some((piece, length)) = joined.checked_sub(1).map(|at| self.recent[at]) {
                 let is_there = piece.first >= self.journal.first_index();
@@ -182,7 +188,7 @@ impl LogStream {
     /// Reads entries behind a point up to `end`, or as many as a piece holds.
     fn gather(&self, start: Point, end: u64) -> Result<Gathered, BackupError> {
         let failed = |what: &dyn std::fmt::Display| unreadable(self.identity.partition, what);
-        let mut gathered = Gathered { bytes: Vec::new(), end: start, times_ms: None };
+        let mut gathered = Gathered { bytes: Vec::new(), end: start, times_ms: None, topics: Vec::new() };
         let mut reader = self.journal.reader();
         reader.seek_index(start.index + 1).map_err(|error| failed(&error))?;
         while gathered.end.index < end && gathered.bytes.len() < LOG_PIECE_BYTES_MAX {
@@ -195,8 +201,12 @@ impl LogStream {
             put_entry(&header, &mut gathered.bytes);
             gathered.bytes.extend_from_slice(entry.payload());
             gathered.end = Point { index: header.index, chain: header.checksum };
+            let entry = KeptEntry::of(&header, entry.payload());
+            if self.identity.partition == CATALOG_PARTITION {
+                gathered.topics.extend(entry.records().filter_map(|record| NewTopic::of_record(&record)));
+            }
             // All records of an entry have its time.
-            if let Some(time_ms) = KeptEntry::of(&header, entry.payload()).time_ms() {
+            if let Some(time_ms) = entry.time_ms() {
                 let from_ms = gathered.times_ms.map_or(time_ms, |(from_ms, _)| from_ms);
                 gathered.times_ms = Some((from_ms, time_ms));
             }

@@ -87,11 +87,10 @@ impl Cluster for HistoryPeers {
             .map(|topic| topic.tenant.clone())
     }
 
-    /// A broker from which the partition has moved may have the only copy, so all brokers count.
+    /// A broker from which the partition has moved may have the only copy, so all peers count, also removed ones.
     fn replicas(&self, partition: u32) -> Vec<Box<dyn Replica>> {
-        let placement = self.view.map().placement();
-        let replicas =
-            placement.brokers().iter().filter_map(|broker| self.replica(BrokerId(*broker), partition));
+        let brokers = self.view.peers().into_iter().map(|peer| BrokerId::of_node(peer.member.node));
+        let replicas = brokers.filter_map(|broker| self.replica(broker, partition));
         replicas.map(|replica| Box::new(replica) as _).collect()
     }
 

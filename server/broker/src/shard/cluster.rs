@@ -118,8 +118,8 @@ impl BrokerShard {
             // A replica whose tables differ from another one's is not to be trusted before it is known which is wrong.
             let is_trusted = partition.differs_at().is_none() && partition.is_in_sync();
             // An operator must not replace the next disk before this replica has copied its history.
-            let is_well =
-                role != RoleKind::Inactive && is_trusted && !partition.journal().has_recovering_consumer();
+            let is_copying = self.cluster.is_some() && partition.journal().has_recovering_consumer();
+            let is_well = role != RoleKind::Inactive && is_trusted && !is_copying;
             let condition = match (partition.is_disk_slow(), is_well) {
                 (true, _) => Condition::SlowDisk,
                 (false, true) => Condition::Healthy,

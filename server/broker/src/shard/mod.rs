@@ -48,7 +48,7 @@ use tidemill_cluster::ClusterView;
 use tidemill_partition::{
     EffectKind, NoPeers, Partition, PartitionSettings, Peers, RESOURCE_EXHAUSTED, Refusal,
 };
-pub use topics::ShardOrder;
+pub use topics::{OpenedLog, ShardOrder};
 pub use workload::Workload;
 
 /// gRPC's UNAVAILABLE.

@@ -7,7 +7,7 @@ use tidemill_cluster::Topic;
 use tidemill_core::exit::Fatal;
 use tidemill_core::level::Level;
 use tidemill_core::shard::Context;
-use tidemill_journal::JournalHandle;
+use tidemill_journal::{JournalHandle, LogHold};
 
 use super::{BrokerShard, CutStep, Standing};
 use tidemill_cluster::peer_frames::PeerFrameKind;
@@ -22,7 +22,7 @@ const TELL_NS: u64 = 5_000_000_000;
 /// What a shard is asked to do besides serving.
 pub enum ShardOrder {
     /// Open a partition, and tell.
-    Open(Box<PartitionSettings>, Sender<Result<JournalHandle, Fatal>>),
+    Open(Box<PartitionSettings>, Sender<Result<OpenedLog, Fatal>>),
     /// Let go of a partition that has moved away.
     Retire(u32),
     /// More journals share the disk from now on, or fewer.
@@ -32,6 +32,15 @@ pub enum ShardOrder {
     },
     /// Take a step of a backup's cut, and tell how the partitions that are led here stand.
     Cut(CutStep, Sender<Vec<Standing>>),
+}
+
+/// The log of a partition that a shard has opened.
+#[derive(Debug)]
+pub struct OpenedLog {
+    /// The log.
+    pub journal: JournalHandle,
+    /// Drop it when the sinks follow the log. Until then the log is not compacted, and a move does not complete.
+    pub hold: LogHold,
 }
 
 /// What the tables of partition 1 hold of the catalog: how many topics, and the last change of the cluster.
@@ -117,11 +126,7 @@ impl BrokerShard {
     /// Never part of a turn's own code: a partition on the stack makes each call of the function that holds it dear.
     #[cold]
     #[inline(never)]
-    fn open(
-        &mut self,
-        context: &mut Context<'_>,
-        settings: PartitionSettings,
-    ) -> Result<JournalHandle, Fatal> {
+    fn open(&mut self, context: &mut Context<'_>, settings: PartitionSettings) -> Result<OpenedLog, Fatal> {
         let id = settings.engine.partition_id;
         let known = self.retired.iter().position(|partition| partition.id() == id);
         let mut partition = match known {
@@ -131,10 +136,11 @@ impl BrokerShard {
         };
         self.awaited.retain(|awaited| *awaited != id);
         let journal = partition.journal().handle();
+        let opened = OpenedLog { hold: journal.hold(1, u64::MAX, true), journal };
         if !self.view.map().is_held(id) {
             // It has moved away while its state was loaded.
             self.retired.push(partition);
-            return Ok(journal);
+            return Ok(opened);
         }
         partition.set_disk_full(self.disk_space.is_full());
         partition.set_disk_room(self.disk_space.room_for_each(self.view.map().held_count()));
@@ -145,7 +151,7 @@ impl BrokerShard {
         self.partitions.push(partition);
         // Who should vote in it may be news.
         self.moves.forget_targets();
-        Ok(journal)
+        Ok(opened)
     }
 
     /// Notes committed changes of the cluster and topics. A leader's tables are ahead of what is committed: it counts

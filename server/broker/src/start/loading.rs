@@ -26,7 +26,7 @@ use super::sinks::Following;
 use super::topics::ShardWay;
 use crate::config::core_count;
 use crate::http::Records;
-use crate::shard::ShardOrder;
+use crate::shard::{OpenedLog, ShardOrder};
 
 /// A partition with larger snapshots is served later than the endpoints open. Less is loaded in a fraction of a second.
 const SMALL_BYTES: u64 = 64 << 20;
@@ -132,8 +132,10 @@ impl Loading {
                 // The broker stops.
                 return Ok(());
             };
-            let journals = vec![(id, opened?)];
+            let OpenedLog { journal, hold } = opened?;
+            let journals = vec![(id, journal)];
             receivers.following.add(&journals);
+            drop(hold);
             receivers.records.add(journals);
             if !is_small {
                 tracing::info!(

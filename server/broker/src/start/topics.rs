@@ -13,14 +13,13 @@ use tidemill_cluster::Topic;
 use tidemill_core::exit::Fatal;
 use tidemill_core::level::Level;
 use tidemill_core::wake::Waker;
-use tidemill_journal::JournalHandle;
 
 use super::data_directory::make_partitions;
 use super::no_thread;
 use super::plan::{Plan, settings};
 use super::sinks::Following;
 use crate::http::Records;
-use crate::shard::ShardOrder;
+use crate::shard::{OpenedLog, ShardOrder};
 use tidemill_cluster::{ReplicaPlacement, SHARD_PARTITION_COUNT_MAX, cluster_file, topics_file};
 
 /// A shard that takes longer to open a partition is asked no more in this turn.
@@ -65,7 +64,7 @@ struct Work {
     /// Partitions that shards have opened.
     open: Vec<u32>,
     /// Those under way, with where the shard tells.
-    under_way: Vec<(u32, Receiver<Result<JournalHandle, Fatal>>)>,
+    under_way: Vec<(u32, Receiver<Result<OpenedLog, Fatal>>)>,
     /// Partitions that each shard has opened since the start: each has a byte of its tokens.
     opened: Vec<Vec<u32>>,
     /// What this broker has acted on.
@@ -243,11 +242,12 @@ impl Work {
             match receiver.recv_timeout(OPENING_TIME) {
                 Ok(opened) => {
                     self.under_way.remove(0);
-                    let journal =
+                    let OpenedLog { journal, hold } =
                         opened.map_err(|fatal| format!("partition {partition}: {}", fatal.reason))?;
                     self.open.push(partition);
                     let journals = vec![(partition, journal)];
                     self.following.add(&journals);
+                    drop(hold);
                     self.records.add(journals);
                 }
                 Err(RecvTimeoutError::Timeout) => {
