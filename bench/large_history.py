@@ -1,20 +1,19 @@
 #!/usr/bin/env python3
-"""A broker with a large history beside one without: how late the history is under load, and what it costs.
+"""Compares a broker that has a large history with one that has none, and times the console's lists over HTTP.
 
-    TIDEMILL_HISTORY_FOLDER=/ENDED cargo test --release -p tidemill-history -- --ignored lists_of_millions
-    bench/large_history.py --ended /ENDED
+    bench/large_history.py --folder /var/tmp/large
 
-The first command writes a month of ten million ended instances, and the broker begins with these days. Then both brokers get
-running instances and incidents. /ENDED is an absolute path. It stays as it is, and has to be on the file system of --folder.
+The first broker completes --ended instances, which takes about ten minutes. Then both get running instances and incidents.
+With --folder, the data directory with the history is kept, and the next run continues with it.
 """
 from __future__ import annotations
 
 import argparse
 import concurrent.futures
+import contextlib
 import json
-import os
 import pathlib
-import shutil
+import statistics
 import sys
 import tempfile
 import time
@@ -29,7 +28,8 @@ from waiting import PROCESS, Waiting
 
 # The type of its job cannot be evaluated.
 FAILING = PROCESS.replace('id="waiting"', 'id="failing"').replace('type="waiting"', 'type="=missing"')
-HISTORY_BYTES = 20 << 30
+LISTS = ROOT / "server" / "history" / "tests" / "console_lists.json"
+LIST_REPEATS = 5
 LOOK_SECONDS = 0.1
 # A search has the history written at once. This is just before it would be anyway, so that the write is as large.
 SEARCH_SECONDS = 0.9
@@ -42,21 +42,58 @@ def sink(broker: Waiting) -> dict[str, Any]:
         return next(status for status in json.load(answer)["sinks"] if status["sink"] == "history")
 
 
-def give_days(broker: Waiting, ended: pathlib.Path) -> None:
-    """The newest days are copied, because the broker may write to them."""
-    days = sorted(ended.glob("1/????-??-??.db"))
-    if not days:
-        raise Failed(f"{ended} has no history")
-    broker.end()
-    for day in days:
-        (shutil.copy if day in days[-2:] else os.link)(day, broker.data_dir / "history" / "1" / day.name)
-    in_turn.until(broker.serves_all, broker.name, broker.launch())
+def count(broker: Waiting, field: str) -> int:
+    """Sums a field of the statistics of all processes."""
+    return sum(item[field] for item in post(broker, "process-definitions/statistics/process-instances", {})["items"])
 
 
-def raise_incidents(broker: Waiting, count: int, folder: pathlib.Path) -> None:
+def completed_count(broker: Waiting) -> int:
+    definitions = post(broker, "process-definitions/search", {})["items"]
+    elements = (post(broker, f"process-definitions/{it['processDefinitionKey']}/statistics/element-instances", {}) for it in definitions)
+    return sum(max((item["completed"] for item in it["items"]), default=0) for it in elements)
+
+
+def complete_instances(broker: Waiting, wanted: int, folder: pathlib.Path) -> None:
+    """Some runs give their instances a value that they share."""
+    variables = folder / "customer.json"
+    variables.write_text('{"customer": "C-7"}', encoding="utf-8")
+    broker.under_load(broker.tool, "--duration", 2, "--warmup", 0, "--variables", variables)
+    while (completed := completed_count(broker)) < wanted:
+        print(f"{broker.name}: {completed:,} instances have completed", file=sys.stderr)
+        broker.under_load(broker.tool, "--duration", min(60, 1 + (wanted - completed) // 20_000), "--warmup", 0)
+
+
+def time_lists(broker: Waiting) -> str:
+    def first(entity: str, criteria: object, order: str = "ASC") -> dict[str, Any]:
+        sort = [{"field": "startDate", "order": order}] if entity == "process-instances" else []
+        return post(broker, f"{entity}/search", {"filter": criteria, "sort": sort, "page": {"limit": 1}})["items"][0]
+
+    failed, oldest = first("process-instances", {"hasIncident": True}), first("process-instances", {"state": "COMPLETED"})
+    variable = first("variables", {"processInstanceKey": oldest["processInstanceKey"], "name": "bench_id"})
+    values = {
+        "@instance": oldest["processInstanceKey"], "@definition": failed["processDefinitionKey"],
+        "@today": first("process-instances", {}, "DESC")["startDate"][:10] + "T00:00:00Z",
+        "@process": oldest["processDefinitionId"], "@rare_process": "failing", "@element": "task", "@error": "*missing*",
+        "@variable": "bench_id", "@value": json.loads(variable["value"]),
+    }
+    text = LISTS.read_text(encoding="utf-8")
+    for name, value in values.items():
+        text = text.replace(name, value)
+    lines = ["| list | items | first, ms | median, ms |", "|---|---|---|---|"]
+    for name, path, body in json.loads(text):
+        times = []
+        for _ in range(LIST_REPEATS):
+            began = time.monotonic()
+            items = post(broker, path, body)["items"]
+            times.append((time.monotonic() - began) * 1000)
+        lines.append(f"| {name} | {len(items)} | {times[0]:.1f} | {statistics.median(times):.1f} |")
+    return "\n".join(lines)
+
+
+def raise_incidents(broker: Waiting, wanted: int, folder: pathlib.Path) -> None:
     process = folder / "failing.bpmn"
     process.write_text(FAILING, encoding="utf-8")
-    made = broker.begin_instances("--bpmn", process, "--mode", "open", "--rate", count, "--duration", 1)
+    made = broker.begin_instances("--bpmn", process, "--mode", "open", "--rate", wanted, "--duration", 1)
     print(f"{broker.name}: {made:,} instances with an incident", file=sys.stderr)
 
 
@@ -106,7 +143,7 @@ def compare(brokers: list[Waiting], arguments: argparse.Namespace) -> str:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--ended", type=pathlib.Path, required=True, help="the folder with the ended instances")
+    parser.add_argument("--ended", type=int, default=10_000_000)
     parser.add_argument("--tidemill", default=str(ROOT / "target/release/tidemill"), help="the binary")
     parser.add_argument("--running", type=int, default=1_000_000)
     parser.add_argument("--incidents", type=int, default=2_000)
@@ -114,27 +151,29 @@ def main() -> None:
     parser.add_argument("--watch", type=float, default=60, help="for so many seconds")
     parser.add_argument("--rounds", type=int, default=12)
     parser.add_argument("--duration", type=float, default=4, help="seconds of each round")
-    parser.add_argument("--folder", help="where the data directories lie meanwhile")
+    parser.add_argument("--folder", help="an existing directory in which to keep the broker with the history")
     arguments = parser.parse_args()
     if not pathlib.Path(arguments.tidemill).exists():
         raise Failed(f"no binary at {arguments.tidemill}: build it (./build) or give --tidemill")
-    with tempfile.TemporaryDirectory(prefix="tidemill-history-", dir=arguments.folder) as name:
+    with tempfile.TemporaryDirectory(prefix="tidemill-history-", dir=arguments.folder) as name, contextlib.ExitStack() as stack:
         folder, brokers = pathlib.Path(name), []
-        try:
-            for kind, settings in (("history", f"--history full --history-bytes {HISTORY_BYTES}"), ("without", "")):
-                brokers.append(Waiting(kind, folder, argparse.Namespace(tidemill=arguments.tidemill, partitions=1, settings=settings)))
-            history, without = brokers
-            give_days(history, arguments.ended)
-            for broker in brokers:
+        for mode, parent in (("full", pathlib.Path(arguments.folder or name)), ("off", folder)):
+            options = argparse.Namespace(tidemill=arguments.tidemill, partitions=1, settings=f"--history {mode}")
+            brokers.append(Waiting(mode, parent, options))
+            stack.callback(brokers[-1].end)
+        history, without = brokers
+        in_turn.until(history.serves_all, history.name, history.servers[0])
+        complete_instances(history, arguments.ended, folder)
+        history.count = count(history, "activeInstancesWithoutIncidentCount")
+        for broker in brokers:
+            if not broker.count:
                 raise_incidents(broker, arguments.incidents, folder)
-                broker.fill(arguments.running)
-            without.pause()
-            in_turn.until(lambda: sink(history)["lagRecords"] == 0, "the history", history.servers[0], CATCH_UP_SECONDS_MAX)
-            print(lag_under_load(history, arguments.rate, arguments.watch), flush=True)
-            print(compare(brokers, arguments))
-        finally:
-            for broker in brokers:
-                broker.end()
+            broker.fill(arguments.running)
+        without.pause()
+        in_turn.until(lambda: sink(history)["lagRecords"] == 0, "the history", history.servers[0], CATCH_UP_SECONDS_MAX)
+        print(f"{completed_count(history):,} completed instances\n{time_lists(history)}", flush=True)
+        print(lag_under_load(history, arguments.rate, arguments.watch), flush=True)
+        print(compare(brokers, arguments))
 
 
 if __name__ == "__main__":

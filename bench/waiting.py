@@ -189,7 +189,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--tidemill", default=str(ROOT / "target/release/tidemill"), help="the binary")
     parser.add_argument("--instances", default="1000000", type=sizes, help="how many wait: growing sizes with commas")
-    parser.add_argument("--settings", default="", help="more flags for both brokers")
+    parser.add_argument("--settings", default="--history off", help="more flags for both brokers [default: %(default)s]")
     parser.add_argument("--partitions", type=int, default=2)
     parser.add_argument("--settle", type=int, default=0, help="other instances that each broker completes before the rounds")
     parser.add_argument("--rounds", type=int, default=5)

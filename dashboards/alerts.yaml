@@ -139,6 +139,20 @@ groups:
         annotations:
           summary: "{{ $labels.sink }} is {{ $value | humanizeDuration }} behind partition {{ $labels.partition }}"
           runbook: docs/operate/runbook.md#sinkbehind
+      - alert: SinkStopped
+        expr: max by (cluster, namespace, service, job, sink, partition) (tidemill_sink_stopped) > 0
+        for: 30s
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.sink }} is paused or failing on partition {{ $labels.partition }}"
+          runbook: docs/operate/runbook.md#sinkstopped
+      - alert: SinkBackpressure
+        expr: >-
+          max by (cluster, namespace, service, job, sink, partition) (avg_over_time(tidemill_sink_backpressure[5m])) > 0.5
+        labels: {severity: page}
+        annotations:
+          summary: "Partition {{ $labels.partition }} refuses new instances because {{ $labels.sink }} lags"
+          runbook: docs/operate/runbook.md#sinkbackpressure
       - alert: SinkSkips
         expr: increase(tidemill_sink_skipped_records_total[10m]) > 0
         labels: {severity: ticket}

@@ -102,13 +102,13 @@ enum Verb {
     Instance(instance::Arguments),
     /// List open incidents
     Incidents(incidents::Arguments),
-    /// Search active and ended process instances, jobs, incidents and user tasks; needs `tidemill start --history full`
+    /// Search active and ended process instances, jobs, incidents and user tasks
     Search(search::Arguments),
-    /// List deployed processes and the number of their active instances; needs a broker with `--history`
+    /// List deployed processes and the number of their active instances
     Processes(processes::Arguments),
     /// Back up running brokers; list, verify, restore and delete backups
     Backup(backup::Arguments),
-    /// Show, pause, resume and remove sinks of the log, such as the history
+    /// Show, pause, skip, resume and remove sinks of the log, such as the history
     Sinks(sinks::Arguments),
     /// Print the committed records of a partition as JSON lines
     Records(records::Arguments),

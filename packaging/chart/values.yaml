@@ -12,7 +12,7 @@ partitions: 3
 
 # Any other setting of `tidemill start`, named as in its configuration file.
 settings: {}
-#  history: full
+#  history-days: 90
 #  time-zone: Europe/Berlin
 
 resources:

@@ -18,6 +18,7 @@ import audits
 from checks import Suite, eventually, expect
 from cluster import Cluster
 from common import PATIENCE_SECONDS, ROOT, TIDEMILL
+from lifecycle import files_with
 from networks import Loopback
 
 suite = Suite("history durability")
@@ -54,6 +55,16 @@ def work(brokers, count):
         if number % 10 == 0 and all(map(has_compacted, brokers)):
             return
     raise AssertionError("the log is not compacted")
+
+
+def erase(cluster):
+    """Deletes an instance, and waits until no replica's files have its variable."""
+    first, secret = cluster.brokers[0], "Erika Erased"
+    created = post(first, "process-instances", {"processDefinitionId": "one_task", "variables": {"name": secret, "type": "work"}})
+    post(first, f"process-instances/{created['processInstanceKey']}/cancellation", {})
+    eventually("three copies", lambda: all(files_with(broker.data, secret) for broker in cluster.brokers))
+    post(first, f"process-instances/{created['processInstanceKey']}/deletion", {})
+    eventually("the erasure", lambda: not any(files_with(broker.data, secret) for broker in cluster.brokers))
 
 
 def has_compacted(broker):
@@ -102,6 +113,7 @@ def replaced():
     with tempfile.TemporaryDirectory(prefix="tidemill-history-") as folder, new_cluster(pathlib.Path(folder)) as cluster:
         first = cluster.brokers[0]
         first.run("deploy", ROOT / "tests" / "processes" / "one_task.bpmn")
+        erase(cluster)
         work(cluster.brokers, 60)
         expected = everything(first)
         expect(len(expected["process-instances"]) == 60 and len(expected["audit-logs"]) >= 45, len(expected["audit-logs"]))

@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""The history of one broker: its modes, large data, and deletion on request.
+"""The history of one broker: its modes, backpressure, large data, and deletion on request.
 
   lifecycle.py [WORD...]
 """
 
+import contextlib
 import json
 import os
 import pathlib
@@ -17,6 +18,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "broker"))
 
 from checks import Suite, eventually, expect
 from common import PATIENCE_SECONDS, ROOT, Broker
+from small_disk import SmallDisk
 
 suite = Suite("history lifecycle")
 FULL = ["--history", "full"]
@@ -50,14 +52,16 @@ def create(broker, variables=None, cancel=False, **more):
     return response["processInstanceKey"]
 
 
-def files_with(broker, secret):
+def files_with(data_dir, secret):
     """The files of the history that have a text, in plain or in compressed form."""
     found = []
-    for path in (broker.data_dir / "history").rglob("*.db*"):
+    for path in (data_dir / "history").rglob("*.db*"):
         parts = [path.read_bytes()]
         if path.parent.name == "ended" and path.suffix == ".db":
-            with sqlite3.connect(f"file:{path}?mode=ro", uri=True) as database:
-                parts += [zlib.decompress(data) for (data,) in database.execute("SELECT data FROM chunk")]
+            with contextlib.closing(sqlite3.connect(f"file:{path}?mode=ro", uri=True)) as database:
+                # A segment that is being created has no tables yet.
+                if database.execute("PRAGMA user_version").fetchone()[0]:
+                    parts += [zlib.decompress(data) for (data,) in database.execute("SELECT data FROM chunk")]
         found += [path.name] * any(secret.encode() in part for part in parts)
     return found
 
@@ -89,10 +93,62 @@ def verified_load():
     load = ["load", "--duration", "1", "--warmup", "0", "--quiet", "--verify-history"]
     with Broker(flags=FULL) as broker:
         broker.run(*load, f"http://{broker.http}")
+        expect(not call(broker, "/v2/jobs/statistics/global")[1]["isIncomplete"], "the statistics are complete")
     with Broker(flags=["--history", "counts"]) as broker:
         done = broker.run(*load, f"http://{broker.http}", check=False)
         expect(done.returncode and "the history is not complete" in done.stderr, done.stderr)
         expect("does not keep every ended instance" in broker.run("search", "instances").stderr, "the command line says so")
+
+
+@suite.check("a paused history shows in the metrics, then refuses new instances and loses nothing, unless it is skipped")
+def backpressure():
+    def try_create():
+        return call(broker, "/v2/process-instances", {"processDefinitionId": "one_task", "variables": {"type": "work"}})
+
+    def publish():
+        return call(broker, "/v2/messages/publication", {"name": "filler", "correlationKey": "", "variables": {"x": "x" * 1_000_000}})[0]
+
+    flags = [*FULL, "--snapshot-log-bytes", "1M", "--log-retention-bytes", "0"]
+    with SmallDisk(1 << 30) as disk, Broker(disk.path, partitions=1, flags=flags) as broker:
+        broker.run("deploy", str(ONE_TASK))
+        broker.run("sinks", "pause", "history", "--seconds", "600")
+        eventually("the metric", lambda: broker.metric("tidemill_sink_stopped") == 1)
+        keys = {create(broker, cancel=True)}
+        expect(broker.metric("tidemill_sink_backpressure") == 0, "the alert comes first")
+        eventually("backpressure", lambda: publish() == 503 and broker.metric("tidemill_sink_backpressure") == 1, pause=0.01)
+        status, problem = try_create()
+        expect(status == 503 and "the history" in problem["detail"], problem)
+
+        broker.run("sinks", "resume", "history")
+        eventually("the end of the backpressure", lambda: broker.metric("tidemill_sink_backpressure") == 0)
+        found = search(broker, "process-instances")
+        expect({item["processInstanceKey"] for item in found["items"]} == keys and not found["page"]["completeSince"], found)
+
+        broker.run("sinks", "pause", "history", "--seconds", "600")
+        eventually("backpressure", lambda: publish() == 503 and broker.metric("tidemill_sink_backpressure") == 1, pause=0.01)
+        broker.run("sinks", "skip", "history")
+        create(broker)
+
+
+@suite.check("a history that is enabled late has the running instances with their labels, and reports the gap")
+def late():
+    with Broker(partitions=1, flags=["--history", "off", "--snapshot-log-bytes", "64K", "--log-retention-bytes", "0"]) as broker:
+        broker.run("deploy", str(ONE_TASK))
+        create(broker, cancel=True)
+        key = create(broker, businessId="B19", tags=["x"])
+
+        def is_compacted():
+            call(broker, "/v2/messages/publication", {"name": "filler", "correlationKey": "", "variables": {"x": "x" * 500_000}})
+            return json.loads(broker.page(1, 0)[0])["position"] > 50
+
+        eventually("the compaction", is_compacted, pause=0)
+        broker.stop()
+        broker.flags[1] = "full"
+        broker.start()
+        found = search(broker, "process-instances", {"state": {"$in": ["ACTIVE", "TERMINATED", "SUSPENDED"]}})
+        items = [(item["processInstanceKey"], item["businessId"], item["tags"]) for item in found["items"]]
+        expect(items == [(key, "B19", ["x"])] and found["page"]["completeSince"], found)
+        expect(call(broker, "/v2/jobs/statistics/global")[1]["isIncomplete"], "the statistics report the gap")
 
 
 @suite.check("deleted instances, batches and definitions leave no trace in the files")
@@ -105,9 +161,9 @@ def deletion():
         expect(call(broker, path, {})[0] == 409, "a running instance stays")
         broker.run("cancel", running)
         search(broker, "variables")
-        expect(files_with(broker, "Erika"), "the test finds the value before the deletion")
+        expect(files_with(broker.data_dir, "Erika"), "the test finds the value before the deletion")
         expect([call(broker, path, {})[0] for _ in range(2)] == [204, 404], "it is deleted once")
-        expect(not files_with(broker, "Erika"), files_with(broker, "Erika"))
+        expect(not files_with(broker.data_dir, "Erika"), files_with(broker.data_dir, "Erika"))
 
         ended = {create(broker, {"name": "Max Many"}, cancel=True) for _ in range(5)}
         active = create(broker, {"name": "Max Many"})
@@ -125,7 +181,7 @@ def deletion():
         broker.start()
         for entity in ("process-definitions", "process-instances", "element-instances", "variables", "jobs"):
             expect(not search(broker, entity)["items"], f"{entity} are left")
-        expect(not files_with(broker, "Kept Person") + files_with(broker, "one_task"), files_with(broker, "one_task"))
+        expect(not files_with(broker.data_dir, "Kept Person") + files_with(broker.data_dir, "one_task"), files_with(broker.data_dir, "one_task"))
 
 
 @suite.check("large values and instances are kept whole, and large pages are complete or refused")

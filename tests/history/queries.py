@@ -102,10 +102,12 @@ class Queries:
 
     def variables(self, is_local=False):
         name, (test, holds) = self.rng.choice(["a", "b", "Größe", "n"]), self.value_test()
+        if self.rng.random() < 0.15:
+            test, holds = {"$exists": self.rng.random() < 0.3}, lambda _: True
 
         def has(row):
             named = [it for it in self.of_instance("variables", row) if it["name"] == name and holds(it)]
-            return any(not is_local or it["scopeKey"] == row["elementInstanceKey"] for it in named)
+            return any(not is_local or it["scopeKey"] == row["elementInstanceKey"] for it in named) != (test == {"$exists": False})
 
         return [{"name": name, "value": test}], has
 

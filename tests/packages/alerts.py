@@ -92,6 +92,8 @@ FAULTS = [
     ("CopiesDiffer", {'tidemill_state_comparisons_total{result="different"}': growing(1)}),
     ("LeadersUnsteady", {'atomix_role{partition="1"}': "3 4 " * (MINUTES // 2)}),
     ("SinkBehind", {'tidemill_sink_lag_seconds{sink="history",partition="1"}': constant(100)}),
+    ("SinkStopped", {'tidemill_sink_stopped{sink="history",partition="1"}': constant(1)}),
+    ("SinkBackpressure", {'tidemill_sink_backpressure{sink="history",partition="1"}': constant(1)}),
     ("SinkSkips", {"tidemill_sink_skipped_records_total{}": growing(1)}),
     ("InstanceBanned", {'zeebe_banned_instances_total{partition="1"}': growing(1)}),
     ("QuestionsFail", {"tidemill_queries_failed_total{}": growing(1)}),

@@ -150,7 +150,8 @@ def compatibility() -> Iterator[Step]:
     yield shared("findings/fixed", "findings/run.py", *sorted(set(timed.parent.glob("*.py")) - {timed}))
     # One case has the chart's former host names built in. The `deployment` step tests the current ones.
     safety = sorted(path for path in timed.parent.glob("safety/*.py") if path.stem != "chart_wildcard")
-    for name, paths in (("timed", [timed]), ("safety", safety)):
+    history = sorted(timed.parent.glob("history/*.py"))
+    for name, paths in (("timed", [timed]), ("safety", safety), ("history", history)):
         command: list[str | Path] = [PYTHON, timed.parent / "run.py", RELEASE_BINARY, *paths]
         yield Step(f"findings/{name}", RELEASE, command, ["release-build", "install/helm"], [SHARED], cores=2)
 

@@ -2,11 +2,14 @@
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use rusqlite::{Connection, ErrorCode, OpenFlags, ffi};
 
 /// The page cache of a file that is written, in KiB.
 const CACHE_KIB: u32 = 8 << 10;
+/// The default of rusqlite.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 /// The suffixes of the files that SQLite keeps next to a database.
 const COMPANIONS: [&str; 2] = ["-wal", "-shm"];
 
@@ -26,10 +29,12 @@ pub fn open_existing(path: &Path) -> rusqlite::Result<Connection> {
     Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX)
 }
 
-/// Empties the write-ahead log, which has old versions of pages. Returns `false` if a reader prevents that.
+/// Empties the write-ahead log, which has old versions of pages. Returns `false` at once if a reader prevents that.
 pub fn empty_log(connection: &Connection) -> rusqlite::Result<bool> {
-    connection
-        .query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get::<_, bool>(0).map(|is_busy| !is_busy))
+    connection.busy_timeout(Duration::ZERO)?;
+    let is_busy = connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get::<_, bool>(0));
+    connection.busy_timeout(BUSY_TIMEOUT)?;
+    is_busy.map(|is_busy| !is_busy)
 }
 
 /// Returns free pages to the file system, if there are more than `kept_bytes` of them.
@@ -82,11 +87,16 @@ fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
 }
 
 /// Whether SQLite's check finds no corruption in a file.
-pub fn is_intact(path: &Path) -> bool {
+pub fn is_intact(path: &Path) -> rusqlite::Result<bool> {
     let check = |connection: Connection| {
         connection.query_row("PRAGMA quick_check(1)", [], |row| row.get::<_, String>(0))
     };
-    Connection::open(path).and_then(check).is_ok_and(|result| result == "ok")
+    unless_corrupt(Connection::open(path).and_then(check).map(|result| result == "ok"))
+}
+
+/// Turns corruption into `false`. Other errors, such as too many open files, say nothing about the file.
+pub fn unless_corrupt(result: rusqlite::Result<bool>) -> rusqlite::Result<bool> {
+    result.or_else(|error| if is_corruption(&error) { Ok(false) } else { Err(error) })
 }
 
 /// Whether an error reports corruption.

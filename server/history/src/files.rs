@@ -89,6 +89,15 @@ impl Files {
         self.matching(|name| name.starts_with(|first: char| first.is_ascii_digit()) && name.ends_with(".db"))
     }
 
+    /// Removes the corrupt files that were set aside.
+    pub fn remove_damaged(&self) -> io::Result<()> {
+        for folder in [self.folder.clone(), self.ended()] {
+            let mut damaged = names(&folder)?.into_iter().filter(|name| name.ends_with(".damaged"));
+            damaged.try_for_each(|name| std::fs::remove_file(folder.join(name)))?;
+        }
+        Ok(())
+    }
+
     /// The paths in the directory whose names match, sorted.
     pub fn matching(&self, matches: impl Fn(&str) -> bool) -> io::Result<Vec<PathBuf>> {
         let mut names = names(&self.folder)?;

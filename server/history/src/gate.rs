@@ -26,6 +26,8 @@ pub struct Gate {
     is_suspect: AtomicBool,
     /// Whether the store is about to copy the history of another replica, or is doing so.
     pub is_copying: AtomicBool,
+    /// Whether the log was complete at the last repair, so that it can replace corrupt segments.
+    pub has_whole_log: AtomicBool,
     /// The idle connections of searches.
     pub connections: Connections,
 }

@@ -1,7 +1,7 @@
 //! Copies the history of a partition: to another replica, into a backup, and back.
 //!
-//! The files need not be from the same moment. `open.db` is read first, and determines the position in the log. Whatever
-//! the other files have beyond that position is removed or written again when the copy is opened.
+//! The files need not be from the same moment. `open.db` and `definitions.db` are read as of the start of the copy, and the
+//! former determines the position in the log. What the segments have beyond it is removed when the copy is opened.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -22,6 +22,8 @@ use crate::store::marks::{Marks, VERSION};
 
 /// Lists the files of a complete copy in `incoming/`.
 const MANIFEST: &str = "complete.json";
+/// The files that are copied as of the start of the copy.
+const PINNED: [&str; 2] = [RUNNING, DEFINITIONS];
 const TEMPORARY: &str = ".tmp";
 
 /// The extent of a replica's history. It is sent between brokers.
@@ -33,13 +35,17 @@ pub struct Status {
     pub gap_end: i64,
     /// Instances that started at this time or later are complete.
     pub complete_since_ms: i64,
+    /// A gap may have removed the instances that ended before this time; 0 if only retention has.
+    pub starts_ms: i64,
 }
 
 impl Status {
-    pub(crate) fn of(marks: &Marks) -> Self {
+    pub(crate) fn of(marks: &Marks, oldest: Option<&Summary>) -> Self {
         let complete_since_ms =
             if marks.known_since == Some(0) { i64::MAX } else { marks.complete_since_ms() };
-        Self { place: marks.place(), gap_end: marks.gap_end, complete_since_ms }
+        let first_ms = oldest.and_then(Summary::times).map_or(i64::MAX, |(first_ms, _)| first_ms);
+        let starts_ms = if marks.gap_end == 0 || marks.expired_until > 0 { 0 } else { first_ms };
+        Self { place: marks.place(), gap_end: marks.gap_end, complete_since_ms, starts_ms }
     }
 }
 
@@ -60,27 +66,30 @@ impl HistoryFile {
 
 /// The history of a partition on another broker.
 pub trait Replica: std::fmt::Display {
-    /// Returns `None` if the broker does not respond, or has no such history.
-    fn status(&self) -> Option<Status>;
+    /// Returns `None` if the broker has no such history.
+    ///
+    /// # Errors
+    /// The broker does not respond, or cannot read its files.
+    fn status(&self) -> io::Result<Option<Status>>;
 
     /// Starts a copy, and returns its files in the order in which they must be read.
     ///
     /// # Errors
-    /// The broker does not respond, or cannot read its files.
+    /// As for [`Self::status`].
     fn open(&mut self) -> io::Result<Vec<HistoryFile>>;
 
     /// Writes a file of the copy to `out`.
     ///
     /// # Errors
-    /// As for [`Self::open`].
+    /// As for [`Self::status`].
     fn read(&mut self, name: &str, out: &mut dyn Write) -> io::Result<()>;
 }
 
 /// A copy of a history that is being read.
 pub struct Export {
     files: Files,
-    /// A read transaction on `open.db`, until that file has been read. Its write-ahead log grows meanwhile.
-    running: Option<Connection>,
+    /// Read transactions on [`PINNED`], until each file has been read. Their write-ahead logs grow meanwhile.
+    pinned: [Option<Connection>; 2],
     /// The extent of the copy.
     pub status: Status,
 }
@@ -91,17 +100,28 @@ impl Export {
         if !files.running().exists() {
             return Ok(None);
         }
-        let begin = || {
-            let running = database::open_existing(&files.running())?;
-            running.execute_batch("BEGIN")?;
-            Marks::read(&running).map(|marks| (running, marks))
+        let pin = |path: &Path| {
+            let connection = database::open_existing(path)?;
+            connection.execute_batch("BEGIN")?;
+            // A transaction gets its snapshot with its first read.
+            connection.query_row("SELECT count(*) FROM sqlite_schema", [], |_| Ok(())).map(|()| connection)
         };
-        let (running, marks) = begin().map_err(io::Error::other)?;
-        Ok((marks.version == VERSION).then(|| Self {
-            files,
-            running: Some(running),
-            status: Status::of(&marks),
-        }))
+        let running = pin(&files.running()).map_err(io::Error::other)?;
+        let marks = Marks::read(&running).map_err(io::Error::other)?;
+        if marks.version != VERSION {
+            return Ok(None);
+        }
+        let definitions = pin(&files.definitions()).map_err(io::Error::other)?;
+        // If retention has just removed it, the status does not depend on it.
+        let oldest =
+            files.segments()?.first().and_then(|number| Summary::read(*number, &files.segment(*number)).ok());
+        let status = Status::of(&marks, oldest.as_ref());
+        Ok(Some(Self { files, pinned: [Some(running), Some(definitions)], status }))
+    }
+
+    /// Whether a listed file still exists. Retention may have removed it.
+    pub fn has(&self, name: &str) -> bool {
+        self.files.path_of(name).is_some_and(|path| path.exists())
     }
 
     /// The files, in the order in which they must be read.
@@ -110,8 +130,7 @@ impl Export {
     /// A segment cannot be read.
     pub fn files(&self) -> io::Result<Vec<HistoryFile>> {
         let segments = archive::summaries(&self.files).map_err(io::Error::other)?;
-        let first =
-            [RUNNING, DEFINITIONS].map(|name| HistoryFile { name: name.to_owned(), fingerprint: None });
+        let first = PINNED.map(|name| HistoryFile { name: name.to_owned(), fingerprint: None });
         Ok(first.into_iter().chain(segments.iter().map(HistoryFile::of)).collect())
     }
 
@@ -122,11 +141,11 @@ impl Export {
     pub fn read(&mut self, name: &str) -> io::Result<File> {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let path = self.files.path_of(name).ok_or_else(|| unknown(name))?;
-        let source = match name {
-            RUNNING => {
-                self.running.take().ok_or_else(|| io::Error::other("open.db can be read only once"))?
-            }
-            _ => database::open_existing(&path).map_err(io::Error::other)?,
+        let source = match PINNED.iter().position(|pinned| *pinned == name) {
+            Some(at) => self.pinned[at]
+                .take()
+                .ok_or_else(|| io::Error::other(format!("{name} can be read only once")))?,
+            None => database::open_existing(&path).map_err(io::Error::other)?,
         };
         let temporary =
             self.files.folder().join(format!("export-{}{TEMPORARY}", NEXT.fetch_add(1, Ordering::Relaxed)));
@@ -159,14 +178,17 @@ pub(crate) fn download(files: &Files, replica: &mut dyn Replica, own: &[Arc<Summ
     let mut fetch = || {
         incoming.create()?;
         let listed = replica.open()?;
+        let mut fetched = Vec::new();
         for HistoryFile { name, .. } in listed.iter().filter(|file| !own.contains(file)) {
             let path = incoming.path_of(name).ok_or_else(|| unknown(name))?;
-            let mut file = File::create(&path)?;
-            replica.read(name, &mut file)?;
-            file.sync_all()?;
-            drop(file);
-            if !database::is_intact(&path) {
-                return Err(io::Error::other(format!("{name} is corrupt")));
+            replica.read(name, &mut File::create(&path)?)?;
+            fetched.push(path);
+        }
+        // This is slow for large files, and the replica drops a copy that is idle.
+        for path in fetched {
+            File::open(&path)?.sync_all()?;
+            if !database::is_intact(&path).map_err(io::Error::other)? {
+                return Err(io::Error::other(format!("{} is corrupt", path.display())));
             }
         }
         incoming.sync()?;

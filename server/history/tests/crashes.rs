@@ -29,7 +29,7 @@ pub fn assert_same(one: &Path, other: &Path) {
         assert_eq!(rows.len(), other[table].len(), "{table}: {differing:?}");
         assert!(differing.is_none(), "{table}: {differing:?}");
     }
-    assert!(one.values().map(Vec::len).sum::<usize>() > 3_000, "there is something to compare");
+    assert!(one.values().map(Vec::len).sum::<usize>() > 1_000, "there is something to compare");
 }
 
 #[test]

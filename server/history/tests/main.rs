@@ -2,6 +2,7 @@
 
 mod audit;
 mod crowd;
+mod erasure;
 mod streams;
 
 mod crashes;

@@ -11,7 +11,7 @@ use crate::streams::{Folder, Log, history};
 
 type Hook = Arc<Mutex<dyn FnMut(&str) -> io::Result<()> + Send>>;
 
-/// Another history in this process. The hook runs before each file is read.
+/// Another history in this process. The hook runs before each file is read, and with "status".
 struct Peer(History, Hook, Mutex<Option<Export>>);
 
 impl std::fmt::Display for Peer {
@@ -21,8 +21,9 @@ impl std::fmt::Display for Peer {
 }
 
 impl Replica for Peer {
-    fn status(&self) -> Option<Status> {
-        self.0.export(1).unwrap().map(|export| export.status)
+    fn status(&self) -> io::Result<Option<Status>> {
+        self.1.lock().unwrap()("status")?;
+        Ok(self.0.export(1)?.map(|export| export.status))
     }
 
     fn open(&mut self) -> io::Result<Vec<HistoryFile>> {
@@ -71,9 +72,11 @@ fn a_copy_of_a_history_that_is_being_written_continues_from_its_own_place() {
     let mut writer = peer.open(1).unwrap();
     feed_up_to(&log, &mut writer, count / 2);
     let (shared, mut index) = (log.clone(), count / 2);
-    let writes = move |_: &str| {
-        index += count / 8;
-        feed_up_to(&shared, &mut writer, index);
+    let writes = move |name: &str| {
+        if name != "status" {
+            index += count / 8;
+            feed_up_to(&shared, &mut writer, index);
+        }
         Ok(())
     };
     let next = log.entries[count as usize / 3].1;
@@ -83,6 +86,9 @@ fn a_copy_of_a_history_that_is_being_written_continues_from_its_own_place() {
     drop(store);
     let mut store = copy.open(1).unwrap();
     assert_eq!((store.acknowledged().index, copy.completeness().since_ms), (count / 2, 0));
+    let at_start = Folder::new("copy-start");
+    feed_up_to(&log, &mut history(&at_start.0).open(1).unwrap(), count / 2);
+    assert_same(&target.0, &at_start.0);
     assert!(copy.copying().is_empty() && copy.incomplete().is_empty() && !store.needs_repair());
     log.feed(&mut store);
     log.feed(&mut peer.open(1).unwrap());
@@ -106,4 +112,52 @@ fn a_failed_or_useless_copy_changes_nothing() {
         assert_eq!(copy.open(1).unwrap().acknowledged(), next);
         assert!(copy.incomplete() == [1] && !target.0.join("1/incoming").exists());
     }
+}
+
+fn peer_of(history: &History, hook: impl FnMut(&str) -> io::Result<()> + Send + 'static) -> Peer {
+    Peer(history.clone(), Arc::new(Mutex::new(hook)), Mutex::default())
+}
+
+#[test]
+fn a_peer_that_does_not_respond_is_waited_for_unless_gaps_are_accepted() {
+    let (source, target, next) =
+        (Folder::new("silent-source"), Folder::new("silent-target"), log().entries[500].1);
+    let (copy, mut store) =
+        with_gap(&target, peer_of(&history(&source.0), |_| Err(io::Error::other("timeout"))), next);
+    assert!(!store.repair(next.index + 1) && store.is_recovering());
+    store.accept_gaps(true);
+    assert!(!store.is_recovering() && !store.needs_repair() && copy.copying().is_empty());
+}
+
+#[test]
+fn a_long_history_with_a_recent_gap_is_not_replaced_by_a_short_one() {
+    let (source, target, log) = (Folder::new("short-source"), Folder::new("long-target"), log());
+    let skip = |store: &mut Box<dyn Sink>, entry: usize| {
+        let (first_position, next) = (store.acknowledged().next_position, log.entries[entry].1);
+        store.skip(Gap { first_position, last_position: next.next_position - 1 }, next).unwrap();
+        log.feed(store);
+    };
+    let short = history(&source.0);
+    skip(&mut short.open(1).unwrap(), 1_500);
+    let mut store = history(&target.0).with_cluster(Arc::new(peer_of(&short, |_| Ok(())))).open(1).unwrap();
+    feed_up_to(&log, &mut store, 2_000);
+    skip(&mut store, 2_010);
+    assert!(store.needs_repair() && !store.repair(2_012) && !store.is_recovering());
+}
+
+#[test]
+fn a_corrupt_segment_that_the_log_cannot_restore_is_reported_and_then_copied() {
+    let (source, target, log) = (Folder::new("repair-source"), Folder::new("repair-target"), log());
+    let peer = history(&source.0);
+    log.feed(&mut peer.open(1).unwrap());
+    let damaged = history(&target.0).with_cluster(Arc::new(peer_of(&peer, |_| Ok(()))));
+    log.feed(&mut damaged.open(1).unwrap());
+    std::fs::write(target.0.join("1/ended/000000.db"), [0x5a; 8192]).unwrap();
+    let (mut store, end) = (damaged.open(1).unwrap(), log.entries.last().unwrap().1);
+    assert_eq!(store.acknowledged(), end, "running instances and counters stay");
+    assert!(damaged.completeness().since_ms > 0 && store.repair(end.index));
+    drop(store);
+    drop(damaged.open(1).unwrap());
+    assert_eq!(damaged.completeness().since_ms, 0);
+    assert_same(&target.0, &source.0);
 }

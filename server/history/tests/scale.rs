@@ -25,8 +25,8 @@ const STEPS_MAX: u64 = 200_000;
 const DAY_MS: i64 = 24 * 3600 * 1000;
 const MONTH_MS: i64 = 29 * DAY_MS;
 
-/// What the pages of the console ask for: a name, the path below /v2, and the body of the question.
-fn lists(history: &History) -> Vec<(&'static str, String, String)> {
+/// The console's requests: a name, the path below /v2, and the body. `bench/large_history.py` sends the same ones.
+fn lists(history: &History) -> Vec<(String, String, serde_json::Value)> {
     let one = |path: &str, body: serde_json::Value, field: &str| {
         let (_, answer) = ask(history, path, &body.to_string());
         let answer: serde_json::Value = serde_json::from_str(&answer).unwrap();
@@ -39,77 +39,19 @@ fn lists(history: &History) -> Vec<(&'static str, String, String)> {
     let newest = json!([{"field": "startDate", "order": "DESC"}]);
     let last = one("process-instances/search", json!({"sort": newest, "page": {"limit": 1}}), "startDate");
     let since = format!("{}T00:00:00Z", &last[..10]);
-    let instances = |name, filter: serde_json::Value| {
-        let body = json!({"filter": filter, "sort": newest, "page": {"limit": 50}});
-        (name, "process-instances/search".to_owned(), body.to_string())
-    };
-    let list = |name, what: &str, filter: serde_json::Value, field: &str, order: &str, limit: u32| {
-        let sort = if field.is_empty() { json!([]) } else { json!([{"field": field, "order": order}]) };
-        let body = json!({"filter": filter, "sort": sort, "page": {"limit": limit}});
-        (name, format!("{what}/search"), body.to_string())
-    };
-    let open_jobs = json!({"state": {"$in": ["CREATED", "FAILED", "TIMED_OUT", "RETRIES_UPDATED", "MIGRATED"]},
-                           "type": {"$neq": "io.camunda.zeebe:userTask"}});
-    let of_instance = json!({"processInstanceKey": instance});
-    let tasks = json!({"filter": {"state": "CREATED", "assignee": "person-7"}, "page": {"limit": 50},
-                       "sort": [{"field": "priority", "order": "DESC"}, {"field": "creationDate"}]});
-    let all_tasks = json!({"filter": {"state": "CREATED"}, "page": {"limit": 50},
-                           "sort": [{"field": "priority", "order": "DESC"}, {"field": "creationDate"}]});
-    let path = |name, path: String| (name, path, "{}".to_owned());
-    vec![
-        instances("instances", json!({})),
-        instances("instances that run", json!({"state": "ACTIVE"})),
-        instances("instances that ended", json!({"state": "COMPLETED"})),
-        instances("instances with an incident", json!({"state": "ACTIVE", "hasIncident": true})),
-        instances("instances of a process", json!({"processDefinitionId": "process_0"})),
-        instances("instances of a rare process", json!({"processDefinitionId": "process_33"})),
-        instances("instances of a version", json!({"processDefinitionKey": rare})),
-        instances(
-            "running instances of a process",
-            json!({"state": "ACTIVE", "processDefinitionId": "process_33"}),
-        ),
-        instances("instances at an element", json!({"elementId": "check", "elementInstanceState": "ACTIVE"})),
-        instances("instances by error", json!({"errorMessage": {"$like": "*order*timed out*"}})),
-        instances(
-            "instances by variable",
-            json!({"variables": [{"name": "orderId", "value": "\"A-4711\""}]}),
-        ),
-        instances(
-            "instances by a frequent value",
-            json!({"variables": [{"name": "customer", "value": "\"C-7\""}]}),
-        ),
-        instances("instances since today", json!({"startDate": {"$gte": since}})),
-        list("incidents", "incidents", json!({"state": "ACTIVE"}), "creationTime", "DESC", 1_000),
-        list("open jobs", "jobs", open_jobs, "creationTime", "ASC", 1_000),
-        list("failing jobs", "jobs", json!({"hasFailedWithRetriesLeft": true}), "", "", 1),
-        ("tasks of a person", "user-tasks/search".into(), tasks.to_string()),
-        ("tasks of all", "user-tasks/search".into(), all_tasks.to_string()),
-        list(
-            "messages",
-            "message-subscriptions",
-            json!({"messageSubscriptionState": "CREATED"}),
-            "lastUpdatedDate",
-            "DESC",
-            50,
-        ),
-        list("evaluations", "decision-instances", json!({}), "evaluationDate", "DESC", 50),
-        list("values", "variables", json!({"value": {"$in": ["A-4711", "\"A-4711\""]}}), "", "", 8),
-        list("steps of an instance", "element-instances", of_instance.clone(), "startDate", "ASC", 1_000),
-        list("variables of an instance", "variables", of_instance.clone(), "name", "ASC", 100),
-        list("jobs of an instance", "jobs", of_instance, "creationTime", "DESC", 100),
-        list(
-            "called instances",
-            "process-instances",
-            json!({"parentProcessInstanceKey": instance}),
-            "",
-            "",
-            100,
-        ),
-        path("incidents of an instance", format!("process-instances/{instance}/incidents/search")),
-        path("numbers of a process", format!("process-definitions/{rare}/statistics/element-instances")),
-        path("processes", "process-definitions/statistics/process-instances".into()),
-        path("causes", "incidents/statistics/process-instances-by-error".into()),
-    ]
+    let values = [
+        ("@instance", instance.as_str()),
+        ("@definition", &rare),
+        ("@today", &since),
+        ("@process", "process_0"),
+        ("@rare_process", "process_33"),
+        ("@element", "check"),
+        ("@error", "*order*timed out*"),
+        ("@variable", "orderId"),
+        ("@value", "A-4711"),
+    ];
+    let text = include_str!("console_lists.json").to_owned();
+    serde_json::from_str(&values.iter().fold(text, |text, (name, value)| text.replace(name, value))).unwrap()
 }
 
 fn ask(history: &History, path: &str, body: &str) -> (u64, String) {
@@ -143,10 +85,14 @@ fn lists_cost_no_more_where_there_is_more() {
     let history = filled(&folder, size, START_MS, clock);
     let mut slow = Vec::new();
     for (name, path, body) in lists(&history) {
-        let (steps, answer) = ask(&history, &path, &body);
+        let (steps, answer) = ask(&history, &path, &body.to_string());
         println!("{steps:>9} {name}");
         let is_none = answer.contains("\"items\":[]");
-        assert_eq!(is_none, ["called instances", "failing jobs"].contains(&name), "{name}: {answer}");
+        assert_eq!(
+            is_none,
+            ["called instances", "failing jobs"].contains(&name.as_str()),
+            "{name}: {answer}"
+        );
         if steps > STEPS_MAX {
             slow.push((name, steps));
         }
@@ -171,7 +117,7 @@ fn lists_of_millions() {
         let mut steps = 0;
         for time in &mut times {
             let start = Instant::now();
-            steps = ask(&history, &path, &body).0;
+            steps = ask(&history, &path, &body.to_string()).0;
             *time = start.elapsed().as_secs_f64() * 1e3;
         }
         let best = times.iter().copied().fold(f64::MAX, f64::min);

@@ -62,6 +62,23 @@ impl Log {
         self.time_ms += 60_000;
     }
 
+    /// Appends the event of a deletion from the history.
+    pub fn append_deletion(&mut self, kind: &str, key: i64) {
+        self.put(&serde_json::json!({
+            "valueType": "HISTORY_DELETION", "intent": "DELETED", "recordType": "EVENT", "rejectionType": "NULL_VAL",
+            "value": {"resourceKey": key, "resourceType": kind},
+        }));
+    }
+
+    /// Appends entries that were split off.
+    pub fn append_entries(&mut self, entries: Vec<(Vec<u8>, Place)>) {
+        for (bytes, _) in entries {
+            let index = self.entries.len() as u64 + 1;
+            self.entries
+                .push((bytes, Place { index, next_position: self.next_position, chain: Some(index) }));
+        }
+    }
+
     /// Turns `K7` into a key and `T+5` into a time.
     fn resolve(&self, json: &mut Json, highest: &mut u64) {
         match json {

@@ -59,6 +59,12 @@ pub struct Coverage {
 }
 
 impl Coverage {
+    /// Whether nothing from this time on can be missing.
+    pub(crate) fn is_complete_since(&self, time_ms: i64) -> bool {
+        let is_stored = self.history.is_none_or(|history| !history.is_sampled && history.since_ms <= time_ms);
+        is_stored && self.missing_partitions.is_empty() && self.incomplete_partitions.is_empty()
+    }
+
     /// Adds what a later request for the same page has lacked.
     pub(crate) fn include(&mut self, other: Self) {
         for (own, other) in [

@@ -12,6 +12,16 @@ use crate::{
 
 type Parsed<T> = Result<T, SearchError>;
 
+/// Values of Camunda's enumerations that no item has here, by field. Filters may name them.
+const UNUSED_CHOICES: [(&str, &str); 6] = [
+    ("errorType", "SECRET_RESOLUTION_ERROR"),
+    ("listenerEventType", "BEFORE_ALL"),
+    ("listenerEventType", "CANCEL"),
+    ("state", "PRIORITY_UPDATED"),
+    ("state", "SUSPENDED"),
+    ("state", "TIMEOUT_UPDATED"),
+];
+
 impl Query {
     /// Parses the body of a request. An empty body matches everything.
     ///
@@ -300,7 +310,10 @@ fn value(field: &Field, json: &Json, path: &str) -> Parsed<Value> {
         Kind::Choice(names) => {
             let text = text("it has to be text")?;
             let known = names.iter().find(|(_, name)| name.eq_ignore_ascii_case(text));
-            known.ok_or_else(|| unexpected(text, field.name, names.iter().map(|(_, name)| *name)))?.0
+            let number = known
+                .map(|(number, _)| *number)
+                .or(UNUSED_CHOICES.contains(&(field.name, text)).then_some(-1));
+            number.ok_or_else(|| unexpected(text, field.name, names.iter().map(|(_, name)| *name)))?
         }
         Kind::Json(_) | Kind::Variables(_) | Kind::Constant(_) => return Err(unknown(path)),
     }))

@@ -215,7 +215,7 @@ impl Response {
                 }
             }
         }
-        let mut page = match statistic.map(|statistic| statistic.render(aggregates)) {
+        let mut page = match statistic.map(|statistic| statistic.render(aggregates, &coverage)) {
             None => Page::merge(query, found)?,
             Some(serde_json::Value::Array(items)) => crate::memory::page(query, (0..).zip(items)),
             Some(mut object) => {

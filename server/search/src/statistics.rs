@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jiff::SignedDuration;
+use jiff::{Span, SpanRelativeTo};
 use serde_json::{Value as Json, json};
 
 use crate::limits::SEARCH_PAGE_MAX;
-use crate::{Aggregates, Query, SearchError, Value, rfc3339, rows_of};
+use crate::{Aggregates, Coverage, Query, SearchError, Value, rfc3339, rows_of};
 
 /// Element counts are stored per hour.
 pub const HOUR_MS: i64 = 3_600_000;
@@ -85,7 +85,8 @@ impl TimeSpan {
         let mut step_ms = STEP_MS_DEFAULT;
         if let Some(Value::Text(text)) = query.parameter("resolution") {
             let step =
-                text.parse::<SignedDuration>().ok().and_then(|step| i64::try_from(step.as_millis()).ok());
+                text.parse::<Span>().and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()));
+            let step = step.ok().and_then(|step| i64::try_from(step.as_millis()).ok());
             let detail = format!(
                 "The value for resolution is '{text:.100}' but must be a duration of 1 s or more (ISO 8601)"
             );
@@ -103,7 +104,7 @@ impl TimeSpan {
 
 impl Statistic {
     /// Returns an array of items that are still to be paged, or an object that is the complete response.
-    pub fn render(&self, aggregates: Aggregates) -> Json {
+    pub fn render(&self, aggregates: Aggregates, coverage: &Coverage) -> Json {
         match self {
             Self::ByProcess => by_process(aggregates),
             Self::ByVersion(process) => {
@@ -135,7 +136,7 @@ impl Statistic {
                 json!({"processDefinitionId": process, "tenantId": tenant, "processDefinitionKey": key,
                        "processInstancesWithActiveSubscriptions": instances, "activeSubscriptions": count})
             })),
-            Self::Jobs(statistic, span) => jobs(*statistic, *span, aggregates),
+            Self::Jobs(statistic, span) => jobs(*statistic, *span, aggregates, coverage),
         }
     }
 }
@@ -181,7 +182,7 @@ fn durations(aggregates: Aggregates) -> Json {
     json!({"items": items, "hours": hours})
 }
 
-fn jobs(statistic: JobStatistic, span: TimeSpan, aggregates: Aggregates) -> Json {
+fn jobs(statistic: JobStatistic, span: TimeSpan, aggregates: Aggregates, coverage: &Coverage) -> Json {
     let item = |name: &str, value: Json, counts: [i64; 3]| {
         let [created, completed, failed] = counts.map(|count| json!({"count": count, "lastUpdatedAt": null}));
         json!({name: value, "created": created, "completed": completed, "failed": failed})
@@ -189,7 +190,7 @@ fn jobs(statistic: JobStatistic, span: TimeSpan, aggregates: Aggregates) -> Json
     match statistic {
         JobStatistic::Global => item(
             "isIncomplete",
-            true.into(),
+            (!coverage.is_complete_since(span.from)).into(),
             rows_of(aggregates).next().map_or([0; 3], |([_], counts)| counts),
         ),
         JobStatistic::Types => {

@@ -139,19 +139,20 @@ impl Follower {
     /// Opens the sink where that has not happened, and takes the next step with it.
     fn feed(&self, feeding: Option<Feeding>) -> Result<Option<(Feeding, Rest)>, Failure> {
         let (now_ns, readable_index) = (self.clock.monotonic_ns(), self.journal.readable_index());
-        let (is_stopped, is_paused) = {
+        let (is_stopped, is_paused, skips) = {
             let mut state = self.control.lock();
             // One that is paused or fails is not late until there is something for it.
             if state.acknowledged.index >= readable_index {
                 state.at_end_ns = now_ns;
             }
-            (state.is_stopped, state.is_paused(now_ns))
+            (state.is_stopped, state.is_paused(now_ns), state.skips)
         };
         let mut feeding = match feeding {
             None if is_stopped => return Ok(None),
             None => self.open()?,
             Some(feeding) => feeding,
         };
+        feeding.sink.accept_gaps(skips);
         if is_stopped || is_paused {
             self.flush(&mut feeding)?;
         }

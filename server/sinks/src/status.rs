@@ -43,15 +43,16 @@ pub struct SinkStatus {
 
 /// The same for Prometheus.
 pub struct SinkMetrics {
-    gauges: [Gauge; 4],
+    gauges: [Gauge; 5],
     skipped: Counter,
 }
 
-const GAUGES: [(&str, &str); 4] = [
+const GAUGES: [(&str, &str); 5] = [
     ("tidemill_sink_lag_records", "Records that a sink has not acknowledged."),
     ("tidemill_sink_lag_seconds", "Age of the oldest record that a sink has not taken yet."),
     ("tidemill_sink_held_log_bytes", "Log that waits for a sink."),
     ("tidemill_sink_backpressure", "1 while the partition refuses new instances because a sink lags."),
+    ("tidemill_sink_stopped", "1 while a sink is paused or failing."),
 ];
 const SKIPPED: &str = "tidemill_sink_skipped_records_total";
 
@@ -78,6 +79,7 @@ impl SinkMetrics {
             status.lag_seconds as i64,
             whole(status.held_log_bytes),
             status.applies_backpressure.into(),
+            (status.state != SinkState::Running).into(),
         ];
         self.gauges.iter().zip(values).for_each(|(gauge, value)| gauge.set(value));
         self.skipped.add(status.skipped_records.saturating_sub(self.skipped.get()));

@@ -35,9 +35,8 @@ pub(crate) struct HistoryBackup {
 /// The copy of one partition's history.
 pub(super) struct HistoryCopy {
     export: Export,
-    files: Vec<HistoryFile>,
-    /// The first file, which is read at once.
-    first: Option<File>,
+    /// The files that have no fingerprint are read at once, to end their transactions.
+    files: Vec<(HistoryFile, Option<File>)>,
 }
 
 fn lock(prepared: &Mutex<Prepared>) -> MutexGuard<'_, Prepared> {
@@ -92,9 +91,13 @@ impl HistoryBackup {
         let Some(export) = lock(&self.prepared).1.remove(&source.partition()) else { return Ok(None) };
         let mut export = export.map_err(failed)?;
         source.include_log_after(export.status.place.index);
-        let files = export.files().map_err(failed)?;
-        let first = Some(export.read(&files[0].name).map_err(failed)?);
-        Ok(Some(HistoryCopy { export, files, first }))
+        let mut files = Vec::new();
+        for file in export.files().map_err(failed)? {
+            let content =
+                file.fingerprint.is_none().then(|| export.read(&file.name)).transpose().map_err(failed)?;
+            files.push((file, content));
+        }
+        Ok(Some(HistoryCopy { export, files }))
     }
 
     /// Uploads the files that belong to a partition.
@@ -105,10 +108,15 @@ impl HistoryBackup {
         store: (&Store, Option<&PartitionManifest>),
         progress: &Progress,
     ) -> Result<(), BackupError> {
-        if let Some(HistoryCopy { mut export, files, mut first }) = copy {
-            for HistoryFile { name, fingerprint } in files {
-                let open = || first.take().map_or_else(|| export.read(&name), Ok);
-                manifest.add_file(store, (format!("{HISTORY}/{name}"), fingerprint), open, progress)?;
+        if let Some(HistoryCopy { mut export, files }) = copy {
+            for (HistoryFile { name, fingerprint }, content) in files {
+                let open = || content.map_or_else(|| export.read(&name), Ok);
+                let added =
+                    manifest.add_file(store, (format!("{HISTORY}/{name}"), fingerprint), open, progress);
+                // A restored history reports a segment that has expired meanwhile as missing.
+                if export.has(&name) || fingerprint.is_none() {
+                    added?;
+                }
             }
         }
         let has_audit = manifest.cut.partition == AUDIT_PARTITION && self.is_enabled();

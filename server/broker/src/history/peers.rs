@@ -9,7 +9,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
-use tidemill_cluster::peer_rpc::{PeerRequest, PeerRpc, ServiceId};
+use tidemill_cluster::peer_rpc::{CallError, PeerRequest, PeerRpc, ServiceId};
 use tidemill_cluster::{BrokerId, ClusterView};
 use tidemill_core::level::Level;
 use tidemill_core::time::Clock;
@@ -27,7 +27,8 @@ const READ_TIMEOUT: Duration = Duration::from_secs(120);
 /// Copies that a broker serves at a time, and the time after which it drops an abandoned one.
 const SESSIONS_MAX: usize = 4;
 const SESSION_IDLE_NS: u64 = 30_000_000_000;
-const THREAD_COUNT: usize = 2;
+/// A copy blocks a thread while a file is prepared, and status requests must not wait for that.
+const THREAD_COUNT: usize = SESSIONS_MAX + 1;
 const CLEANUP_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Serialize, Deserialize)]
@@ -126,9 +127,16 @@ impl std::fmt::Display for PeerReplica {
 }
 
 impl Replica for PeerReplica {
-    fn status(&self) -> Option<Status> {
-        let response = self.call(&Request::Status { partition: self.partition }, STATUS_TIMEOUT);
-        if let Ok(Response::Status(status)) = response { status } else { None }
+    fn status(&self) -> io::Result<Option<Status>> {
+        let request = Request::Status { partition: self.partition };
+        match self.rpc.call(self.broker, &request).wait(STATUS_TIMEOUT) {
+            Ok(Response::Status(status)) => Ok(status),
+            Ok(Response::Failed(reason)) => Err(io::Error::other(reason)),
+            Ok(_) => Err(unexpected()),
+            // It runs without a history.
+            Err(CallError::Refused) => Ok(None),
+            Err(error) => Err(io::Error::other(error)),
+        }
     }
 
     fn open(&mut self) -> io::Result<Vec<HistoryFile>> {
@@ -261,8 +269,10 @@ impl Server {
         for partition in self.history.stored_partitions().into_iter().filter(has_moved) {
             let Ok(Some(own)) = self.status(partition) else { continue };
             let has_all = |broker: &u32| {
-                let other =
-                    self.peers.replica(BrokerId(*broker), partition).and_then(|replica| replica.status());
+                let other = self
+                    .peers
+                    .replica(BrokerId(*broker), partition)
+                    .and_then(|replica| replica.status().ok()?);
                 other
                     .is_some_and(|other| other.place.index >= own.place.index && other.gap_end <= own.gap_end)
             };

@@ -112,6 +112,8 @@ fn start_and_wait(config: &Config) -> Result<(), Fatal> {
     let fallback = core_count().min(tidemill_core::limits::PARTITION_COUNT_MAX) as u32;
     let directory = DataDirectory::open(&config.data_dir, &wanted(config), fallback, new_cluster_id())
         .map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
+    // Before anything else can fail: the next start would not know that the directory is new.
+    sinks::history_mode(config, &directory)?;
     // Also where the figures come from the directory alone.
     let is_one_of_several = directory.identity().cluster_size > 1;
     let checked = config.may_lose.check(is_one_of_several);

@@ -42,6 +42,13 @@ pub(super) fn log_share(config: &Config, held_count: usize) -> u64 {
     disk_bytes(&config.data_dir) / LOG_SHARE / held_count.max(1) as u64
 }
 
+/// Determines and stores the mode of the history.
+pub(super) fn history_mode(config: &Config, directory: &DataDirectory) -> Result<HistoryChoice, Fatal> {
+    choose_mode(&config.data_dir, directory.is_new(), config.history.choice).map_err(|error| {
+        Fatal::new(ExitCode::DataDirectory, format!("cannot determine the mode of the history: {error}"))
+    })
+}
+
 impl Following {
     /// Starts sinks for partitions that are added later.
     ///
@@ -54,9 +61,7 @@ impl Following {
         (clock, registry): (&Clock, &Registry),
     ) -> Result<Self, Fatal> {
         let (wanted, held_count) = (&config.history, peers.view.map().held_count());
-        let choice = choose_mode(&config.data_dir, directory.is_new(), wanted.choice).map_err(|error| {
-            Fatal::new(ExitCode::DataDirectory, format!("cannot determine the mode of the history: {error}"))
-        })?;
+        let choice = history_mode(config, directory)?;
         let history = choice.mode().map(|mode| {
             let default_bytes = (disk_bytes(&config.data_dir) / HISTORY_DISK_DIVISOR).max(HISTORY_BYTES_MIN);
             let (folder, bytes) = (config.data_dir.join(HISTORY), wanted.bytes.unwrap_or(default_bytes));

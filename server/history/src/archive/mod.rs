@@ -293,7 +293,6 @@ fn commit(connection: &Connection) -> rusqlite::Result<()> {
 /// Commits the last changes of a segment. Searches may keep it open, and with it the write-ahead log.
 fn close(connection: Connection) -> rusqlite::Result<()> {
     commit(&connection)?;
-    connection.busy_timeout(std::time::Duration::ZERO)?;
     database::empty_log(&connection).map(drop)
 }
 

@@ -56,6 +56,11 @@ impl Summary {
         Ok(Self { number, bounds })
     }
 
+    /// The lowest position in the log of any row.
+    pub fn first_position(&self) -> Option<i64> {
+        self.bounds.iter().filter_map(|bounds| bounds.range(POSITION)).map(|(first, _)| first).min()
+    }
+
     /// The highest position in the log of any row.
     pub fn last_position(&self) -> Option<i64> {
         self.bounds.iter().filter_map(|bounds| bounds.range(POSITION)).map(|(_, last)| last).max()

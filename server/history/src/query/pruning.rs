@@ -59,6 +59,7 @@ fn of_condition(
     let (field, test) = match condition {
         Condition::All(all) => return each(all).map(Selection::All),
         Condition::Any(any) => return each(any).map(Selection::Any),
+        Condition::Variable(..) if sql::is_absence(condition) => return Ok(Selection::EVERYTHING),
         Condition::Variable(_, name, tests) => {
             let table = table_number(Variable::TABLE).expect("a table of instances");
             let column = |name| column_number(table, name).expect("a column of variables");

@@ -211,9 +211,14 @@ fn template(condition: &Condition) -> Option<&'static str> {
 }
 
 /// Whether a condition requires that there is no related row or list entry with a value.
-fn is_absence(condition: &Condition) -> bool {
-    matches!(condition, Condition::Is(field, Test::Exists(false)) if !field.within.is_empty())
-        && Link::of(condition).is_none_or(|link| link.table().is_some())
+pub fn is_absence(condition: &Condition) -> bool {
+    match condition {
+        Condition::Is(field, Test::Exists(false)) => {
+            !field.within.is_empty() && Link::of(condition).is_none_or(|link| link.table().is_some())
+        }
+        Condition::Variable(_, _, tests) => *tests == [Test::Exists(false)],
+        _ => false,
+    }
 }
 
 /// Conditions that have to hold together; those about the same other row are in one group. Entries of a list are looked
@@ -280,11 +285,14 @@ fn put_condition(condition: &Condition, are_many: &mut AreMany<'_>, sql: &mut Sq
 }
 
 fn put_group(group: &[&Condition], are_many: &mut AreMany<'_>, sql: &mut Sql) {
-    if let Condition::Is(field, _) = group[0]
-        && is_absence(group[0])
-    {
+    if is_absence(group[0]) {
+        let presence = match group[0] {
+            Condition::Is(field, _) => Condition::Is(field, Test::Exists(true)),
+            Condition::Variable(owner, name, _) => Condition::Variable(owner, name.clone(), Vec::new()),
+            _ => unreachable!("only fields and variables can be absent"),
+        };
         sql.push("NOT (");
-        put_group(&[&Condition::Is(field, Test::Exists(true))], &mut [].iter(), sql);
+        put_group(&[&presence], &mut [].iter(), sql);
         return sql.push(")");
     }
     match (Link::of(group[0]), template(group[0])) {

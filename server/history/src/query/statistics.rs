@@ -4,7 +4,8 @@ use rusqlite::types::Value;
 use serde_json::json;
 use tidemill_search::entity::{JOBS, MESSAGE_SUBSCRIPTIONS, PROCESS_INSTANCES, VARIABLES};
 use tidemill_search::{
-    Aggregates, Condition, HOUR_MS, JobStatistic, Query, Response, SearchError, Statistic, TimeSpan, rows_of,
+    Aggregates, Condition, Coverage, HOUR_MS, JobStatistic, Query, Response, SearchError, Statistic,
+    TimeSpan, rows_of,
 };
 
 use super::pruning::{of_filter, of_query};
@@ -162,7 +163,9 @@ impl Sources {
     pub(super) fn element_counts(&self, instance: i64) -> Result<Response, SearchError> {
         let sql = Sql::new(elements("t.instance = ? GROUP BY t.element_id"), [instance.into()]);
         let own = |_: &View| Ok(Selection::column("element", "instance", Values::of([instance])));
-        Ok(Response::json(&Statistic::Elements(instance).render(self.sum(own, 1, &[sql])?)))
+        Ok(Response::json(
+            &Statistic::Elements(instance).render(self.sum(own, 1, &[sql])?, &Coverage::default()),
+        ))
     }
 
     pub(super) fn sequence_flows(&self, key: i64) -> Result<Response, SearchError> {

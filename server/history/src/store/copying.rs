@@ -20,23 +20,32 @@ impl Store {
     /// Schedules an attempt, if there is a gap.
     pub(super) fn expect_copy(&mut self) {
         self.copy_backoff = Backoff::default();
-        self.gate
-            .is_copying
-            .store(self.marks.gap_end > 0 && self.history.cluster().is_some(), Ordering::Release);
+        self.gate.is_copying.store(self.wants_copy(), Ordering::Release);
+    }
+
+    fn wants_copy(&self) -> bool {
+        self.marks.gap_end > 0 && !self.accepts_gaps && self.history.cluster().is_some()
     }
 
     pub(super) fn is_copy_due(&self) -> bool {
-        self.marks.gap_end > 0 && self.history.clock.monotonic_ns() >= self.copy_backoff.next_ns
+        self.wants_copy() && self.history.clock.monotonic_ns() >= self.copy_backoff.next_ns
     }
 
     /// Returns whether a copy has arrived. Then the store must be opened again. The local log starts at `first_index`.
     pub(super) fn copy(&mut self, first_index: u64) -> bool {
-        let own = Status::of(&self.marks);
+        let own = Status::of(&self.marks, self.archive.segments().first().map(AsRef::as_ref));
         let is_full = self.history.settings.mode == Mode::Full;
         let replicas =
             self.history.cluster().map(|cluster| cluster.replicas(self.partition)).unwrap_or_default();
-        let mut better: Vec<_> =
-            replicas.into_iter().filter_map(|replica| Some((replica.status()?, replica))).collect();
+        let (mut better, mut is_unknown) = (Vec::new(), false);
+        for replica in replicas {
+            match replica.status() {
+                Ok(status) => better.extend(status.map(|status| (status, replica))),
+                Err(_) => is_unknown = true,
+            }
+        }
+        // The copy replaces all segments, so it must reach back as far.
+        better.retain(|(other, _)| other.starts_ms <= own.starts_ms);
         better.retain(|(other, _)| {
             other.gap_end < own.gap_end && (!is_full || other.complete_since_ms <= own.complete_since_ms)
         });
@@ -45,7 +54,8 @@ impl Store {
         better.retain(|(other, _)| {
             other.place.index + 1 >= first_index && other.place.next_position > own.gap_end
         });
-        let is_expected = !better.is_empty();
+        // A broker that has not responded may have the only copy.
+        let is_expected = !better.is_empty() || (is_unknown && self.gate.is_copying.load(Ordering::Acquire));
         for (_, mut replica) in better {
             self.gate.is_copying.store(true, Ordering::Release);
             tracing::info!(partition = self.partition, "copying the history from {replica}");

@@ -1,25 +1,41 @@
 //! Sets corrupt files aside, so that their content is read from the log again or copied from another replica.
 
-use rusqlite::Connection;
+use std::path::Path;
+use std::sync::atomic::Ordering;
+
 use tidemill_sinks::Failure;
 
 use super::Store;
 use super::marks::{Marks, UNKNOWN, VERSION};
-use crate::archive::Segment;
-use crate::database::{self, io_error, is_corruption, is_intact};
+use crate::archive::{Segment, Summary};
+use crate::database::{self, io_error, is_corruption, is_intact, unless_corrupt};
 use crate::files::Files;
 use crate::gate::Gate;
 
-/// Checks all files, and starts the history from the beginning of the log if one is corrupt or `is_certain`.
+/// Checks all files. If one is corrupt or `is_certain`, the history starts again from the beginning of the log, except that
+/// intact running instances are never given up for segments that the log cannot restore.
 pub(super) fn quarantine(files: &Files, gate: &Gate, is_certain: bool) -> rusqlite::Result<()> {
-    let is_readable = |connection: Connection| Segment(&connection).verify();
-    let mut corrupt: Vec<_> =
-        files.segments().map_err(io_error)?.into_iter().map(|number| files.segment(number)).collect();
-    corrupt.retain(|path| !is_intact(path) || database::open_existing(path).and_then(is_readable).is_err());
+    let is_readable =
+        |path: &Path| unless_corrupt(Segment(&database::open_existing(path)?).verify().map(|()| true));
+    let (mut corrupt, mut numbers) = (Vec::new(), Vec::new());
+    for number in files.segments().map_err(io_error)? {
+        let path = files.segment(number);
+        if !is_intact(&path)? || !is_readable(&path)? {
+            corrupt.push(path);
+            numbers.push(number);
+        }
+    }
     let has_lost_segments = !corrupt.is_empty();
-    corrupt.extend([files.definitions(), files.running()].into_iter().filter(|path| !is_intact(path)));
+    for path in [files.definitions(), files.running()] {
+        if !is_intact(&path)? {
+            corrupt.push(path);
+        }
+    }
     if corrupt.is_empty() && !is_certain {
         return Ok(());
+    }
+    if has_lost_segments && corrupt.len() == numbers.len() && !gate.has_whole_log.load(Ordering::Acquire) {
+        return drop_segments(files, gate, &numbers);
     }
     tracing::error!(files = ?corrupt, "the history is rebuilt from the log because files are corrupt");
     let before = database::open_existing(&files.running())
@@ -49,6 +65,25 @@ pub(super) fn quarantine(files: &Files, gate: &Gate, is_certain: bool) -> rusqli
         database::quarantine(path).map_err(io_error)?;
     }
     Ok(())
+}
+
+/// Sets segments aside. The loss counts as a gap, so that searches report it and another replica can repair it.
+fn drop_segments(files: &Files, gate: &Gate, numbers: &[i64]) -> rusqlite::Result<()> {
+    tracing::error!(directory = %files.ended().display(), ?numbers, "segments of the history are corrupt and are set aside");
+    let next = files.segments().map_err(io_error)?.into_iter().find(|number| Some(number) > numbers.last());
+    let next = next.map(|number| Summary::read(number, &files.segment(number))).transpose()?;
+    let mut running = database::open(&files.running())?;
+    let transaction = running.transaction()?;
+    let mut marks = Marks::read(&transaction)?;
+    let lost_until_ms = next.and_then(|next| next.times()).map_or(marks.last_ms, |(first_ms, _)| first_ms);
+    (marks.sampled_until, marks.gap_end) =
+        (marks.sampled_until.max(lost_until_ms + 1), marks.place().next_position - 1);
+    marks.write(&transaction)?;
+    transaction.commit()?;
+    let mut catalog = gate.write();
+    gate.connections.close();
+    catalog.is_open = false;
+    numbers.iter().try_for_each(|number| database::quarantine(&files.segment(*number))).map_err(io_error)
 }
 
 impl Store {

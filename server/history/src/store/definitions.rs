@@ -52,7 +52,7 @@ fn put_all<T: Row>(connection: &Connection, rows: &[T]) -> rusqlite::Result<()> 
 /// Deletes resources, with their elements and decisions.
 pub fn erase(connection: &mut Connection, keys: &[i64]) -> rusqlite::Result<()> {
     let transaction = connection.transaction()?;
-    for (table, column) in TABLES
+    for (table, column) in [Process::TABLE, Requirements::TABLE, Form::TABLE]
         .map(|table| (table, "key"))
         .into_iter()
         .chain([("decision", "requirements"), ("element_name", "definition")])

@@ -1,7 +1,10 @@
 //! Deletes instances, evaluations and resources on request, and overwrites them on disk.
 //!
 //! A deletion is noted in the table `deletion`, in the transaction that acknowledges its record. It is executed directly
-//! afterwards, and again after a crash.
+//! afterwards, and again after a crash. The table `erased_resource` remembers deleted definitions, because an instance
+//! that started during the deletion ends later.
+
+use std::collections::BTreeSet;
 
 use rusqlite::{Connection, params};
 use tidemill_record::HistoryDeletionType;
@@ -9,23 +12,38 @@ use tidemill_record::HistoryDeletionType;
 use super::{Store, definitions};
 use crate::archive::{Erasure, Selection, Values};
 use crate::database::{self, io_error};
+use crate::draft::Draft;
+use crate::tables::state;
+
+/// The delay before an erasure is repeated, if a reader has kept old pages.
+const REPEAT_NS: u64 = 250_000_000;
 
 /// Creates the table, unless it exists.
 pub(super) fn create(connection: &Connection) -> rusqlite::Result<()> {
     connection.execute_batch(
         "CREATE TABLE IF NOT EXISTS main.deletion (kind INTEGER NOT NULL, key INTEGER NOT NULL,
-           is_repeated INTEGER NOT NULL DEFAULT 0, PRIMARY KEY (kind, key)) STRICT, WITHOUT ROWID",
+           is_repeated INTEGER NOT NULL DEFAULT 0, PRIMARY KEY (kind, key)) STRICT, WITHOUT ROWID;
+         CREATE TABLE IF NOT EXISTS main.erased_resource (key INTEGER PRIMARY KEY) STRICT",
     )
 }
 
-/// Notes deletions. It must be called in a transaction.
-pub(super) fn note(
-    connection: &Connection,
-    deletions: &[(HistoryDeletionType, i64)],
-) -> rusqlite::Result<()> {
-    let mut statement =
-        connection.prepare_cached("INSERT OR IGNORE INTO main.deletion (kind, key) VALUES (?, ?)")?;
-    deletions.iter().try_for_each(|(kind, key)| statement.execute(params![*kind as i64, key]).map(drop))
+/// Notes the deletions that a draft causes. It must be called in a transaction.
+pub(super) fn note(connection: &Connection, draft: &Draft) -> rusqlite::Result<()> {
+    let resource = HistoryDeletionType::Resource;
+    for (kind, key) in &draft.deletions {
+        let sql = "INSERT OR IGNORE INTO main.deletion (kind, key) VALUES (?, ?)";
+        connection.prepare_cached(sql)?.execute(params![*kind as i64, key])?;
+        if *kind == resource {
+            connection.execute("INSERT OR IGNORE INTO main.erased_resource VALUES (?)", [key])?;
+        }
+    }
+    let ended = draft.instances.0.values().filter(|instance| instance.state != state::ACTIVE);
+    let sql = "INSERT OR IGNORE INTO main.deletion (kind, key) SELECT ?, key FROM main.erased_resource WHERE key = ?";
+    let mut definitions = BTreeSet::new();
+    for instance in ended.filter(|instance| definitions.insert(instance.definition)) {
+        connection.prepare_cached(sql)?.execute(params![resource as i64, instance.definition])?;
+    }
+    Ok(())
 }
 
 fn keys(connection: &Connection, sql: &str, parameter: i64) -> rusqlite::Result<Vec<i64>> {
@@ -33,13 +51,17 @@ fn keys(connection: &Connection, sql: &str, parameter: i64) -> rusqlite::Result<
 }
 
 impl Store {
+    pub(super) fn is_erasure_due(&self) -> bool {
+        self.erasure_due_ns.is_some_and(|due_ns| self.history.clock.monotonic_ns() >= due_ns)
+    }
+
     /// Executes the noted deletions. Nothing may wait to be written.
     pub(super) fn erase(&mut self) -> rusqlite::Result<()> {
         let sql = "SELECT max(is_repeated) FROM main.deletion";
         let Some(is_repeated) = self.running.prepare_cached(sql)?.query_row([], |row| row.get(0))? else {
             return Ok(());
         };
-        self.remove_day_files(i64::MIN).map_err(io_error)?;
+        self.remove_day_files(i64::MIN).and_then(|()| self.files.remove_damaged()).map_err(io_error)?;
         let noted = |kind| keys(&self.running, "SELECT key FROM main.deletion WHERE kind = ?", kind as i64);
         let mut instances = noted(HistoryDeletionType::ProcessInstance)?;
         let (evaluations, resources) =
@@ -93,7 +115,7 @@ impl Store {
             definitions::erase(&mut self.definitions, &resources)?;
             is_complete &= database::empty_log(&self.definitions)?;
         }
-        // Otherwise a search has kept old pages, and the next write tries again.
+        self.erasure_due_ns = (!is_complete).then(|| self.history.clock.monotonic_ns() + REPEAT_NS);
         if is_complete { self.running.execute_batch("DELETE FROM main.deletion") } else { Ok(()) }
     }
 }

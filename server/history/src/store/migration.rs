@@ -7,16 +7,17 @@
 use std::collections::HashSet;
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 
 use rusqlite::Connection;
 use rusqlite::functions::FunctionFlags;
 use tidemill_record::KEY_PARTITION_SHIFT;
 
 use super::Store;
-use crate::archive::{DAY_MS, Values};
+use crate::archive::{DAY_MS, Summary, Values};
 use crate::counts::Counts;
 use crate::database::{self, io_error};
-use crate::draft::Document;
+use crate::draft::{Document, Ended};
 use crate::row::Row;
 use crate::tables::*;
 use crate::values;
@@ -54,7 +55,7 @@ impl Store {
         let is_repeated = !self.archive.segments().is_empty();
         for path in self.files.day_files().map_err(io_error)? {
             tracing::info!(partition = self.partition, file = %path.display(), "migrating the history of release 0.2");
-            if database::is_intact(&path) {
+            if database::is_intact(&path)? {
                 self.migrate_day(&path, is_repeated)?;
             } else {
                 tracing::error!(partition = self.partition, file = %path.display(), "the file is corrupt and is set aside");
@@ -113,6 +114,25 @@ impl Store {
             }
         }
         Ok(())
+    }
+
+    /// The instances and evaluations that the migration has archived already. Migrated rows have no position, so they stay
+    /// when the log is read again.
+    pub(super) fn migrated(&self, ended: &[Ended]) -> rusqlite::Result<HashSet<i64>> {
+        let is_migrated = |segment: &&Arc<Summary>| segment.first_position() == Some(0);
+        let times = self.archive.segments().iter().filter(is_migrated).filter_map(|segment| segment.times());
+        let Some(until_ms) = times.map(|(_, last_ms)| last_ms).max() else { return Ok(HashSet::new()) };
+        let old = || ended.iter().filter(|ended| ended.time_ms <= until_ms);
+        let instances: Vec<i64> = old().map(|ended| ended.instance).collect();
+        let decisions: Vec<i64> = old().flat_map(|ended| &ended.decisions).map(|row| row.key).collect();
+        let mut found = HashSet::new();
+        for (table, keys) in [(Instance::TABLE, instances), (DecisionInstance::TABLE, decisions)] {
+            if !keys.is_empty() {
+                let table = table_number(table).expect("a table of instances");
+                found.extend(self.archive.existing(table, Values::of(keys.into_iter()))?);
+            }
+        }
+        Ok(found)
     }
 
     /// Upgrades the tables of running instances. It must be called in a transaction.

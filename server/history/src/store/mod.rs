@@ -19,6 +19,7 @@ pub(crate) mod marks;
 mod migration;
 mod retention;
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, LazyLock};
 
 use rusqlite::Connection;
@@ -68,6 +69,10 @@ pub struct Store {
     /// The day on which old counters were last summed up.
     folded_day: Option<i64>,
     copy_backoff: Backoff,
+    /// Whether the operator prefers a gap to waiting for a copy.
+    accepts_gaps: bool,
+    /// When an incomplete erasure is repeated, monotonic ns.
+    erasure_due_ns: Option<u64>,
 }
 
 impl Store {
@@ -112,6 +117,8 @@ impl Store {
             recount_from_ms: None,
             folded_day: None,
             copy_backoff: Backoff::default(),
+            accepts_gaps: false,
+            erasure_due_ns: None,
         };
         store.recover()?;
         Ok(store)
@@ -160,13 +167,13 @@ impl Store {
             definitions::write(&mut self.definitions, &draft.definitions)?;
         }
         self.running.execute_batch("BEGIN")?;
+        erasure::note(&self.running, &draft)?;
         self.archive_ended(&mut draft)?;
         draft.write_rows(&self.stored())?;
         if let Some(time_ms) = self.recount_from_ms.take() {
             Counts::forget_from(&self.running, time_ms)?;
         }
         draft.counts.write(&self.running)?;
-        erasure::note(&self.running, &draft.deletions)?;
         self.commit()?;
         self.erase()
     }
@@ -198,8 +205,11 @@ impl Store {
         let mut documents: KeyMap<Box<Document>> =
             instances.map(|ended| (ended.instance, Box::default())).collect();
         draft.move_rows(&mut documents);
+        let migrated = self.migrated(&draft.ended)?;
         for ended in draft.ended.drain(..) {
             let mut document = documents.remove(&ended.instance).unwrap_or_default();
+            let is_archived = ended.position < self.marks.archive_from
+                || migrated.contains(&ended.decisions.first().map_or(ended.instance, |row| row.key));
             document.decisions.extend(ended.decisions);
             if (1..=self.marks.key_max).contains(&ended.instance) {
                 if ended.level == Level::Full {
@@ -211,7 +221,7 @@ impl Store {
                 self.marks.sampled_until = self.marks.sampled_until.max(ended.time_ms + 1);
                 *document = Document { instances: document.instances, ..Document::default() };
             }
-            if ended.level != Level::Counts && ended.position >= self.marks.archive_from {
+            if ended.level != Level::Counts && !is_archived {
                 self.archive.append(&document, ended.position, ended.time_ms, self.segment_bytes())?;
             }
         }
@@ -294,16 +304,29 @@ impl Sink for Store {
     }
 
     fn needs_repair(&self) -> bool {
-        self.gate.is_suspect() || self.is_copy_due()
+        self.gate.is_suspect() || self.is_copy_due() || self.is_erasure_due()
     }
 
     fn is_recovering(&self) -> bool {
-        self.gate.is_copying.load(std::sync::atomic::Ordering::Acquire)
+        self.gate.is_copying.load(Ordering::Acquire)
     }
 
     fn repair(&mut self, first_index: u64) -> bool {
+        self.gate.has_whole_log.store(first_index <= 1, Ordering::Release);
+        if self.is_erasure_due()
+            && let Err(error) = self.erase()
+        {
+            tracing::warn!(partition = self.partition, "{}", self.failed(&error));
+            return true;
+        }
         // Opening checks the files.
-        self.gate.is_suspect() || self.copy(first_index)
+        self.gate.is_suspect() || (self.is_copy_due() && self.copy(first_index))
+    }
+
+    fn accept_gaps(&mut self, accepts: bool) {
+        if std::mem::replace(&mut self.accepts_gaps, accepts) != accepts {
+            self.expect_copy();
+        }
     }
 
     fn lacks_state(&self) -> bool {

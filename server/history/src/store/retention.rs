@@ -19,7 +19,8 @@ impl Store {
         database::shrink(&self.running, FREE_BYTES_KEPT)?;
         // Running instances cannot be removed, so they must not displace everything else.
         let share = settings.share();
-        let bytes_max = share - database::used_bytes(&self.running)?.min(share / 2);
+        let open_bytes = database::used_bytes(&self.running)?;
+        let bytes_max = share - open_bytes.min(share / 2);
         let segments = self.archive.segments();
         let mut bytes: u64 = self.archive.bytes();
         let mut count = 0;
@@ -33,7 +34,10 @@ impl Store {
             self.marks.expired_until = self.marks.expired_until.max(last_ms.map_or(0, |it| it + 1));
             (self.marks.first_segment, count) = (segment.number + 1, count + 1);
         }
-        let large = self.large_instances(self.marks.expired_until.max(oldest_ms))?;
+        let large = self.large_instances(
+            self.marks.expired_until.max(oldest_ms),
+            if open_bytes > share / 2 { share / 2 } else { u64::MAX },
+        )?;
         if count > 0 || !large.is_empty() {
             self.running.execute_batch("BEGIN")?;
             for (key, ended_ms) in large {
@@ -53,12 +57,15 @@ impl Store {
         Ok(())
     }
 
-    /// The key and the end of instances that were too large for the archive and ended before a time.
-    fn large_instances(&self, before_ms: i64) -> rusqlite::Result<Vec<(i64, i64)>> {
-        let mut statement = self
-            .running
-            .prepare_cached("SELECT key, ended FROM main.instance WHERE ended > 0 AND ended < ?")?;
-        statement.query_map([before_ms], |row| Ok((row.get(0)?, row.get(1)?)))?.collect()
+    /// The key and the end of the instances that were too large for the archive and have expired: they ended before a time, or
+    /// exceed a size together with the newer ones.
+    fn large_instances(&self, before_ms: i64, bytes_max: u64) -> rusqlite::Result<Vec<(i64, i64)>> {
+        let sql = "SELECT key, ended FROM (
+                     SELECT key, ended, sum(bytes) OVER (ORDER BY ended DESC) AS total FROM main.instance WHERE ended > 0
+                   ) WHERE ended < ? OR total > ?";
+        let (mut statement, bytes_max) =
+            (self.running.prepare_cached(sql)?, i64::try_from(bytes_max).unwrap_or(i64::MAX));
+        statement.query_map([before_ms, bytes_max], |row| Ok((row.get(0)?, row.get(1)?)))?.collect()
     }
 
     /// Makes searches report segments that are gone although retention has not removed them. A log that is read again

@@ -33,7 +33,10 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return context.reject(RejectionType::InvalidState, &reason, body);
     }
     let partition = context.config.partition_id;
-    if !(compose_key(partition, 1)..=compose_key(partition, context.keys.last() as u64)).contains(&target) {
+    let is_issued =
+        (compose_key(partition, 1)..=compose_key(partition, context.keys.last() as u64)).contains(&target);
+    // A decision is deleted with its requirements graph.
+    if !is_issued || context.state.decision(target).is_some() {
         let reason = format!("Expected to delete the history of key `{target}` but no such key was found");
         return context.reject(RejectionType::NotFound, &reason, body);
     }

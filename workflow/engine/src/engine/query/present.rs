@@ -5,12 +5,12 @@
 
 use std::sync::LazyLock;
 
-use tidemill_record::value::{ProcessInstanceValue, Value, VariableValue};
+use tidemill_record::value::{ProcessInstanceCreationValue, ProcessInstanceValue, Value, VariableValue};
 use tidemill_record::{
     DecisionIntent, DecisionRequirementsIntent, FormIntent, IncidentIntent, Intent, JobIntent,
-    MessageStartEventSubscriptionIntent, PackedValue, ProcessInstanceIntent, ProcessIntent,
-    ProcessMessageSubscriptionIntent, RecordHeader, RecordType, RecordView, RejectionType, UserTaskIntent,
-    ValueType, VariableIntent, put_record,
+    MessageStartEventSubscriptionIntent, PackedValue, ProcessInstanceCreationIntent, ProcessInstanceIntent,
+    ProcessIntent, ProcessMessageSubscriptionIntent, RecordHeader, RecordType, RecordView, RejectionType,
+    UserTaskIntent, ValueType, VariableIntent, put_record,
 };
 
 use super::instance::ElementEntry;
@@ -33,6 +33,16 @@ struct Events<'t, 'r> {
 
 impl Events<'_, '_> {
     fn put(&mut self, value_type: ValueType, intent: Intent, key: i64, value: impl FnOnce(&mut Vec<u8>)) {
+        self.put_version(1, (value_type, intent), key, value);
+    }
+
+    fn put_version(
+        &mut self,
+        record_version: u16,
+        (value_type, intent): (ValueType, Intent),
+        key: i64,
+        value: impl FnOnce(&mut Vec<u8>),
+    ) {
         let header = RecordHeader {
             position: 0,
             key,
@@ -43,7 +53,7 @@ impl Events<'_, '_> {
             intent,
             record_type: RecordType::Event,
             rejection_type: RejectionType::NullVal,
-            record_version: 1,
+            record_version,
             flags: 0,
         };
         self.record.clear();
@@ -161,6 +171,20 @@ impl Engine {
         };
         let intent = ProcessInstanceIntent::ElementActivating.into();
         events.put(ValueType::ProcessInstance, intent, key, |out| element.put(out));
+        let labels = Some(key).filter(|key| *key == row.process_instance_key).map(|key| state.labels_of(key));
+        if let Some(labels) =
+            labels.filter(|labels| !labels.tags.is_empty() || !labels.business_id.is_empty())
+        {
+            let value = ProcessInstanceCreationValue {
+                process_instance_key: key,
+                process_definition_key: row.process_definition_key,
+                tags: labels.tags,
+                business_id: labels.business_id,
+                ..ProcessInstanceCreationValue::default()
+            };
+            let created = (ValueType::ProcessInstanceCreation, ProcessInstanceCreationIntent::Created.into());
+            events.put_version(2, created, key, |out| value.put(out));
+        }
         for variable in state.local_variables(key) {
             let value = VariableValue {
                 name: variable.name,

@@ -23,6 +23,8 @@ pub(super) const AUTHORIZATIONS: Entity = Entity::with_fields(&[
     text("ownerType", "ownerType"),
     text("resourceId", "resourceId"),
     text("resourceIds", "resourceId").hidden(),
+    text("resourcePropertyName", "resourcePropertyName"),
+    text("resourcePropertyNames", "resourcePropertyName").hidden(),
     text("resourceType", "resourceType"),
 ]);
 

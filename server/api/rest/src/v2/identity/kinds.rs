@@ -88,7 +88,12 @@ pub(super) static ALL_ROLES: Kind = Kind {
 static TENANTS: Kind = Kind {
     name: "tenants",
     id: "tenantId",
-    entity: texts!("tenantId", "name", "description"),
+    entity: &Entity::with_fields(&[
+        text("tenantId", "tenantId"),
+        text("name", "name"),
+        text("description", "description"),
+        text("key", "tenantId").unfilterable(),
+    ]),
     audited_as: EntityType::Tenant,
     texts: &[required("name", "name"), optional("description")],
     items: |directory| {
