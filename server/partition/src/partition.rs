@@ -263,11 +263,15 @@ impl Partition {
         counts && has_whole_log && self.membership.is_complete(&self.consensus.raft)
     }
 
-    /// Whether this replica does its part: it counts, nothing of its log is missing, and it follows its leader. For a
+    /// Whether this replica does its part: it votes if it should, its log is complete, and it follows its leader. For a
     /// leader, whether it can commit.
     pub fn is_in_sync(&self) -> bool {
         let has_whole_log = self.damage_count() == 0 && self.suspect_tail().is_none();
-        self.is_member() && has_whole_log && !self.consensus.is_stalled()
+        let raft = &self.consensus.raft;
+        // Until a learner is promoted, its group tolerates one failure less.
+        let awaits_promotion =
+            self.membership.target().contains(raft.id()) && !raft.configuration().voters.contains(raft.id());
+        self.is_member() && !awaits_promotion && has_whole_log && !self.consensus.is_stalled()
     }
 
     /// Replicas that do not follow this one, which leads.

@@ -255,3 +255,25 @@ fn disks_lost_one_at_a_time_lose_nothing() {
     wiped += wipes.get();
     assert!(wiped > seed_count() / 2, "only {wiped} disks were lost");
 }
+
+/// A replica that had the log but was still a learner counted as in sync. The group then had only two voters.
+#[test]
+fn the_next_disk_can_be_replaced_as_soon_as_all_replicas_are_in_sync() {
+    let mut world = World::idle(7, 3);
+    until_all_vote(&mut world);
+    assert!(until_served(&mut world, 100).is_some());
+    publish_some(&mut world, 5);
+    let leader = world.leader().expect("one leads");
+    for node in [(leader + 1) % 3, leader] {
+        world.wipe(node);
+        world.start(node);
+        let is_in_sync = |world: &World| {
+            world.replicas.iter().all(|replica| replica.partition.as_ref().is_some_and(|it| it.is_in_sync()))
+        };
+        let ticks = (0..1000).find(|_| {
+            world.calm_round();
+            is_in_sync(&world)
+        });
+        assert!(ticks.is_some(), "{:?}", world.describe());
+    }
+}
