@@ -12,7 +12,8 @@ import tempfile
 import urllib.error
 import urllib.request
 
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("broker", "cluster")]
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "broker"))
 
 import audits
 from checks import Suite, eventually, expect

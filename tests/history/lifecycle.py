@@ -56,7 +56,10 @@ def files_with(data_dir, secret):
     """The files of the history that have a text, in plain or in compressed form."""
     found = []
     for path in (data_dir / "history").rglob("*.db*"):
-        parts = [path.read_bytes()]
+        try:
+            parts = [path.read_bytes()]
+        except FileNotFoundError:
+            continue
         if path.parent.name == "ended" and path.suffix == ".db":
             with contextlib.closing(sqlite3.connect(f"file:{path}?mode=ro", uri=True)) as database:
                 # A segment that is being created has no tables yet.

@@ -19,7 +19,8 @@ import random
 import sys
 import tempfile
 
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("broker", "cluster")]
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "broker"))
 
 import processes
 from camunda_orchestration_sdk import models as sdk

@@ -1,4 +1,4 @@
-# Made by render_chart of 7198aa4d5108e2ea006ac994dfc639a9dce710a970cc64a37856517aeb24ca19
+# Made by render_chart of 429aa4c1faa9cdf6ee5d1b4e98a05ff9758a711b2f44c6f31b9a10ce9609f58b
 ---
 # Source: tidemill/templates/brokers.yaml
 apiVersion: policy/v1

@@ -48,9 +48,10 @@ def suite(
 
 
 def optimised(step: Step) -> Step:
-    """The same step in the release tier, on the optimised binary."""
+    """The same step in the release tier, on the optimised binary and with the default history."""
     after = ["release-build" if name == "build" else name for name in step.after]
-    return replace(step, tier=RELEASE, after=after, environment={"TEST_BINARY": str(RELEASE_BINARY)})
+    environment = {"TEST_BINARY": str(RELEASE_BINARY), "TIDEMILL_HISTORY": "full"}
+    return replace(step, tier=RELEASE, after=after, environment=environment)
 
 
 def preparations() -> Iterator[Step]:

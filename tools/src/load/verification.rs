@@ -58,8 +58,8 @@ pub async fn verify(client: &RestClient, expected: &Expected<'_>) -> Result<(), 
             search(client, "variables", &json!({"processInstanceKey": key, "name": "bench_id"})).await?;
         let id = &variable["items"][0]["value"];
         let by_id = json!({"processDefinitionKey": expected.definition_key, "variables": [{"name": "bench_id", "value": id}]});
-        if search(client, "process-instances", &by_id).await?["items"][0]["processInstanceKey"]
-            != key.to_string()
+        if search(client, "process-instances", &by_id).await?["items"][0]["processInstanceKey"].as_str()
+            != Some(&key.to_string())
         {
             return Err(format!("instance {key} is not found by its bench_id {id}"));
         }

@@ -144,7 +144,7 @@ async function operator() {
 }
 
 async function withoutHistory() {
-  const url = await start("none");
+  const url = await start("none", "--history", "off");
   await step("without a history the page says how to get one", async () => {
     await open(url, { colorScheme: "dark" });
     await see("tidemill start --history full");

@@ -129,7 +129,7 @@ impl Store {
         for (table, keys) in [(Instance::TABLE, instances), (DecisionInstance::TABLE, decisions)] {
             if !keys.is_empty() {
                 let table = table_number(table).expect("a table of instances");
-                found.extend(self.archive.existing(table, Values::of(keys.into_iter()))?);
+                found.extend(self.archive.existing(table, Values::of(keys))?);
             }
         }
         Ok(found)
