@@ -9,8 +9,8 @@ use rustix::process::nice;
 /// Beside one other thread on a busy core, such a thread gets about a tenth.
 const NICENESS: i32 = 10;
 
-/// Its time slice, ns. From Linux 6.12 on, a thread with a shorter one that wakes up does not wait for the end of it.
-const SLICE_NS: u64 = 20_000_000;
+/// Its time slice, ns: the shortest that Linux allows, from 6.12 on. A thread that wakes up may have to wait for its end.
+const SLICE_NS: u64 = 100_000;
 
 /// Lets threads of ordinary priority go before the calling one from now on.
 pub fn give_way() {
