@@ -98,6 +98,32 @@ fn lists_cost_no_more_where_there_is_more() {
         }
     }
     assert!(slow.is_empty(), "these go through all that there is: {slow:?}");
+
+    // The matches are too many to be sorted at once, and all but one are older than all other instances.
+    let open = rusqlite::Connection::open(folder.0.join("1/open.db")).unwrap();
+    let oldest = "SELECT key FROM instance ORDER BY started, key DESC LIMIT 1500";
+    let moved = format!(
+        "UPDATE instance SET definition = 7 WHERE key IN ({oldest}) OR key = (SELECT max(key) FROM instance)"
+    );
+    open.execute(&moved, []).unwrap();
+    let sql = "SELECT key FROM instance WHERE definition = 7 ORDER BY started DESC, key LIMIT 50";
+    let mut statement = open.prepare(sql).unwrap();
+    let expected: Vec<String> = statement
+        .query_map([], |row| row.get::<_, i64>(0))
+        .unwrap()
+        .map(|key| key.unwrap().to_string())
+        .collect();
+    let body = json!({"filter": {"processDefinitionKey": "7"}, "sort": [{"field": "startDate", "order": "DESC"}], "page": {"limit": 50}});
+    let (steps, response) = ask(&history, "process-instances/search", &body.to_string());
+    let response: serde_json::Value = serde_json::from_str(&response).unwrap();
+    let keys: Vec<&str> = response["items"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|item| item["processInstanceKey"].as_str().unwrap())
+        .collect();
+    assert_eq!(keys, expected);
+    assert!(steps < STEPS_MAX, "{steps}");
 }
 
 /// Ten million ended and a million running instances, with times.

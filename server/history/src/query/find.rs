@@ -20,6 +20,11 @@ use crate::tables::{Instance, TABLES, index_of};
 
 /// The steps for counting matches, which take about 50 ms. After that, the response reports that there may be more.
 const COUNT_STEPS_MAX: i64 = 400_000;
+/// The steps of a scan in order, in all and for each wanted item, before another plan is considered.
+const SCAN_STEPS: i64 = 100_000;
+const SCAN_STEPS_PER_ITEM: i64 = 100;
+/// That plan sorts up to this many matches.
+const SORTED_COUNT_MAX: u64 = 50_000;
 /// The memory for the items that were found.
 const FOUND_BYTES_MAX: usize = SEARCH_PAGE_BYTES_MAX;
 
@@ -282,15 +287,41 @@ impl<'q> Finder<'q> {
             let index =
                 query.sort.first().map(|(field, _)| index_of(query.entity.from, &field.sort_source()));
             let count = (index != Some(None)).then(|| has_many(&matching, MANY)).transpose()?;
-            let plan =
-                if count == Some(MANY as u64) { Plan::InOrder(index.flatten()) } else { Plan::ByFilter };
-            merge(query, &sql::items(query, &plan, &are_many, self.merged.wanted), reader, &mut self.merged)?;
+            let items = |plan| sql::items(query, &plan, &are_many, self.merged.wanted);
+            let (by_filter, in_order) = (items(Plan::ByFilter), items(Plan::InOrder(index.flatten())));
+            if count == Some(MANY as u64) {
+                self.merge_many(reader, &in_order, &by_filter, &matching)?;
+            } else {
+                merge(query, &by_filter, reader, &mut self.merged)?;
+            }
             if let Some(count) = count.filter(|count| *count < MANY as u64) {
                 self.total += count;
                 return Ok(());
             }
         }
         if self.counts() { self.count(reader, Some(&matching)) } else { Ok(()) }
+    }
+
+    /// Scans in order. If that finds too little, the matches are far from the start, and are sorted unless they are very many.
+    fn merge_many(
+        &mut self,
+        reader: &Reader,
+        in_order: &Sql,
+        by_filter: &Sql,
+        matching: &Sql,
+    ) -> Result<(), SearchError> {
+        let steps = SCAN_STEPS + SCAN_STEPS_PER_ITEM * self.merged.wanted as i64;
+        match reader.limited(steps, || merge(self.query, in_order, reader, &mut self.merged)) {
+            Err(SearchError::TimedOut) => {}
+            result => return result,
+        }
+        let (count, is_complete) = reader.count(matching, SORTED_COUNT_MAX, &mut { COUNT_STEPS_MAX })?;
+        merge(
+            self.query,
+            if is_complete && count < SORTED_COUNT_MAX { by_filter } else { in_order },
+            reader,
+            &mut self.merged,
+        )
     }
 
     fn finish(self) -> Result<Found, SearchError> {
@@ -332,9 +363,8 @@ fn merge(query: &Query, items: &Sql, reader: &Reader, merged: &mut Merged) -> Re
         if at >= merged.wanted {
             return Ok(false);
         }
-        // All partitions have the same deployed resources.
-        if !(query.entity.is_deployed && merged.found.get(at).is_some_and(|other| other.sort_key == sort_key))
-        {
+        // All partitions have the same deployed resources, and a second plan finds the items of the first one again.
+        if merged.found.get(at).is_none_or(|other| other.sort_key != sort_key) {
             merged.insert(at, Row { sort_key, values: read(row, key_length..row.as_ref().column_count())? });
         }
         Ok(true)

@@ -109,15 +109,22 @@ impl Reader {
         Ok(steps)
     }
 
+    /// Statements in `run` time out after this many steps.
+    pub(super) fn limited<T>(&self, steps: i64, run: impl FnOnce() -> T) -> T {
+        self.limits.steps_left.store(steps, Relaxed);
+        let result = run();
+        self.limits.steps_left.store(i64::MAX, Relaxed);
+        result
+    }
+
     /// Counts rows up to `limit`, and subtracts the steps from `budget`. The flag is false if the budget did not suffice.
     pub(super) fn count(&self, sql: &Sql, limit: u64, budget: &mut i64) -> Result<(u64, bool), SearchError> {
         let mut count = 0;
-        self.limits.steps_left.store(*budget, Relaxed);
-        let steps = self.rows(sql, |_| {
+        let take = |_: &rusqlite::Row<'_>| {
             count += 1;
             Ok(count < limit)
-        });
-        self.limits.steps_left.store(i64::MAX, Relaxed);
+        };
+        let steps = self.limited(*budget, || self.rows(sql, take));
         match steps {
             Ok(steps) => *budget -= steps,
             Err(SearchError::TimedOut) => *budget = 0,
