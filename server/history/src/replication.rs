@@ -107,6 +107,10 @@ impl Export {
             connection.query_row("SELECT count(*) FROM sqlite_schema", [], |_| Ok(())).map(|()| connection)
         };
         let running = pin(&files.running()).map_err(io::Error::other)?;
+        // The file may have just been created.
+        if !running.table_exists(None, "mark").map_err(io::Error::other)? {
+            return Ok(None);
+        }
         let marks = Marks::read(&running).map_err(io::Error::other)?;
         if marks.version != VERSION {
             return Ok(None);

@@ -161,3 +161,12 @@ fn a_corrupt_segment_that_the_log_cannot_restore_is_reported_and_then_copied() {
     assert_eq!(damaged.completeness().since_ms, 0);
     assert_same(&target.0, &source.0);
 }
+
+/// A backup directly after the first start failed.
+#[test]
+fn a_history_that_is_being_created_has_nothing_to_copy() {
+    let folder = Folder::new("being-created");
+    std::fs::create_dir(folder.0.join("1")).unwrap();
+    std::fs::write(folder.0.join("1/open.db"), "").unwrap();
+    assert!(history(&folder.0).export(1).unwrap().is_none());
+}

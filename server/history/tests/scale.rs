@@ -128,7 +128,7 @@ fn lists_cost_no_more_where_there_is_more() {
 
 /// Ten million ended and a million running instances, with times.
 #[test]
-#[ignore = "takes 12 GB of disk and a quarter of an hour"]
+#[ignore = "takes several GB of disk and many minutes"]
 fn lists_of_millions() {
     let folder = Folder::new("millions");
     let clock = Clock::system();
