@@ -113,7 +113,8 @@ fn lists_cost_no_more_where_there_is_more() {
         .unwrap()
         .map(|key| key.unwrap().to_string())
         .collect();
-    let body = json!({"filter": {"processDefinitionKey": "7"}, "sort": [{"field": "startDate", "order": "DESC"}], "page": {"limit": 50}});
+    let newest = json!([{"field": "startDate", "order": "DESC"}]);
+    let body = json!({"filter": {"processDefinitionKey": "7"}, "sort": newest, "page": {"limit": 50}});
     let (steps, response) = ask(&history, "process-instances/search", &body.to_string());
     let response: serde_json::Value = serde_json::from_str(&response).unwrap();
     let keys: Vec<&str> = response["items"]
