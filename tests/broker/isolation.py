@@ -325,6 +325,9 @@ class World:
                 choices.append([segment])
             elif before in UNOWNED or before.startswith("{"):
                 choices.append(["1"])
+            elif rule.path.endswith("/deletion") and before == "decision-instances":
+                # It takes the key of the whole evaluation.
+                choices.append(list(dict.fromkeys(key.split("-")[0] for key in self.keys[before])))
             else:
                 expect(before in self.keys, f"{rule.path}: add '{before}' to KEY_FIELDS")
                 choices.append([key.replace("<", "%3C").replace(">", "%3E") for key in self.keys[before]])
