@@ -132,7 +132,7 @@ struct Found {
     items: Vec<Value>,
     /// Number of matches; the API stops counting at a limit.
     total: Value,
-    /// What the results may lack.
+    /// Notes on missing or incomplete data.
     limits: BTreeSet<String>,
 }
 
@@ -186,7 +186,7 @@ fn find(arguments: &Arguments, filter: &Map<String, Value>) -> Result<Found, Cli
     Ok(found)
 }
 
-/// Describes what a page may lack.
+/// Returns a note for each reason why a page may be incomplete.
 fn limits(page: &Value) -> impl Iterator<Item = String> {
     let notes = [
         ("missingPartitions", "partitions {} are missing: no broker that holds them can be reached"),

@@ -87,7 +87,7 @@ impl LogHold {
         }
     }
 
-    /// Tells whether the consumer is restoring entries that it has missed. A strict one counts as doing so until the first
+    /// Sets whether the consumer is restoring entries that it has missed. A strict one counts as doing so until the first
     /// call, and while it needs entries before the start of the log.
     pub fn set_recovering(&self, is_recovering: bool) {
         let lacks_entries = || self.hold.next_index.load(Ordering::Acquire) < self.journal.first_index();

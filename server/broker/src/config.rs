@@ -289,7 +289,7 @@ pub struct Settings {
     /// none left; what runs goes on [default: half of the machine's, or of what its container or service may use]
     #[arg(long, env = "TIDEMILL_MEMORY", value_name = "BYTES")]
     pub memory: Option<ByteCount>,
-    /// What is kept for searches; a data directory remembers its mode, and keeps it without this setting [default: full]
+    /// History mode; if it is not set, an existing data directory keeps its last mode [default: full]
     #[arg(long, env = "TIDEMILL_HISTORY", value_enum, help_heading = HISTORY)]
     pub history: Option<HistoryChoice>,
     /// Disk space for the history of all partitions; the oldest data is removed first [default: a fifth of the disk]

@@ -87,7 +87,7 @@ impl<T: Row> Rows<T> {
             return Ok(());
         }
         let mut replacing = stored.connection.prepare_cached(&T::insertion())?;
-        // A statement that replaces needs a journal of its own, which costs more than the row.
+        // A statement that replaces needs a statement journal, which costs more than the row.
         let mut adding = stored.connection.prepare_cached(&T::insertion().replacen(" OR REPLACE", "", 1))?;
         let mut rows: Vec<&T> = self.0.values().collect();
         rows.sort_unstable_by_key(|row| row.key());
@@ -126,9 +126,9 @@ macro_rules! draft {
             $(pub $rows: Rows<$row>,)+
             /// Changed items of list variables, by the variable's key: index and JSON.
             pub items: KeyMap<Vec<(usize, String)>>,
-            /// What has ended, in the order of the log.
+            /// Ended instances and evaluations, in log order.
             pub ended: Vec<Ended>,
-            /// What is deleted from the history.
+            /// Requested deletions: type and key.
             pub deletions: Vec<(HistoryDeletionType, i64)>,
             /// Additions to the counters.
             pub counts: Counts,

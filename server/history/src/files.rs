@@ -89,7 +89,7 @@ impl Files {
         self.matching(|name| name.starts_with(|first: char| first.is_ascii_digit()) && name.ends_with(".db"))
     }
 
-    /// Removes the corrupt files that were set aside.
+    /// Removes the quarantined files.
     pub fn remove_damaged(&self) -> io::Result<()> {
         for folder in [self.folder.clone(), self.ended()] {
             let mut damaged = names(&folder)?.into_iter().filter(|name| name.ends_with(".damaged"));

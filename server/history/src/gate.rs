@@ -6,7 +6,7 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use crate::archive::Summary;
 use crate::query::Connections;
 
-/// What a search needs to know about the files, as of the last write.
+/// The state of a partition's files as of the last write.
 #[derive(Clone, Debug, Default)]
 pub struct Catalog {
     /// Whether the store has been opened, so that the files can be read.
@@ -27,7 +27,7 @@ pub struct Gate {
     /// Whether the store is about to copy the history of another replica, or is doing so.
     pub is_copying: AtomicBool,
     /// Whether the log was complete at the last repair, so that it can replace corrupt segments.
-    pub has_whole_log: AtomicBool,
+    pub has_complete_log: AtomicBool,
     /// The idle connections of searches.
     pub connections: Connections,
 }

@@ -17,7 +17,7 @@ use crate::replication::{Export, Replica};
 use crate::settings::{Mode, Settings};
 use crate::store::Store;
 
-/// What the history needs to know about its cluster.
+/// The history's interface to its cluster.
 pub trait Cluster: Send + Sync {
     /// The tenant that owns a partition's topic; `None` for the default tenant.
     fn tenant(&self, partition: u32) -> Option<String>;
@@ -103,7 +103,7 @@ impl History {
         self.partitions_where(|gate| gate.is_copying.load(Ordering::Acquire))
     }
 
-    /// What the selected partitions may lack.
+    /// The completeness of the selected partitions.
     pub fn completeness(&self) -> Completeness {
         let since_ms = self.gates().iter().map(|(_, gate)| gate.read().complete_since_ms).max().unwrap_or(0);
         Completeness { since_ms, is_sampled: self.settings.mode != Mode::Full }

@@ -10,7 +10,7 @@
 //!    the same log gives the same rows.
 //! 2. Whatever is left out or removed moves the time from which searches report the history as complete.
 //! 3. Retention removes whole segments, the oldest first.
-//! 4. The [`audit`] log is not derived from the log, so it has a file of its own and is never rebuilt.
+//! 4. The [`audit`] log is not derived from the log, so it has a separate file and is never rebuilt.
 //! 5. A client's values reach SQL as bound parameters, never as text.
 //!
 //! A broker uses the history through two interfaces: [`tidemill_sinks::OpenSink`] to write, and typed queries to read

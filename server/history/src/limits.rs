@@ -1,8 +1,8 @@
 //! Limits of the history.
 
-/// Rows that wait in memory before they are written.
+/// The maximum number of buffered rows.
 pub const HISTORY_ROWS_PENDING_MAX: usize = 100_000;
-/// The size of the records whose rows wait in memory.
+/// The maximum size of the records whose rows are buffered.
 pub const HISTORY_BYTES_PENDING_MAX: usize = 16 << 20;
 /// By default the history may take the size of the disk divided by this.
 pub const HISTORY_DISK_DIVISOR: u64 = 5;
@@ -24,7 +24,7 @@ pub const ARCHIVE_SEGMENT_BYTES: (u64, u64) = (1 << 20, 256 << 20);
 
 /// Entries of the audit log. The oldest ones are removed first. Each takes about 400 bytes on disk.
 pub const AUDIT_ENTRIES_MAX: u64 = 1_000_000;
-/// Entries that wait to be written. Further ones appear only in the broker's own log.
+/// The capacity of the audit queue. Further entries appear only in the broker's own log.
 pub const AUDIT_WAITING_MAX: usize = 10_000;
 
 /// Connections of a partition that stay open between searches. A search needs one for each segment that it reads.

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use crate::files::Files;
 use crate::masks::Masks;
 
-/// What is kept of instances that have ended.
+/// The level of detail for ended instances.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
     /// Only counters.
@@ -23,7 +23,7 @@ pub enum Mode {
 pub struct Settings {
     /// Where all of it lies.
     pub folder: PathBuf,
-    /// What is kept of instances that have ended.
+    /// The level of detail for ended instances.
     pub mode: Mode,
     /// Days that it reaches back.
     pub days: u32,

@@ -50,7 +50,7 @@ pub struct Coverage {
     /// The history of these partitions lags or has a gap.
     #[serde(skip_serializing_if = "Vec::is_empty", serialize_with = "numbers")]
     pub incomplete_partitions: Vec<PartitionId>,
-    /// What the history may lack; `None` for other stores.
+    /// The completeness of the history; `None` for other stores.
     #[serde(flatten, serialize_with = "completeness")]
     pub history: Option<Completeness>,
     /// These brokers did not send their audit entries.
@@ -79,7 +79,7 @@ impl Coverage {
     }
 }
 
-/// What a history may lack. It is sent between brokers.
+/// The completeness of a history. It is sent between brokers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Completeness {
     /// Instances that started at this time or later are complete; 0 if all are.

@@ -66,7 +66,7 @@ pub trait Sink: Send {
         false
     }
 
-    /// Tells whether the operator accepts gaps. If so, it must not expect a repair.
+    /// Sets whether the operator accepts gaps. If so, the sink must not expect a repair.
     fn accept_gaps(&mut self, _accepts: bool) {}
 
     /// Whether it has missed records and wants to know what exists.

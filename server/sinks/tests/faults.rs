@@ -68,7 +68,7 @@ fn a_sink_that_must_miss_nothing_holds_the_log_and_refuses_new_work() {
     target.hangs.store(true, Ordering::Release);
     let (sinks, _) = start(vec![setup("books", &target, 200_000, OnLag::Refuse)]);
     sinks.add_partition(1, log.handle()).unwrap();
-    // What the sink has read does not count as lag, so it must hang first.
+    // Entries that the sink has read do not count as lag, so it must hang first.
     log.append(1, 1_000);
     until("the sink hangs", || target.is_hanging.load(Ordering::Acquire));
     log.append(299, 1_000);

@@ -22,7 +22,7 @@ pub struct Report {
     pub create_only: bool,
     /// An error while writing the ledger or the history.
     pub unwritten: Option<String>,
-    /// What `--verify-history` has found missing.
+    /// The first difference that `--verify-history` has found.
     pub history_fault: Option<String>,
     /// Job types of the process that the run did not complete.
     pub(super) foreign_job_types: Vec<String>,

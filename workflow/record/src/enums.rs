@@ -135,7 +135,7 @@ named_enum! {
 }
 
 impl BatchOperationType {
-    /// What its items are, if it deletes them from the history.
+    /// The type of its items, if it deletes them from the history.
     pub fn deleted(self) -> Option<HistoryDeletionType> {
         match self {
             Self::DeleteProcessInstance => Some(HistoryDeletionType::ProcessInstance),
@@ -146,7 +146,7 @@ impl BatchOperationType {
 }
 
 named_enum! {
-    /// What is deleted from the history. A resource is a process definition, a decision requirements graph or a form.
+    /// The target of a history deletion. A resource is a process definition, a decision requirements graph or a form.
     HistoryDeletionType {
         ProcessInstance = 0 "PROCESS_INSTANCE", Resource = 1 "RESOURCE", DecisionInstance = 2 "DECISION_INSTANCE",
     }

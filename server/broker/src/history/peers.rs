@@ -20,9 +20,9 @@ use tidemill_sinks::{OpenSink, Sinks};
 use super::HISTORY;
 
 /// The size of one response's data. Raft's messages share the connection.
-const PIECE_BYTES: u64 = 256 << 10;
+const CHUNK_BYTES: u64 = 256 << 10;
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
-/// The first piece of a file waits until the whole file has been copied.
+/// The first chunk of a file waits until the whole file has been copied.
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
 /// Copies that a broker serves at a time, and the time after which it drops an abandoned one.
 const SESSIONS_MAX: usize = 4;
@@ -49,7 +49,7 @@ enum Response {
         files: Vec<HistoryFile>,
     },
     /// Base64; empty at the end of the file.
-    Piece(String),
+    Chunk(String),
     Closed,
     Failed(String),
 }
@@ -151,8 +151,8 @@ impl Replica for PeerReplica {
         loop {
             let timeout = if offset == 0 { READ_TIMEOUT } else { 4 * STATUS_TIMEOUT };
             let response = self.call(&Request::Read { session, name: name.to_owned(), offset }, timeout)?;
-            let Response::Piece(piece) = response else { return Err(unexpected()) };
-            let bytes = STANDARD.decode(piece).map_err(io::Error::other)?;
+            let Response::Chunk(chunk) = response else { return Err(unexpected()) };
+            let bytes = STANDARD.decode(chunk).map_err(io::Error::other)?;
             if bytes.is_empty() {
                 return Ok(());
             }
@@ -247,10 +247,10 @@ impl Server {
                     .map_or_else(|| session.export.read(&name), Ok)?;
                 let mut bytes = Vec::new();
                 file.seek(SeekFrom::Start(offset))?;
-                (&file).take(PIECE_BYTES).read_to_end(&mut bytes)?;
+                (&file).take(CHUNK_BYTES).read_to_end(&mut bytes)?;
                 self.sessions()
                     .insert(id, Session { file: Some(file), used_ns: self.clock.monotonic_ns(), ..session });
-                Ok(Response::Piece(STANDARD.encode(bytes)))
+                Ok(Response::Chunk(STANDARD.encode(bytes)))
             }
             Request::Close { session } => {
                 self.sessions().remove(&session);

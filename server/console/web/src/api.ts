@@ -109,7 +109,7 @@ export async function deploy(files: File[]): Promise<Deployment> {
   return (await (await checked(await send("POST", "deployments", form))).json()) as Deployment;
 }
 
-/** What a response of the history may lack. */
+/** The completeness of a search response. */
 export interface Coverage {
   missingPartitions?: number[];
   incompletePartitions?: number[];

@@ -273,7 +273,7 @@ export function Loaded<T>(props: { data: { value?: T; problem?: Problem }; child
   );
 }
 
-/** Says what a list may lack. */
+/** Warns when a list may be incomplete. */
 function Limits({ of: coverage }: { of?: Coverage }) {
   const { missingPartitions: missing, incompletePartitions: incomplete, completeSince: since, isSampled } = coverage ?? {};
   return (

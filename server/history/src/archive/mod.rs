@@ -30,7 +30,7 @@ use crate::tables::TABLES;
 /// A segment has instances of one day, UTC.
 pub const DAY_MS: i64 = 24 * 3600 * 1000;
 
-/// What is erased.
+/// The rows to erase.
 pub enum Erasure {
     /// All rows of the selected instances.
     Instances(Selection),

@@ -29,7 +29,7 @@ const RUN_BITS: u32 = 6;
 /// The key of a chunk has this many bits for its table.
 const TABLE_BITS: u32 = 8;
 
-/// What is known about a segment without opening it.
+/// The cached metadata of a segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Summary {
     /// Segments are numbered in the order in which they were written.
@@ -257,7 +257,7 @@ impl<'c> Segment<'c> {
 
     fn write_instances(self, old: Option<&Chunk>, new: &Chunk) -> rusqlite::Result<()> {
         let mut gone: HashSet<i64> = old.iter().flat_map(|old| old.owners()).copied().collect();
-        // A statement that cannot fail halfway needs no journal of its own, which would cost more than the row.
+        // A statement that cannot fail halfway needs no statement journal, which would cost more than the row.
         let mut insertion = self.0.prepare_cached(&Instance::insertion().replacen("REPLACE", "IGNORE", 1))?;
         for (row, key) in new.owners().iter().enumerate() {
             if !gone.remove(key) {

@@ -71,7 +71,7 @@ impl AuditLog {
         self.run(|_| Ok(())).is_some()
     }
 
-    /// Runs a job on the writer's thread, after the entries that wait. Returns `None` after a failure or a timeout.
+    /// Runs a job on the writer's thread, after the queued entries. Returns `None` after a failure or a timeout.
     fn run<T: Send + 'static>(
         &self,
         job: impl FnOnce(&mut File) -> rusqlite::Result<T> + Send + 'static,

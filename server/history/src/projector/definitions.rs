@@ -29,7 +29,7 @@ impl Projector {
                 };
                 definitions.processes.push((row, model.element_names));
             }
-            // The event of a deletion has a key of its own.
+            // The event's key is that of the deletion, not of the process.
             Some(ProcessIntent::Deleted) => {
                 definitions.deleted.push(ProcessValue::take(record.body)?.process_definition_key)
             }

@@ -138,7 +138,7 @@ impl Projector {
         partition_of_key(key) == i64::from(self.partition)
     }
 
-    /// A key for a row that has none of its own. It follows from the record's position, so replicas agree on it.
+    /// A synthetic key for a row without one. It is derived from the record's position, so replicas agree on it.
     fn key_of(&self, header: &RecordHeader, number: usize) -> i64 {
         let first =
             (i64::from(self.partition) << KEY_PARTITION_SHIFT) + header.position * KEYS_PER_POSITION as i64;

@@ -16,7 +16,7 @@ use crate::{database, values};
 /// Prepared statements that a connection keeps.
 const STATEMENTS_KEPT: usize = 32;
 
-/// What a connection shows.
+/// The databases that a connection opens.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Target {
     /// The file; `None` for empty tables of instances in memory.

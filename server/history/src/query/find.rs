@@ -20,10 +20,10 @@ use crate::tables::{Instance, TABLES, index_of};
 
 /// The steps for counting matches, which take about 50 ms. After that, the response reports that there may be more.
 const COUNT_STEPS_MAX: i64 = 400_000;
-/// The steps of a scan in order, in all and for each wanted item, before another plan is considered.
+/// The step budget of an ordered scan, fixed and per requested item. Beyond it, the matches may be sorted instead.
 const SCAN_STEPS: i64 = 100_000;
 const SCAN_STEPS_PER_ITEM: i64 = 100;
-/// That plan sorts up to this many matches.
+/// The maximum number of matches that are sorted after an ordered scan has exceeded its budget.
 const SORTED_COUNT_MAX: u64 = 50_000;
 /// The memory for the items that were found.
 const FOUND_BYTES_MAX: usize = SEARCH_PAGE_BYTES_MAX;

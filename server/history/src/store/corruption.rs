@@ -1,4 +1,4 @@
-//! Sets corrupt files aside, so that their content is read from the log again or copied from another replica.
+//! Quarantines corrupt files, so that their content is read from the log again or copied from another replica.
 
 use std::path::Path;
 use std::sync::atomic::Ordering;
@@ -34,7 +34,7 @@ pub(super) fn quarantine(files: &Files, gate: &Gate, is_certain: bool) -> rusqli
     if corrupt.is_empty() && !is_certain {
         return Ok(());
     }
-    if has_lost_segments && corrupt.len() == numbers.len() && !gate.has_whole_log.load(Ordering::Acquire) {
+    if has_lost_segments && corrupt.len() == numbers.len() && !gate.has_complete_log.load(Ordering::Acquire) {
         return drop_segments(files, gate, &numbers);
     }
     tracing::error!(files = ?corrupt, "the history is rebuilt from the log because files are corrupt");
@@ -67,9 +67,9 @@ pub(super) fn quarantine(files: &Files, gate: &Gate, is_certain: bool) -> rusqli
     Ok(())
 }
 
-/// Sets segments aside. The loss counts as a gap, so that searches report it and another replica can repair it.
+/// Quarantines segments. The loss counts as a gap, so that searches report it and another replica can repair it.
 fn drop_segments(files: &Files, gate: &Gate, numbers: &[i64]) -> rusqlite::Result<()> {
-    tracing::error!(directory = %files.ended().display(), ?numbers, "segments of the history are corrupt and are set aside");
+    tracing::error!(directory = %files.ended().display(), ?numbers, "segments of the history are corrupt and are quarantined");
     let next = files.segments().map_err(io_error)?.into_iter().find(|number| Some(number) > numbers.last());
     let next = next.map(|number| Summary::read(number, &files.segment(number))).transpose()?;
     let mut running = database::open(&files.running())?;

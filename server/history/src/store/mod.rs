@@ -76,7 +76,7 @@ pub struct Store {
 }
 
 impl Store {
-    /// Opens the history of a partition. Corrupt files are set aside, and their content is read from the log again.
+    /// Opens the history of a partition. Corrupt files are quarantined, and their content is read from the log again.
     pub(crate) fn open(partition: u32, history: History, gate: Arc<Gate>) -> Result<Self, Failure> {
         let files = history.settings.files(partition);
         files.create().and_then(|()| replication::finish_copy(&files, &gate)).map_err(Failure::of)?;
@@ -312,7 +312,7 @@ impl Sink for Store {
     }
 
     fn repair(&mut self, first_index: u64) -> bool {
-        self.gate.has_whole_log.store(first_index <= 1, Ordering::Release);
+        self.gate.has_complete_log.store(first_index <= 1, Ordering::Release);
         if self.is_erasure_due()
             && let Err(error) = self.erase()
         {

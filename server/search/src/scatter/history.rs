@@ -26,10 +26,10 @@ pub trait LocalHistory: Send + Sync + 'static {
     /// The partitions that it has.
     fn partitions(&self) -> Vec<PartitionId>;
 
-    /// Those of them that are being copied from another replica, which is then the better one to search.
+    /// The partitions whose history is being copied. Searches prefer another replica for them.
     fn copying(&self) -> Vec<PartitionId>;
 
-    /// Returns the part of the scope's partitions, those of them that lag or have a gap, and what they may lack.
+    /// Returns the partial result for the scope, the partitions that lag or have a gap, and their completeness.
     ///
     /// # Errors
     /// The search timed out, or the store failed.

@@ -18,7 +18,7 @@ record_value! {
     HistoryDeletionValue {
         /// The key of a process instance, of a decision's evaluation, or of a deployed resource.
         shown resource_key: i64 = -1, "resourceKey";
-        /// What the key names.
+        /// The type of the deleted item.
         shown resource_type: HistoryDeletionType = HistoryDeletionType::ProcessInstance, "resourceType";
         /// The tenant that owns it.
         shown tenant_id: &'a str = DEFAULT_TENANT, "tenantId";
