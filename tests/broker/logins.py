@@ -78,7 +78,7 @@ class Keycloak:
     def start(self):
         database = f"jdbc:h2:file:{self.folder}/h2/keycloakdb;NON_KEYWORDS=VALUE;DB_CLOSE_ON_EXIT=FALSE"
         environment = dict(os.environ, JAVA_OPTS="-Xmx512m -XX:+UseSerialGC -XX:TieredStopAtLevel=1", KC_DB_URL=database)
-        command = ["sh", KEYCLOAK / "bin" / "kc.sh", "start", "--optimized", "--http-enabled=true",
+        command = ["sh", KEYCLOAK / "bin" / "kc.sh", "start", "--optimized", "--cache=local", "--http-enabled=true",
                    "--hostname-strict=false", "--http-host=127.0.0.1", f"--http-port={self.port}"]
         with open(self.folder / "keycloak.log", "wb") as log:
             self.process = subprocess.Popen(command, env=environment, stdout=log, stderr=log, start_new_session=True)

@@ -168,7 +168,7 @@ fetch_provider() {
   export KC_BOOTSTRAP_ADMIN_USERNAME=admin KC_BOOTSTRAP_ADMIN_PASSWORD=secret
   "$folder/bin/kc.sh" build --db=dev-file --cache=local || return 1
   port=$(python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])')
-  "$folder/bin/kc.sh" start --optimized --import-realm --http-enabled=true --hostname-strict=false \
+  "$folder/bin/kc.sh" start --optimized --cache=local --import-realm --http-enabled=true --hostname-strict=false \
     --http-host=127.0.0.1 --http-port="$port" >"$log" 2>&1 &
   server=$!
   for tries in $(seq 300); do
