@@ -65,6 +65,31 @@ fn causes(error: &dyn std::error::Error) -> String {
     behind.last().map_or_else(|| error.to_string(), ToString::to_string)
 }
 
+/// Connects to a gRPC endpoint. The client sends the topic and the credentials with every call.
+///
+/// # Errors
+/// The credentials cannot be used, or the broker cannot be reached.
+pub async fn grpc_client(
+    address: &BrokerAddress,
+    topic: Option<&str>,
+    login: &Login,
+) -> Result<Client, CliError> {
+    let endpoint = login.endpoint(address).map_err(CliError::Other)?;
+    let channel = endpoint.connect().await.map_err(|error| {
+        CliError::Other(match address.is_tls() {
+            false => format!("no broker answers at {address}; start one with `tidemill start`"),
+            true => match causes(&error) {
+                causes if causes.contains("InvalidContentType") => {
+                    format!("the broker at {address} speaks without TLS: use http://")
+                }
+                causes => format!("no broker answers at {address} by TLS: {causes}; see --ca"),
+            },
+        })
+    })?;
+    let topic = login.in_topic(topic, address).map_err(CliError::Other)?;
+    Ok(GatewayClient::with_interceptor(channel, topic).max_decoding_message_size(64 << 20))
+}
+
 /// Percent-encodes a text for the query of a URL.
 pub fn in_query(text: &str) -> String {
     let mut encoded = String::with_capacity(text.len());
@@ -100,23 +125,9 @@ impl Connection {
     /// Connects to the gRPC endpoint.
     ///
     /// # Errors
-    /// The address is invalid, or no broker answers.
+    /// As for [`grpc_client`].
     pub async fn client(&self) -> Result<Client, CliError> {
-        let endpoint = self.login.endpoint(&self.address).map_err(CliError::Other)?;
-        let channel = endpoint.connect().await.map_err(|error| {
-            let address = &self.address;
-            CliError::Other(match address.is_tls() {
-                false => format!("no broker answers at {address}; start one with `tidemill start`"),
-                true => match causes(&error) {
-                    causes if causes.contains("InvalidContentType") => {
-                        format!("the broker at {address} speaks without TLS: use http://")
-                    }
-                    causes => format!("no broker answers at {address} by TLS: {causes}; see --ca"),
-                },
-            })
-        })?;
-        let topic = self.login.in_topic(self.topic.as_deref(), &self.address).map_err(CliError::Other)?;
-        Ok(GatewayClient::with_interceptor(channel, topic).max_decoding_message_size(64 << 20))
+        grpc_client(&self.address, self.topic.as_deref(), &self.login).await
     }
 
     /// The topic as another parameter of an HTTP query; empty without a topic.

@@ -151,24 +151,24 @@ pub fn escaped(text: &str) -> Cow<'_, str> {
     Cow::Owned(escaped)
 }
 
-/// Prints a table. Columns are as wide as their widest cell; long cells are cut.
-pub fn table(heads: &[&str], rows: &[Vec<String>]) {
-    let rows: Vec<Vec<Cow<'_, str>>> =
-        rows.iter().map(|row| row.iter().map(|cell| shown(cell)).collect()).collect();
-    let width = |column: usize| {
-        let cells = rows.iter().map(|row| row[column].chars().count());
-        cells.chain([heads[column].len()]).max().unwrap_or(0)
-    };
-    let widths: Vec<usize> = (0..heads.len()).map(width).collect();
-    let print = |cells: Vec<&str>| {
+/// Prints a table.
+pub fn table(headers: &[&str], rows: &[Vec<String>]) {
+    line(&format_table(headers, rows));
+}
+
+/// Formats a table, without a final newline. Each column is as wide as its widest cell, and long cells are truncated.
+pub fn format_table(headers: &[&str], rows: &[Vec<String>]) -> String {
+    assert!(rows.iter().all(|row| row.len() == headers.len()), "each row has one cell per column");
+    let header: Vec<Cow<'_, str>> = headers.iter().map(|header| Cow::Borrowed(*header)).collect();
+    let body = rows.iter().map(|row| row.iter().map(|cell| shown(cell)).collect());
+    let rows: Vec<Vec<Cow<'_, str>>> = std::iter::once(header).chain(body).collect();
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
+    let widths: Vec<usize> = (0..headers.len()).map(width).collect();
+    let format_row = |cells: &Vec<Cow<'_, str>>| {
         let padded = cells.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$}"));
-        line(padded.collect::<Vec<_>>().join("  ").trim_end());
+        padded.collect::<Vec<_>>().join("  ").trim_end().to_owned()
     };
-    print(heads.to_vec());
-    for row in &rows {
-        assert_eq!(row.len(), heads.len(), "a row has a cell under each head");
-        print(row.iter().map(AsRef::as_ref).collect());
-    }
+    rows.iter().map(format_row).collect::<Vec<_>>().join("\n")
 }
 
 /// Formats a JSON value as a cell: strings without quotes, everything else as JSON.
