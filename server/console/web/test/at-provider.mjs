@@ -20,7 +20,7 @@ export async function atProvider() {
 
   await step("one logs in at the identity provider, and comes back to where one was", async () => {
     await open(url, {}, { place: "#/processes", others: [id.issuer] });
-    await see("You sign in at your identity provider");
+    await see("You will be redirected to your identity provider");
     await shoot("provider-login");
     await button("Sign in").click();
     await itIsMe(page());
@@ -36,25 +36,25 @@ export async function atProvider() {
     await drop("samples/order.bpmn");
     await page().locator("dialog").getByRole("button", { name: "Deploy files" }).click();
     await page().getByRole("link", { name: "order v1" }).click();
-    await button("Start an instance").click();
+    await button("Start instance").click();
     await page().getByLabel("Variables").fill('{"total": 17}');
     id.end();
-    await see("Your login has ended");
+    await see("Your session has expired");
     const opened = page().waitForEvent("popup");
     await button("Sign in").click();
     const tab = await opened;
     const closed = tab.waitForEvent("close");
     await Promise.all([closed, itIsMe(tab)]);
-    await page().getByText("Your login has ended").waitFor({ state: "detached" });
+    await page().getByText("Your session has expired").waitFor({ state: "detached" });
     assert.equal(await page().getByLabel("Variables").inputValue(), '{"total": 17}');
     await button("Start").click();
-    await page().getByRole("link", { name: "Open it" }).waitFor();
+    await page().getByRole("link", { name: "View instance" }).waitFor();
   });
 
   await step("who signs out does so at the provider too", async () => {
     await button("Sign out").click();
     await page().getByRole("link", { name: "Yes, sign out" }).click();
-    await see("You sign in at your identity provider");
+    await see("You will be redirected to your identity provider");
     assert.ok(id.isOver(), "the provider has the login back");
     id.stop();
   });

@@ -22,7 +22,7 @@ async function operator() {
 
   await step("an empty broker says what to do", async () => {
     await open(url);
-    await see("No process is deployed yet");
+    await see("No processes deployed yet");
     await shoot("empty");
   });
 
@@ -34,25 +34,25 @@ async function operator() {
   });
 
   await step("an instance is started with JSON that is checked", async () => {
-    await button("Start an instance").click();
+    await button("Start instance").click();
     const field = page().getByLabel("Variables");
     await field.fill('{"total": 1250');
-    await see("Not JSON yet");
+    await see("Invalid JSON");
     assert.ok(await button("Start").isDisabled());
     await shoot("json");
     await field.fill('{"total": 1250, "orderId": "<img src=x onerror=alert(1)>", "long": 12345678901234567890}');
     await button("Start").click();
-    await page().getByRole("link", { name: "Open it" }).click();
+    await page().getByRole("link", { name: "View instance" }).click();
     await see("Running");
   });
 
   await step("a process that has a form for it is started by filling it in", async () => {
     for (const name of ["holiday.form", "holiday.bpmn"]) await deploy(url, `server/console/web/test/${name}`);
     await visit("#/processes/holiday", "Holiday");
-    await button("Start an instance").click();
+    await button("Start instance").click();
     await page().getByLabel("Days").waitFor();
     await button("Start").click();
-    await see("Please fill this in.");
+    await see("This field is required.");
     await shoot("start-form");
     await page().getByLabel("Days").fill("3");
     await button("Start").click();
@@ -74,7 +74,7 @@ async function operator() {
     await page().locator(".has-incident[data-element-id=check-credit]").waitFor();
     await until(async () => (await page().locator(".is-taken").count()) === 2, "the path");
     await shoot("instance");
-    await button("Change variables").click();
+    await button("Edit variables").click();
     assert.equal(await page().locator("img").count(), 0, "values of users stay text");
     const row = page().locator("tr", { has: page().getByRole("rowheader", { name: "total" }) });
     await row.getByRole("button", { name: "Edit" }).click();
@@ -101,7 +101,7 @@ async function operator() {
     await see("30 open incidents, 1 cause");
     await page().locator(".cause .summary").click();
     await button("Retry all 30").click();
-    await see("30 items are in it");
+    await see("30 items will be processed");
     await page().locator("dialog select").selectOption("500");
     await page().getByLabel("Try 10 first").uncheck();
     await button("Start").click();
@@ -114,7 +114,7 @@ async function operator() {
   await step("everything is found by its value", async () => {
     await page().keyboard.press("/");
     await page().locator("dialog input").fill("A-17");
-    await see("orderId has this value");
+    await see("Variable orderId in instance");
     await page().keyboard.press("Enter");
     await page().locator("h1 .pill.completed").waitFor();
     await page().goto(`${url}#/instances?state=COMPLETED&variable=${encodeURIComponent("orderId = A-3")}`);
@@ -126,7 +126,7 @@ async function operator() {
     await drop(drawn);
     await page().locator("dialog").getByRole("button", { name: "Deploy files" }).click();
     await told("Deployed:");
-    for (const name of ["Overview", "Incidents", "Processes", "Jobs", "Tasks", "Decisions", "Messages", "Batches", "Live records", "Audit", "Cluster"]) {
+    for (const name of ["Overview", "Incidents", "Processes", "Jobs", "Tasks", "Decisions", "Messages", "Batch operations", "Live records", "Audit log", "Cluster"]) {
       await visit(await page().getByRole("navigation").getByRole("link", { name }).getAttribute("href"), name);
       assert.equal(await page().locator(".trouble").count(), 0, name);
       await shoot(name.toLowerCase());

@@ -27,10 +27,10 @@ export async function developer() {
 
   await step("it is found by a value, and its path is seen", async () => {
     await open(url);
-    await see("What needs attention");
+    await see("Needs attention");
     await page().keyboard.press("/");
     await page().locator("dialog input").fill("A-17");
-    await see("orderId has this value");
+    await see("Variable orderId in instance");
     await page().keyboard.press("Enter");
     await see("no credit for customer 7");
     await page().locator(".has-incident[data-element-id=check-credit]").waitFor();
@@ -52,9 +52,9 @@ export async function developer() {
     await row("total").getByRole("button", { name: "Edit" }).click();
     await page().getByLabel("Value").fill("90");
     await button("Save").click();
-    await row("total").getByText("from outside").waitFor();
-    await row("total").getByRole("button", { name: "1 earlier value" }).click();
-    await row("total").getByText("at the start").waitFor();
+    await row("total").getByText("through the API or console").waitFor();
+    await row("total").getByRole("button", { name: "1 previous value" }).click();
+    await row("total").getByText("at instance start").waitFor();
     await shoot("developer-variables");
     await page().keyboard.press("ArrowLeft");
     await row("total").getByText("9000").waitFor();
@@ -62,7 +62,7 @@ export async function developer() {
     await page().getByRole("button", { name: /^Records/ }).click();
     await row("no credit for customer 7").first().waitFor();
     await shoot("developer-records");
-    await page().getByRole("button", { name: /^Steps/ }).click();
+    await page().getByRole("button", { name: /^History/ }).click();
   });
 
   await step("steps are a list, a tree or a timeline", async () => {
@@ -75,7 +75,7 @@ export async function developer() {
 
   await step("the first step that differs from a healthy one is told", async () => {
     await button("Compare").click();
-    await see("The first step that differs");
+    await see("First difference");
     const sides = await page().locator(".pair .panel").allInnerTexts();
     assert.deepEqual(sides.map((side) => side.match(/Incident|Completed/)[0]), ["Incident", "Completed"]);
     await row("orderId").waitFor();
@@ -83,10 +83,10 @@ export async function developer() {
   });
 
   await step("its token is moved past the step", async () => {
-    await button("Move").click();
-    await page().getByLabel("Begin").selectOption("ship");
+    await button("Modify").click();
+    await page().getByLabel("Activate").selectOption("ship");
     await shoot("developer-move");
-    await page().locator("dialog").getByRole("button", { name: "Move", exact: true }).click();
+    await page().locator("dialog").getByRole("button", { name: "Modify", exact: true }).click();
     await page().locator(".is-active[data-element-id=ship]").waitFor();
     await work(call, "ship", 1, complete);
     await page().locator("h1 .pill.completed").waitFor();
@@ -98,7 +98,7 @@ export async function developer() {
     await page().goto(`${url}#/instances?state=ACTIVE`);
     await page().locator("main td a.key").click();
     await button("Migrate").click();
-    await see("Stay where they are: Ship it");
+    await see("Mapped automatically: Ship it");
     await page().locator("dialog").getByRole("button", { name: "Migrate", exact: true }).click();
     await see("order v2");
     await work(call, "ship", 1, complete);
@@ -107,7 +107,7 @@ export async function developer() {
   await step("the process owner sees where time goes, and what a new version changes", async () => {
     await page().goto(`${url}#/processes/order`);
     await page().getByLabel("Version").selectOption({ label: "v1" });
-    await button("How long").click();
+    await button("Duration").click();
     await page().locator(".diagram [class*=heat-]").first().waitFor();
     await shoot("owner-heat");
     await page().getByRole("link", { name: "Compare versions" }).click();

@@ -89,7 +89,7 @@ export async function night() {
     faults.charge = () => undefined;
     await act(cause("payment service").locator(".summary").click());
     await act(button("Retry all 1,200").click());
-    await see("1,200 items are in it");
+    await see("1,200 items will be processed");
     await shoot("night-plan");
     await page().locator("dialog select").selectOption("500");
     await act(button("Start").click());
@@ -99,20 +99,20 @@ export async function night() {
   await step("the carrier still refuses: the first ones fail again, and the others are left alone", async () => {
     await act(cause("carrier refused").locator(".summary").click());
     await act(button("Retry all 600").click());
-    await see("600 items are in it");
+    await see("600 items will be processed");
     await act(button("Start").click());
     await page().locator(".run").getByText("Suspended").waitFor();
     await shoot("night-suspended");
     // The last of the first ones may still be on their way back.
     await until(async () => (await count("incidents", { state: "ACTIVE", elementId: "send" })) === SEND, "all that failed again");
     faults.send = () => undefined;
-    await act(button("Cancel the rest").click());
+    await act(button("Cancel remaining").click());
     // A retry takes the incidents that the page has. On a slow machine these may still be the ten old ones.
-    await page().locator(".run").getByText("Cancelled").waitFor();
+    await page().locator(".run").getByText("Canceled").waitFor();
     await page().reload();
     await cause("carrier refused").locator(".summary").click();
     await act(button("Retry all 600").click());
-    await see("600 items are in it");
+    await see("600 items will be processed");
     await act(page().getByLabel("Try 10 first").uncheck());
     await act(button("Start").click());
     await isMended("carrier refused");
@@ -123,7 +123,7 @@ export async function night() {
     await act(page().locator("dialog").getByRole("button", { name: "Deploy files" }).click());
     await act(cause("wrapping").locator(".summary").click());
     await act(button("Retry all 200").click());
-    await see("200 items are in it");
+    await see("200 items will be processed");
     await act(page().getByLabel("Try 10 first").uncheck());
     await act(button("Start").click());
     await see("No open incident");

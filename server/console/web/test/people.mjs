@@ -10,7 +10,7 @@ import { binary, button, client, folder, open, page, root, see, shoot, start, st
 
 const axe = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 const PAGES = [
-  "Overview", "Incidents", "Instances", "Processes", "Jobs", "Tasks", "Decisions", "Messages", "Live records", "Audit", "Cluster",
+  "Overview", "Incidents", "Instances", "Processes", "Jobs", "Tasks", "Decisions", "Messages", "Live records", "Audit log", "Cluster",
 ];
 const DAY_MS = 86_400_000;
 
@@ -49,7 +49,7 @@ export async function people() {
   }
 
   const logIn = async (name, password) => {
-    await page().getByLabel("Name", { exact: true }).fill(name);
+    await page().getByLabel("Username", { exact: true }).fill(name);
     await page().getByLabel("Password").fill(password);
     await button("Sign in").click();
   };
@@ -59,7 +59,7 @@ export async function people() {
     await shoot("login");
     await accessible("login");
     await logIn("cleo", "a guess");
-    await see("The broker refused this name and password.");
+    await see("Incorrect username or password.");
     await logIn("cleo", "secret of cleo");
     await page().getByRole("heading", { name: "Tasks", level: 1 }).waitFor();
     const kept = await page().evaluate(() => JSON.stringify([{ ...localStorage }, { ...sessionStorage }, document.cookie]));
@@ -83,11 +83,11 @@ export async function people() {
     };
     await shoot("tasks");
     await press("j", "Enter");
-    await see("Nobody has this task yet.");
+    await see("This task is unassigned.");
     await page().locator(".fjs-container").waitFor();
-    await tabTo("Take it");
+    await tabTo("Assign to me");
     await press("Enter");
-    await see("You have this task.");
+    await see("Assigned to you");
     await page().locator(".fjs-container input:not([readonly])").first().waitFor();
     await tabTo("Remark");
     await page().keyboard.type("as agreed");
@@ -98,7 +98,7 @@ export async function people() {
     assert.equal(await page().getByLabel("Remark").inputValue(), "as agreed");
     await tabTo("Complete");
     await press("Enter");
-    await see("Please fill this in.");
+    await see("This field is required.");
     await shoot("task");
     await page().getByLabel("Account").focus();
     await press("ArrowDown", "Enter");
@@ -106,7 +106,7 @@ export async function people() {
     await press("Space");
     await tabTo("Complete");
     await press("Enter");
-    await told("Completed. Next: Approve the invoice");
+    await told("Task completed. Next: Approve the invoice");
     await page().locator("#task-title:focus").waitFor();
     const { jobs } = await call("jobs/activation", { type: "pay", timeout: 60_000, maxJobsToActivate: 1, requestTimeout: 20_000 });
     const { amount, approved, remark } = jobs[0].variables;
@@ -115,14 +115,14 @@ export async function people() {
   });
 
   await step("a login that ends loses nothing that was typed", async () => {
-    await button("Take it").click();
+    await button("Assign to me").click();
     await page().getByLabel("Remark").fill("half a sentence");
     const kept = await page().evaluate(() => Object.values(localStorage).some((draft) => draft.includes("half a sentence")));
     assert.ok(kept, "each letter is kept as it is typed");
     const change = ["user", "set-password", "cleo", "--users-file", users, "--password-stdin"];
     const changed = spawnSync(binary, change, { input: "another secret", encoding: "utf8" });
     assert.equal(changed.status, 0, changed.stderr);
-    await see("Your login has ended");
+    await see("Your session has expired");
     await shoot("login-ended");
     await logIn("cleo", "another secret");
     await page().locator("dialog").waitFor({ state: "detached" });
@@ -132,34 +132,34 @@ export async function people() {
   await step("who may only look sees no button that changes something", async () => {
     await button("Sign out").click();
     await logIn("eye", "secret of eye");
-    await see("What needs attention");
+    await see("Needs attention");
     const places = { overview: "Overview", "processes/order": "Order", messages: "Messages", "tasks?view=free": "Tasks" };
     for (const [place, heading] of Object.entries(places)) {
       await visit(`#/${place}`, heading);
       const buttons = (await page().locator("main button:visible").allInnerTexts()).join(" | ");
-      assert.doesNotMatch(buttons, /Deploy|Start an|Publish|Complete|Take it/, place);
+      assert.doesNotMatch(buttons, /Deploy|Start instance|Publish|Complete|Assign to me/, place);
     }
     await visit("#/tasks?view=all", "Tasks");
     const download = page().waitForEvent("download");
-    await button("CSV").click();
+    await button("Export CSV").click();
     const rows = readFileSync(await (await download).path(), "utf8").trimEnd().split("\r\n");
     assert.ok(rows[0].startsWith("\uFEFF") && rows[0].includes("userTaskKey") && rows.length === 3, rows.join("\n"));
   });
 
   await step("who completed a task is found by what is in the address", async () => {
-    await visit("#/audit?who=cleo&operation=COMPLETE", "Audit");
+    await visit("#/audit?who=cleo&operation=COMPLETE", "Audit log");
     const rows = page().locator("main tbody tr");
     await rows.first().waitFor();
-    assert.match(await rows.first().innerText(), /cleo[^]*Complete[^]*Task[^]*done/);
+    assert.match(await rows.first().innerText(), /cleo[^]*Complete[^]*Task[^]*Succeeded/);
     assert.equal(await rows.count(), 1);
-    assert.equal(await page().getByLabel("Who").inputValue(), "cleo");
+    assert.equal(await page().getByLabel("Actor").inputValue(), "cleo");
     await shoot("audit-found");
     await rows.first().getByRole("link").click();
-    await page().getByRole("link", { name: "Who changed it" }).click();
-    await page().getByRole("heading", { name: "Audit", level: 1 }).waitFor();
+    await page().getByRole("link", { name: "View audit log" }).click();
+    await page().getByRole("heading", { name: "Audit log", level: 1 }).waitFor();
     await rows.filter({ hasText: "cleo" }).first().waitFor();
     await page().getByLabel("Result").selectOption("FAIL");
-    await see("No such change");
+    await see("No matching entries");
     assert.match(page().url(), /result=FAIL/);
     assert.equal(await page().locator(".trouble").count(), 0, "all brokers answer");
   });
@@ -182,13 +182,13 @@ export async function people() {
   await step("a German browser gets German", async () => {
     await open(url, { locale: "de-DE", colorScheme: "dark" });
     await see("Passwort");
-    await page().getByLabel("Name", { exact: true }).fill("ann");
+    await page().getByLabel("Benutzername").fill("ann");
     await page().getByLabel("Passwort").fill("secret of ann");
     await button("Anmelden").click();
-    await see("Was Aufmerksamkeit braucht");
+    await see("Handlungsbedarf");
     assert.equal(await page().locator("html").getAttribute("lang"), "de");
     await shoot("german");
     await button("English").click();
-    await see("What needs attention");
+    await see("Needs attention");
   });
 }

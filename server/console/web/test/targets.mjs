@@ -15,13 +15,13 @@ const close = () => dialog().getByRole("button", { name: "Close" }).click();
 /** Opens a bulk action, and returns the number of items in its plan. */
 async function planned(name) {
   await button(name).click();
-  const found = await dialog().getByText(/in it, and no later ones|Nothing is found/).innerText();
+  const found = await dialog().getByText(/Newer ones are not included|No matches found/).innerText();
   await close();
   return parseInt(found) || 0;
 }
 
 async function exportedRows() {
-  const [file] = await Promise.all([page().waitForEvent("download"), button("CSV").click()]);
+  const [file] = await Promise.all([page().waitForEvent("download"), button("Export CSV").click()]);
   return readFileSync(await file.path(), "utf8").trim().split("\r\n").length - 1;
 }
 
@@ -42,9 +42,9 @@ export async function targets() {
       await visit("#/incidents", "Incidents");
       await page().locator(".cause .summary", { hasText: shown }).click();
       assert.equal(await planned(`Retry all ${count}`), count);
-      await page().getByRole("link", { name: "Show the instances" }).click();
+      await page().getByRole("link", { name: "View instances" }).click();
       await see(`${count} of ${count}`);
-      assert.deepEqual([await planned("Cancel all …"), await planned("Retry all …"), await exportedRows()], [count, count, count]);
+      assert.deepEqual([await planned("Cancel all…"), await planned("Retry all…"), await exportedRows()], [count, count, count]);
     }
     for (const [query, count] of [["search=WHILE", 2], ["process=review", 0], ["process=shop", 9]]) {
       await open(url, {}, { place: `#/incidents?${query}` });
@@ -54,27 +54,27 @@ export async function targets() {
 
   await step("without a valid filter, nothing is planned unasked", async () => {
     await visit("#/instances?variable=orderId", "Instances");
-    await see("Write a name, =, and a JSON value");
-    assert.equal(await button("Cancel all …").count(), 0);
+    await see("Enter a variable name and a JSON value");
+    assert.equal(await button("Cancel all…").count(), 0);
     await visit("#/instances", "Instances");
-    await button("Cancel all …").click();
+    await button("Cancel all…").click();
     await see("This cannot be undone");
     assert.ok(await button("Start").isDisabled());
-    await page().getByLabel("Select every running instance").check();
-    await see("9 items are in it");
+    await page().getByLabel("Apply this to all running instances").check();
+    await see("9 items will be processed");
     await shoot("targets-everything");
     await close();
   });
 
   await step("Move and a job's dialog do nothing until something is chosen", async () => {
     await visit(`#/instances/${await begin("shop", {})}?tab=jobs`, "Web shop");
-    await button("Act").click();
-    assert.ok(await dialog().getByRole("button", { name: "Act", exact: true }).isDisabled());
+    await button("Manage").click();
+    assert.ok(await dialog().getByRole("button", { name: "Manage", exact: true }).isDisabled());
     await page().keyboard.press("Escape");
-    await button("Move").click();
-    assert.ok(await dialog().getByRole("button", { name: "Move", exact: true }).isDisabled());
-    await page().getByLabel("Begin").selectOption({ label: "nothing" });
-    await see("the instance is cancelled and cannot be continued");
+    await button("Modify").click();
+    assert.ok(await dialog().getByRole("button", { name: "Modify", exact: true }).isDisabled());
+    await page().getByLabel("Activate").selectOption({ label: "None" });
+    await see("the whole instance will be canceled");
     await shoot("targets-move");
     await dialog().getByRole("button", { name: "Cancel instance" }).click();
     await page().locator("h1 .pill.terminated").waitFor();
@@ -96,7 +96,7 @@ export async function targets() {
     let tasks;
     await until(async () => (tasks = (await call("user-tasks/search", { filter: { processInstanceKey } })).items).length, "the task");
     await visit(`#/tasks/${tasks[0].userTaskKey}`, "Tasks");
-    await see("Too long or hidden, and not shown: contract, iban, secret, dossier.");
+    await see("hidden or too long to display: contract, iban, secret, dossier.");
     const form = page().locator(".form");
     assert.equal(await form.locator("strong").innerText(), "From");
     assert.equal(await form.locator("code").innerText(), before.sender);
@@ -120,7 +120,7 @@ export async function targets() {
     await open(url, {}, { place: "#/instances?state=INCIDENT" });
     await see("9 of 9");
     await page().getByLabel("Topic").selectOption("other");
-    await see("No instance matches these filters");
-    assert.equal(await planned("Cancel all …"), 0);
+    await see("No instances match these filters");
+    assert.equal(await planned("Cancel all…"), 0);
   });
 }

@@ -158,7 +158,7 @@ export const told = (text) =>
 export async function visit(place, heading) {
   await current.evaluate((place) => (location.hash = place), place);
   await current.getByRole("heading", { name: heading, level: 1 }).waitFor();
-  await until(async () => (await current.getByText("Loading …").count()) === 0, place);
+  await until(async () => (await current.getByText("Loading…").count()) === 0, place);
 }
 export const button = (name) => current.getByRole("button", { name, exact: true });
 export const shoot = (name) => shots && current.screenshot({ path: join(shots, `${name}.png`) });

@@ -144,7 +144,7 @@ test("an export continues after a short page, and fails if a partition is missin
   const { download } = await load("src/download.ts");
   const responses = [{ items: [{ key: 1 }], page: { endCursor: "a" } }, { items: [], page: { missingPartitions: [2] } }];
   context.mock.method(globalThis, "fetch", () => Promise.resolve(Response.json(responses.shift())));
-  await assert.rejects(download("incidents", {}, "jsonl", () => undefined), /Partition 2/);
+  await assert.rejects(download("incidents", {}, "jsonl", () => undefined), /partition 2/);
 });
 
 test("the address of the audit page says what is asked", async () => {

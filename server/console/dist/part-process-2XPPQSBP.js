@@ -1,1 +1,0 @@
-import{e as a,f as b,g as c,h as d}from"./part-chunk-HWMY6CUR.js";import"./part-chunk-EZ6VKO5B.js";import"./part-chunk-VGADHEKH.js";import"./part-chunk-G3ELS6OC.js";import"./part-chunk-HXFKAS5J.js";import"./part-chunk-6UQO7ZAM.js";export{d as Process,c as heatOf,b as runningByVersion,a as versions};
