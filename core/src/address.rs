@@ -30,25 +30,27 @@ pub struct Address {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum AddressError {
     /// The text is empty, for example because an environment variable is set to nothing.
-    #[error("it is empty; write host:port")]
+    #[error("the address is empty; expected host:port")]
     Empty,
     /// The text begins with `https://`, which only client options accept.
-    #[error("only the host and port are needed here: https:// is for clients")]
+    #[error("expected host:port; https:// is only valid in client addresses")]
     Tls,
     /// The text has another scheme, a path or a user name.
-    #[error("only host:port is needed, with or without http:// in front")]
+    #[error("expected host:port, optionally prefixed with http://")]
     MoreThanAddress,
     /// The host is missing.
-    #[error("it has no host: 127.0.0.1:{0} is this machine alone, 0.0.0.0:{0} all of its addresses")]
+    #[error(
+        "the host is missing; use 127.0.0.1:{0} for local connections only, or 0.0.0.0:{0} for all interfaces"
+    )]
     NoHost(u16),
     /// The port is missing, and this kind of address has no default.
-    #[error("it has no port; write {0}:PORT")]
+    #[error("the port is missing; use {0}:PORT")]
     NoPort(String),
     /// The port is not a number from 1 to 65535.
-    #[error("'{0}' is no port: they go from 1 to 65535")]
+    #[error("'{0}' is not a valid port; expected a number from 1 to 65535")]
     BadPort(String),
     /// The host name cannot be resolved.
-    #[error("no address is known for the host '{host}': {reason}")]
+    #[error("cannot resolve the host '{host}': {reason}")]
     Unresolved {
         /// The host name.
         host: String,
@@ -106,7 +108,7 @@ impl Address {
         let found = (self.host.as_str(), self.port).to_socket_addrs();
         let mut all: Vec<SocketAddr> = found.map_err(|error| unresolved(error.to_string()))?.collect();
         all.sort_by_key(SocketAddr::is_ipv6);
-        all.first().copied().ok_or_else(|| unresolved("the system names none".to_owned()))
+        all.first().copied().ok_or_else(|| unresolved("the resolver returned no addresses".to_owned()))
     }
 }
 
@@ -220,19 +222,19 @@ mod tests {
     #[test]
     fn what_is_no_address_is_explained() {
         for (text, expected) in [
-            ("", "it is empty"),
-            ("http://", "it is empty"),
-            ("https://", "it is empty"),
-            ("https://a:1/v2", "is no port"),
-            ("grpc://a:1", "only host:port"),
-            ("http://a:1/v2", "is no port"),
-            ("a/b", "only host:port"),
-            ("me@a:1", "only host:port"),
-            (":7", "0.0.0.0:7 all of its addresses"),
-            ("a:", "'' is no port"),
-            ("a:66000", "'66000' is no port"),
-            ("a:0", "'0' is no port"),
-            ("a b:1", "only host:port"),
+            ("", "is empty"),
+            ("http://", "is empty"),
+            ("https://", "is empty"),
+            ("https://a:1/v2", "is not a valid port"),
+            ("grpc://a:1", "expected host:port, optionally"),
+            ("http://a:1/v2", "is not a valid port"),
+            ("a/b", "expected host:port, optionally"),
+            ("me@a:1", "expected host:port, optionally"),
+            (":7", "0.0.0.0:7 for all interfaces"),
+            ("a:", "'' is not a valid port"),
+            ("a:66000", "'66000' is not a valid port"),
+            ("a:0", "'0' is not a valid port"),
+            ("a b:1", "expected host:port, optionally"),
         ] {
             let error = BrokerAddress::parse_http(text).expect_err(text).to_string();
             assert!(error.contains(expected), "{text}: {error}");

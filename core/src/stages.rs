@@ -53,7 +53,7 @@ impl StageHistograms {
         let histogram = |stage: &str| {
             let mut all = labels.to_vec();
             all.push(("stage", stage));
-            let help = "Time of a command from one stage to the next, and whole.";
+            let help = "Time that commands spend in each processing stage, and in total.";
             registry.histogram("tidemill_command_stage_seconds", help, &all)
         };
         Self {

@@ -75,41 +75,48 @@ fn advise(
     match probe.uring {
         Err(_) => advice.push(probe.diagnosis.clone()),
         Ok(features) if !features.deferred_task_run => {
-            advice.push("kernel 6.1 or newer spares interrupts of the shard (DEFER_TASKRUN)".to_owned());
+            advice.push(
+                "upgrade to kernel 6.1 or newer, which interrupts shards less often (DEFER_TASKRUN)"
+                    .to_owned(),
+            );
         }
         Ok(features) if !features.registered_buffers => advice.push(
-            "write buffers cannot be registered: raise the limit of locked memory (ulimit -l, LimitMEMLOCK=)"
+            "write buffers cannot be registered: raise the locked memory limit (ulimit -l, LimitMEMLOCK=)"
                 .to_owned(),
         ),
         Ok(_) => {}
     }
     if !calibration.direct {
         advice.push(format!(
-            "{} refuses O_DIRECT: writes go through the page cache; put the data directory on ext4 or xfs",
+            "{} does not support O_DIRECT, so writes go through the page cache; put the data directory on ext4 or xfs",
             filesystem.kind
         ));
     }
     if matches!(filesystem.kind.as_str(), "tmpfs" | "ramfs" | "overlay") {
-        advice.push(format!("{} does not outlive the machine or container: mount a volume", filesystem.kind));
+        advice.push(format!(
+            "data on {} is lost when the machine restarts or the container is removed; mount a \
+            persistent volume",
+            filesystem.kind
+        ));
     }
     if filesystem.copies_on_write {
         advice.push(match filesystem.kind.as_str() {
-            "zfs" => "zfs copies on write, which makes each durable write dearer: put the data directory on ext4 or xfs"
+            "zfs" => "zfs uses copy-on-write, which slows down durable writes; put the data directory on ext4 or xfs"
                 .to_owned(),
             kind => format!(
-                "{kind} copies on write here, which makes each durable write dearer; a start turns that off for \
-                 the files that it makes (chattr +C)"
+                "{kind} uses copy-on-write here, which slows down durable writes; the broker disables it for the files \
+                 that it creates (chattr +C)"
             ),
         });
     }
     if filesystem.needs_flush() {
         advice.push(
-            "the disk has a volatile cache and no FUA: each durable write costs a flush of it".to_owned(),
+            "the disk has a volatile write cache and no FUA support, so each durable write needs a cache flush".to_owned(),
         );
     }
     if latency.percentile_ns(0.99) > 5_000_000 {
         advice.push(
-            "1 % of the flushes take over 5 ms: something else keeps this disk or its cores busy".to_owned(),
+            "1 % of flushes take more than 5 ms; check whether another workload is using this disk or these cores".to_owned(),
         );
     }
     advice
@@ -143,7 +150,7 @@ impl Diagnosis {
             or_unknown(&filesystem.write_cache),
             filesystem.has_fua.map_or("unknown", |fua| if fua { "yes" } else { "no" }),
             if self.calibration.direct { "yes" } else { "no" },
-            if filesystem.copies_on_write { ", copies on write" } else { "" }
+            if filesystem.copies_on_write { ", copy-on-write" } else { "" }
         );
         for measured in &self.calibration.measured {
             let is_chosen = measured.method == self.calibration.method
@@ -152,7 +159,7 @@ impl Diagnosis {
         }
         let _ = writeln!(
             text,
-            "durable step {}, 4 KiB in {} us, on busy cores in {} us; up to {} at once, a second one from {} KiB on",
+            "write method {}, 4 KiB in {} us ({} us on busy cores); up to {} concurrent writes, overlapping from {} KiB",
             self.calibration.method.name(),
             self.calibration.idle_write_ns / 1000,
             self.calibration.busy_write_ns / 1000,
@@ -170,7 +177,7 @@ impl Diagnosis {
             latency.count()
         );
         if self.advice.is_empty() {
-            let _ = writeln!(text, "advice       none: all is well");
+            let _ = writeln!(text, "advice       none: no problems found");
         }
         for advice in &self.advice {
             let _ = writeln!(text, "advice       {advice}");

@@ -11,7 +11,7 @@ use crate::recovery::DamagedRange;
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum JournalFatal {
     /// A write or flush failed, so the state of the file is unknown.
-    #[error("journal: {0}; the state of the file is unknown, the process ends without a retry")]
+    #[error("journal: {0}; the state of the file is unknown, so the process exits instead of retrying")]
     Io(IoError),
 }
 
@@ -32,7 +32,7 @@ pub enum OpenError {
     #[error("cannot open the journal: {0}")]
     Io(#[from] IoError),
     /// Acknowledged data is damaged. Nothing was changed.
-    #[error("the journal in {} is damaged at or below what was acknowledged: {}", directory.display(),
+    #[error("the journal in {} has corrupt entries that were already acknowledged: {}", directory.display(),
         list(damaged))]
     Damaged {
         /// The journal's directory.
@@ -52,7 +52,7 @@ pub enum OpenError {
     },
     /// This build does not support the format version of a segment.
     #[error(
-        "{} has version {version} of the journal's format; this build reads version {} only",
+        "{} has journal format version {version}, but this build supports only version {}",
         path.display(), crate::layout::FORMAT_VERSION
     )]
     OtherFormat {
@@ -92,7 +92,7 @@ pub enum AppendError {
         bytes_max: usize,
     },
     /// An entry from another replica does not follow the last entry of this log.
-    #[error("entry {found} of another replica does not go on from entry {last}")]
+    #[error("entry {found} from another replica does not follow entry {last}")]
     DoesNotFollow {
         /// Index of the entry.
         found: u64,
@@ -109,7 +109,7 @@ pub enum ReadError {
     Io(#[from] IoError),
     /// The requested entry was compacted.
     #[error(
-        "the log starts at index {first_index}, position {first_position}; what was asked for is compacted"
+        "the requested entries have been compacted; the log starts at index {first_index}, position {first_position}"
     )]
     Compacted {
         /// First index in the log.
@@ -118,7 +118,7 @@ pub enum ReadError {
         first_position: i64,
     },
     /// Written bytes are damaged.
-    #[error("damage in the journal: {0}")]
+    #[error("the journal is corrupt: {0}")]
     Damaged(DamagedRange),
 }
 

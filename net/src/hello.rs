@@ -69,10 +69,10 @@ pub struct Welcome {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum HelloError {
     /// The bytes are not a frame.
-    #[error("no hello: {0}")]
+    #[error("invalid handshake: {0}")]
     Frame(#[from] FrameError),
     /// The frame has another kind or length.
-    #[error("a frame of kind {kind} and {length} bytes instead of a hello")]
+    #[error("expected a handshake, but received a frame of kind {kind} with {length} bytes")]
     NotAHello {
         /// Kind of the frame.
         kind: u16,
@@ -81,7 +81,8 @@ pub enum HelloError {
     },
     /// The hello is from another cluster.
     #[error(
-        "cluster {theirs:#x} called, this is {ours:#x}: they have different names, or one was restored from a backup"
+        "the peer belongs to cluster {theirs:#x}, but this is cluster {ours:#x}; they have different names, or one was \
+         restored from a backup"
     )]
     Cluster {
         /// The caller's cluster id.
@@ -94,7 +95,7 @@ pub enum HelloError {
         name_id: u64,
     },
     /// The hello is for another broker.
-    #[error("broker {} was called, this is broker {}", .receiver.wrapping_sub(1), .node.wrapping_sub(1))]
+    #[error("the peer expected broker {}, but this is broker {}", .receiver.wrapping_sub(1), .node.wrapping_sub(1))]
     Receiver {
         /// The expected broker, from 1. Users count from 0.
         receiver: u32,
@@ -102,10 +103,11 @@ pub enum HelloError {
         node: u32,
     },
     /// The caller's node id is missing.
-    #[error("the caller does not say which broker it is")]
+    #[error("the peer did not send its node id")]
     MissingNode,
     /// The caller has this broker's node id, from 1.
-    #[error("the caller is broker {} like this one: a contact point leads back here, or two have its number", .0 - 1)]
+    #[error("the peer has this broker's node id, {}; either a contact point refers to this broker, or two brokers have \
+        the same --node-id", .0 - 1)]
     SameNode(u32),
 }
 
@@ -240,8 +242,8 @@ mod tests {
             name_id: 0,
         };
         let told = |hello: Hello| Hello::decode(&hello.encode(), 1, 7).unwrap_err().to_string();
-        assert_eq!(told(hello(3, 2)), "broker 1 was called, this is broker 0");
-        assert!(told(hello(1, 0)).starts_with("the caller is broker 0 like this one"));
-        assert_eq!(told(hello(0, 1)), "the caller does not say which broker it is");
+        assert_eq!(told(hello(3, 2)), "the peer expected broker 1, but this is broker 0");
+        assert!(told(hello(1, 0)).starts_with("the peer has this broker's node id, 0;"));
+        assert_eq!(told(hello(0, 1)), "the peer did not send its node id");
     }
 }

@@ -307,7 +307,7 @@ fn expiry_and_name_are_checked_at_the_start() {
     let error = until(2020).check(2).expect_err("it has expired").to_string();
     assert!(error.contains("expired"), "{error}");
     let error = until(2100).check(3).expect_err("it is another broker's").to_string();
-    assert!(error.contains("does not name broker-2.peers.tidemill"), "{error}");
+    assert!(error.contains("is not valid for broker-2.peers.tidemill"), "{error}");
     assert!(authority.tls("*.peers.tidemill", &authority).check(3).is_ok(), "one for all");
     let foreign = authority.tls(&name, &Authority::new()).check(2).expect("others may believe its authority");
     assert!(!foreign.is_believed_here);

@@ -19,7 +19,7 @@ use crate::raft::Raft;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum ProposeError {
     /// Another replica leads.
-    #[error("this replica does not lead; the leader is {leader}")]
+    #[error("this replica is not the leader; the leader is {leader}")]
     NotLeader {
         /// Who, if known.
         leader: NodeId,
@@ -31,16 +31,16 @@ pub enum ProposeError {
         term: Term,
     },
     /// Leadership is being handed over.
-    #[error("leadership is being handed over to {to}")]
+    #[error("leadership is being transferred to {to}")]
     Transferring {
         /// To whom.
         to: NodeId,
     },
     /// The leader was removed from the group.
-    #[error("this replica is no member any more")]
+    #[error("this replica is no longer a member of the group")]
     Removed,
     /// Too much is not committed yet.
-    #[error("{entries} entries with {bytes} bytes wait to be committed")]
+    #[error("{entries} entries ({bytes} bytes) are waiting to be committed")]
     WindowFull {
         /// How many.
         entries: u64,
@@ -62,7 +62,7 @@ pub enum ProposeError {
     #[error("not in joint state; refusing empty conf change")]
     NotInJoint,
     /// It has not rejoined yet.
-    #[error("replica {peer} lost its disk and cannot vote before it has rejoined as a learner")]
+    #[error("replica {peer} lost its disk and cannot vote until it has rejoined as a learner")]
     PeerLostDisk {
         /// Who.
         peer: NodeId,

@@ -280,7 +280,7 @@ def moments():
                     in_topic(new, "new")
                     expect(jobs_in(new, "new") == 1, "a topic that is made afterwards does not work")
             refused = broker.run("backup", "restore", "--to", "2001-01-01", *place, "--data-dir", f"{folder}/x", check=False)
-            expect(refused.returncode == 1 and "the first backup is of" in refused.stderr, refused.stderr)
+            expect(refused.returncode == 1 and "the first backup was taken at" in refused.stderr, refused.stderr)
             return "; ".join(said)
 
 
@@ -328,7 +328,7 @@ def corrupt_log():
             segment.write(bytes(4096))
             os.fsync(segment.fileno())
         failed = broker.run("backup", "create", check=False)
-        expect(failed.returncode and "takes a snapshot" in failed.stderr, failed.stderr)
+        expect(failed.returncode and "is taking a snapshot" in failed.stderr, failed.stderr)
         eventually("a snapshot", lambda: list(broker.data_dir.rglob("*.snapshot")), seconds=PATIENCE_SECONDS)
         with restored(broker, store, str(backup(broker)["id"]), f"{folder}/new") as new:
             return check_waiting(new, traffic.waiting())
@@ -410,7 +410,7 @@ def refusals():
             refused(["already"], "create", "7")
             refused(["no backup 9"], "delete", "9", "--backup-store", store, "--backup-key-file", key)
             refused(["encrypted", "--backup-key-file"], "verify", made, "--backup-store", store)
-            refused(["another key"], "verify", made, "--backup-store", store, "--backup-key-file", other)
+            refused(["a different key"], "verify", made, "--backup-store", store, "--backup-key-file", other)
             refused(["does not exist"], "verify", "8", "--backup-store", store, "--backup-key-file", key)
             place = ["--backup-store", store, "--backup-key-file", key]
             refused(["not empty"], "restore", made, *place, "--data-dir", str(broker.data_dir))
@@ -419,8 +419,8 @@ def refusals():
             (chunk, *_) = [path for path in stored.rglob("*") if path.is_file()]
             text = chunk.read_bytes()
             chunk.write_bytes(text[:-1] + bytes([text[-1] ^ 1]))
-            refused(["damaged", chunk.name], "verify", made, *place)
-            refused(["damaged", chunk.name], "restore", made, *place, "--data-dir", f"{folder}/half")
+            refused(["corrupt", chunk.name], "verify", made, *place)
+            refused(["corrupt", chunk.name], "restore", made, *place, "--data-dir", f"{folder}/half")
             # What a restore has left half done is no data directory, and the next one takes it.
             half = Broker(partitions=1)
             half.data_dir = pathlib.Path(folder) / "half"

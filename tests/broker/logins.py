@@ -241,7 +241,7 @@ def log_in(world, *arguments):
 
 @suite.check("a person logs in with a code, and every verb uses that until the logout")
 def person(world):
-    expect("a login is needed" in world.run("create", "order")[1], "somebody is logged in")
+    expect("authentication is required" in world.run("create", "order")[1], "somebody is logged in")
     log_in(world)
     kept = world.folder / ".config" / "tidemill" / "profile.login.json"
     expect(kept.stat().st_mode & 0o777 == 0o600, oct(kept.stat().st_mode))
@@ -257,9 +257,9 @@ def person(world):
     expect(json.loads(kept.read_text())["token"]["value"] != before, "the token was not renewed")
     # Another broker does not see the token.
     _, text = world.run("create", "order", "--address", world.broker.grpc.replace("127.0.0.1", "localhost"))
-    expect("a login is needed" in text, text)
+    expect("authentication is required" in text, text)
     expect(world.run("logout") == (0, "logged out\n") and not kept.exists(), "the login is still there")
-    expect("a login is needed" in world.run("create", "order")[1], "the login is still there")
+    expect("authentication is required" in world.run("create", "order")[1], "the login is still there")
 
 
 @suite.check("a person logs in with the browser of this machine")

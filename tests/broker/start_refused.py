@@ -90,7 +90,7 @@ def other_partitions(folder):
     for count in (1, 3):
         refused(
             DATA_DIRECTORY,
-            ["made with --partitions 2", f"--partitions says {count}", "--partitions 2"],
+            ["created with --partitions 2", f"--partitions is now {count}", "--partitions 2"],
             "--data-dir",
             data_dir,
             "--partitions",

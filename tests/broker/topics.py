@@ -46,7 +46,7 @@ class World:
 
         def created():
             done = self.broker.run("topic", "create", *arguments, "--json", check=False)
-            expect(not done.returncode or "does not serve yet" in done.stderr, done.stderr)
+            expect(not done.returncode or "is not ready yet" in done.stderr, done.stderr)
             return json.loads(done.stdout) if not done.returncode else None
 
         return eventually(f"the topic {arguments[0]}", created)

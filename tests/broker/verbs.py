@@ -150,7 +150,7 @@ def doctor(broker):
     expect(kept["outdated"] is False, f"chosen for another machine? {kept}")
     folder = pathlib.Path(broker.folder.name) / "nothing"
     folder.mkdir()
-    said(broker.run("doctor", "--data-dir", str(folder / "data")).stdout, "nothing yet", "durable step")
+    said(broker.run("doctor", "--data-dir", str(folder / "data")).stdout, "nothing yet", "write method")
     expect(not list(folder.iterdir()), f"left: {list(folder.iterdir())}")
 
 

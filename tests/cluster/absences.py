@@ -51,7 +51,7 @@ def upgrade(cluster, options):
 
 
 def handed_over(broker):
-    return broker.log_lines("leadership handed over")
+    return broker.log_lines("leadership transferred")
 
 
 def behind(cluster, options):

@@ -167,7 +167,7 @@ def strangers(cluster, options, mine, others):
             cluster.flags_of[victim.node] = others
             victim.start()
             survivor = cluster.others(victim)[0]
-            eventually("a refusal in the log", lambda: "is refused: TLS" in survivor.log_path.read_text())
+            eventually("a refusal in the log", lambda: "on the peer port: TLS" in survivor.log_path.read_text())
             assert victim.node not in survivor.seen().values(), "a stranger leads"
             victim.kill()
             cluster.flags_of[victim.node] = mine

@@ -36,8 +36,8 @@ def grow(cluster, options):
     cluster.until_led()
     first, second, third, fourth = cluster.brokers
     refused(second, "add another broker first", "cluster", "remove-node", "--node", 0)
-    refused(second, "broker 9 is no member", "cluster", "remove-node", "--node", 9)
-    refused(second, "is not there: start it with --join", "cluster", "add-node", "--node", 3)
+    refused(second, "broker 9 is not a member", "cluster", "remove-node", "--node", 9)
+    refused(second, "is not reachable; start it with --join", "cluster", "add-node", "--node", 3)
     load = Load(cluster, options.seconds, brokers=[second, third])
     fourth.start()
     alive = [{"nodeId": 3, "state": "ALIVE", "member": False}]
@@ -71,7 +71,7 @@ def grow(cluster, options):
     fourth.start()
     until("it is back", lambda: members_of(fourth) == [1, 2, 3])
     cluster.until_led(brokers=left)
-    assert fourth.log_lines("--cluster-size 4 is not used"), "it says that its flags are not what counts"
+    assert fourth.log_lines("ignoring --cluster-size 4"), "it says that its flags are not what counts"
     # What was founded with other brokers than the cluster has now goes on with those that it has.
     later = ["topic", "create", "later", "--partitions", 2, "--replication-factor", 3]
     until("a topic is there", lambda: second.run(*later, check=False).returncode == 0)

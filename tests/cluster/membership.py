@@ -14,7 +14,7 @@ def rejoined(broker):
 def until_votes_again(cluster, broker, before, wait=60):
     """Until every replica of the broker has rejoined, and the leaders have made voters of them."""
     began = time.monotonic()
-    promoted = f"broker {broker.node} votes"
+    promoted = f"broker {broker.node} becomes a voter"
     while time.monotonic() - began < wait:
         votes = sum(len(other.log_lines(promoted)) for other in cluster.brokers if other.process)
         if min(rejoined(broker), votes) >= before + cluster.partitions:

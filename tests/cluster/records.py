@@ -47,7 +47,7 @@ class Copy:
             body = answer.read()
         finally:
             connection.close()
-        if b"is compacted" in body[:500] and answer.status != 200:
+        if b"compacted" in body[:500] and answer.status != 200:
             raise Compacted(f"broker {self.broker.node}: {body[:500]}")
         if answer.status != 200:
             raise AssertionError(f"broker {self.broker.node}: {body[:500]}")

@@ -32,7 +32,7 @@ def restore(cluster, options):
     eventually("equal ends of all copies", lambda: have_same_ends(cluster), seconds=180, pause=0.2)
     for broker in cluster.brokers:
         check_absence(cluster, broker)
-    outvoted = len(newest.log_lines("a majority of the group has committed another entry"))
+    outvoted = len(newest.log_lines("a majority of the group committed a different entry"))
     return f"{outvoted} of {cluster.partitions} partitions of the newest copy gave their logs up"
 
 

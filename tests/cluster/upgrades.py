@@ -11,7 +11,7 @@ from records import ExactlyOnce
 LOAD_SECONDS = 30
 KEY_PARTITION_SHIFT = 51
 # What a broker says when it cannot live with what another one writes.
-TROUBLE = ("panicked", "no applier", "tables of two replicas differ", "cannot be read", "unknown kind")
+TROUBLE = ("panicked", "no applier", "of two replicas differ", "cannot be read", "cannot decode", "unknown kind")
 
 
 class Loads:

@@ -99,7 +99,7 @@ def verified_load():
         expect(not call(broker, "/v2/jobs/statistics/global")[1]["isIncomplete"], "the statistics are complete")
     with Broker(flags=["--history", "counts"]) as broker:
         done = broker.run(*load, f"http://{broker.http}", check=False)
-        expect(done.returncode and "the history is not complete" in done.stderr, done.stderr)
+        expect(done.returncode and "the history is incomplete" in done.stderr, done.stderr)
         expect("does not keep every ended instance" in broker.run("search", "instances").stderr, "the command line says so")
 
 

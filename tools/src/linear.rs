@@ -156,7 +156,7 @@ pub fn check(history: &[Operation], jobs_end: JobsEnd) -> Result<usize, String> 
         if !starts.iter().any(|start| Search::new(operations, ends_alone).run(0, *start)) {
             let lines = write(operations);
             return Err(format!(
-                "{of:?} {key}: no order of these operations explains what was seen:\n{lines}"
+                "{of:?} {key}: no order of these operations explains the observed results:\n{lines}"
             ));
         }
     }

@@ -28,9 +28,9 @@ fn explain_shortage(probe: &mut Probe, shortage: RingShortage, shard_count: usiz
     let fewer = if ring_count > 0 { format!(", or start with --shards {ring_count}") } else { String::new() };
     probe.uring = Err(errno);
     probe.diagnosis = format!(
-        "io_uring has room for {ring_count} of {shard_count} shards: {error} (kernel {}, locked memory {}); raise the \
-         limit of locked memory to {needed_kib} KiB (ulimit -l, LimitMEMLOCK= of systemd, --ulimit memlock= of \
-         docker){fewer}",
+        "io_uring could be set up for only {ring_count} of {shard_count} shards: {error} (kernel {}, locked memory {}); \
+         raise the locked memory limit to {needed_kib} KiB (ulimit -l, LimitMEMLOCK= in systemd, --ulimit memlock= in \
+         Docker){fewer}",
         probe.kernel,
         locked_text(probe.locked_memory_bytes_max)
     );

@@ -54,7 +54,7 @@ pub fn probe() -> Probe {
     let seccomp_mode = status_field("Seccomp").and_then(|mode| mode.parse().ok()).unwrap_or(0);
     let locked_memory_bytes_max = locked_memory_bytes_max();
     let diagnosis = match uring {
-        Ok(_) => format!("io_uring works (kernel {kernel})"),
+        Ok(_) => format!("io_uring is available (kernel {kernel})"),
         Err(errno) => explain(errno, &kernel, seccomp_mode, locked_memory_bytes_max),
     };
     Probe { kernel, uring, locked_memory_bytes_max, seccomp_mode, diagnosis }
@@ -85,13 +85,13 @@ fn explain(errno: i32, kernel: &str, seccomp_mode: u8, locked: Option<u64>) -> S
     let sysctl = std::fs::read_to_string("/proc/sys/kernel/io_uring_disabled").unwrap_or_default();
     let remedy = match errno {
         libc::ENOSYS if seccomp_mode == 2 => {
-            "a seccomp filter hides it: allow io_uring_setup, io_uring_enter and io_uring_register in the \
-             container's seccomp profile"
+            "a seccomp filter blocks it: allow io_uring_setup, io_uring_enter and io_uring_register in the container's \
+             seccomp profile"
         }
         libc::ENOSYS => {
-            "the kernel has none: use Linux 5.11 or newer (6.1 is best), built with CONFIG_IO_URING"
+            "the kernel does not support it: use Linux 5.11 or newer (6.1 is recommended), built with CONFIG_IO_URING"
         }
-        libc::EINVAL => "that of this kernel is too old: use Linux 5.11 or newer (6.1 is best)",
+        libc::EINVAL => "the kernel is too old: use Linux 5.11 or newer (6.1 is recommended)",
         libc::EPERM if sysctl.trim() == "2" => "set the sysctl kernel.io_uring_disabled to 0",
         libc::EPERM if sysctl.trim() == "1" => {
             "set the sysctl kernel.io_uring_disabled to 0, or add the user to kernel.io_uring_group"
@@ -101,13 +101,13 @@ fn explain(errno: i32, kernel: &str, seccomp_mode: u8, locked: Option<u64>) -> S
              io_uring_register in the container's seccomp profile"
         }
         libc::ENOMEM => {
-            "raise the limit of locked memory (ulimit -l, LimitMEMLOCK= of systemd, --ulimit memlock= of docker)"
+            "raise the locked memory limit (ulimit -l, LimitMEMLOCK= in systemd, --ulimit memlock= in Docker)"
         }
         _ => "see the error above",
     };
     let error = std::io::Error::from_raw_os_error(errno);
     format!(
-        "io_uring does not work: {error} (kernel {kernel}, seccomp mode {seccomp_mode}, locked memory {}); {remedy}",
+        "io_uring is not available: {error} (kernel {kernel}, seccomp mode {seccomp_mode}, locked memory {}); {remedy}",
         locked_text(locked)
     )
 }

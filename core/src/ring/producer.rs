@@ -36,9 +36,12 @@ impl std::fmt::Display for ClaimError {
         match self {
             Self::Full => write!(formatter, "the ring is full"),
             Self::TooLarge { frame_bytes, frame_bytes_max } => {
-                write!(formatter, "a frame of {frame_bytes} bytes is over the ring's {frame_bytes_max}")
+                write!(
+                    formatter,
+                    "a frame of {frame_bytes} bytes exceeds the ring's limit of {frame_bytes_max} bytes"
+                )
             }
-            Self::Closed => write!(formatter, "the reader of the ring is gone"),
+            Self::Closed => write!(formatter, "the ring's consumer has stopped"),
         }
     }
 }

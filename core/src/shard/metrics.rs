@@ -33,19 +33,25 @@ impl ShardMetrics {
         let labels = [("shard", shard.as_str())];
         let counter = |name: &str, help: &str| registry.counter(name, help, &labels);
         Self {
-            turns: counter("tidemill_shard_turns_total", "Turns of the shard's loop."),
-            frames: counter("tidemill_shard_frames_total", "Frames taken from inbound rings."),
-            frame_bytes: counter("tidemill_shard_frame_bytes_total", "Payload of those frames."),
+            turns: counter("tidemill_shard_turns_total", "Iterations of the shard's event loop."),
+            frames: counter("tidemill_shard_frames_total", "Frames read from inbound rings."),
+            frame_bytes: counter(
+                "tidemill_shard_frame_bytes_total",
+                "Payload bytes read from inbound rings.",
+            ),
             completions: counter(
                 "tidemill_shard_completions_total",
                 "Completed disk and network operations.",
             ),
-            timers: counter("tidemill_shard_timers_total", "Timers of the shard that fired."),
+            timers: counter("tidemill_shard_timers_total", "Shard timers that fired."),
             sleeps: counter("tidemill_shard_sleeps_total", "Times the shard went to sleep."),
-            busy_ns: counter("tidemill_shard_busy_nanoseconds_total", "Time the shard did not sleep."),
+            busy_ns: counter(
+                "tidemill_shard_busy_nanoseconds_total",
+                "Time the shard spent working rather than sleeping.",
+            ),
             turn: registry.histogram(
                 "tidemill_shard_turn_seconds",
-                "Length of a turn up to its submissions.",
+                "Duration of one event loop iteration, up to the submission of its I/O.",
                 &labels,
             ),
         }

@@ -5,7 +5,7 @@ use std::io;
 
 /// Why a thread is not pinned. A container may forbid it, so the broker continues with a warning.
 #[derive(Debug, thiserror::Error)]
-#[error("thread not pinned to cpu {cpu}: {source}")]
+#[error("cannot set the thread's affinity to CPU {cpu}: {source}")]
 pub struct PinError {
     /// The requested core.
     pub cpu: usize,
@@ -58,7 +58,7 @@ mod tests {
         };
         std::thread::spawn(pinned).join().unwrap();
         let absent = pin_current_thread(1023).unwrap_err().to_string();
-        assert!(absent.starts_with("thread not pinned to cpu 1023: "), "{absent}");
+        assert!(absent.starts_with("cannot set the thread's affinity to CPU 1023: "), "{absent}");
         pin_current_thread(usize::MAX).unwrap_err();
     }
 }

@@ -41,5 +41,5 @@ where
 fn panicked(thread: &str, panic: &(dyn Any + Send)) -> Fatal {
     let text = panic.downcast_ref::<&str>().copied();
     let text = text.or_else(|| panic.downcast_ref::<String>().map(String::as_str));
-    Fatal::new(ExitCode::Panic, format!("thread {thread} panicked: {}", text.unwrap_or("without a message")))
+    Fatal::new(ExitCode::Panic, format!("thread {thread} panicked: {}", text.unwrap_or("no message")))
 }

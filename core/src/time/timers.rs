@@ -22,7 +22,7 @@ pub struct TimersFull {
 
 impl std::fmt::Display for TimersFull {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(formatter, "all {} timers are set", self.capacity)
+        write!(formatter, "all {} timers are in use", self.capacity)
     }
 }
 

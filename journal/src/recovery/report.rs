@@ -24,10 +24,10 @@ impl fmt::Display for DamageCause {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(match self {
             Self::Checksum => "checksum does not match (bit rot or torn write)",
-            Self::Missing => "nothing was stored there (lost write)",
-            Self::Misdirected => "a block of another location was stored there (misdirected write)",
-            Self::Unreadable => "the disk cannot read it",
-            Self::SegmentHeader => "the segment's header is broken",
+            Self::Missing => "the block is empty (lost write)",
+            Self::Misdirected => "the block belongs to another location (misdirected write)",
+            Self::Unreadable => "the disk reported a read error",
+            Self::SegmentHeader => "the segment header is corrupt",
             Self::Chain => "the block does not follow the previous one",
         })
     }
@@ -117,6 +117,6 @@ impl fmt::Display for RecoveryReport {
         if self.buffered {
             formatter.write_str(", O_DIRECT refused: buffered writes")?;
         }
-        self.damaged.iter().try_for_each(|range| write!(formatter, "; damage: {range}"))
+        self.damaged.iter().try_for_each(|range| write!(formatter, "; corrupt: {range}"))
     }
 }

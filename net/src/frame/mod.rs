@@ -57,19 +57,19 @@ pub struct Frame<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     /// The magic number is missing.
-    #[error("frame starts with {0:#010x}")]
+    #[error("invalid frame magic number {0:#010x}")]
     Magic(u32),
     /// The frame has another protocol version.
-    #[error("frame of protocol version {0}, this is version {VERSION}")]
+    #[error("the frame has protocol version {0}, but version {VERSION} was expected")]
     Version(u16),
     /// A flag is set that this version does not know.
-    #[error("frame with unknown flags")]
+    #[error("the frame has unknown flags")]
     Flags,
     /// The body exceeds the maximum length.
-    #[error("frame of {0} bytes, {BODY_BYTES_MAX} are allowed")]
+    #[error("the frame has {0} bytes, which exceeds the limit of {BODY_BYTES_MAX}")]
     Length(u32),
     /// The checksum does not match.
-    #[error("frame with a wrong checksum")]
+    #[error("the frame's checksum does not match")]
     Checksum,
 }
 

@@ -25,16 +25,16 @@ pub(super) const ENVELOPE_BYTES: usize = 2 + 1 + 1 + 8 + 4 + 12 + 2 + CHECKSUM_B
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum DecodeError {
     /// The message is incomplete.
-    #[error("the gossip message is cut off")]
+    #[error("the gossip message is truncated")]
     CutOff,
     /// The checksum does not match.
-    #[error("the checksum of a gossip message does not fit")]
+    #[error("the checksum of the gossip message does not match")]
     Checksum,
     /// The magic number or the version is unknown.
-    #[error("no gossip message of this version")]
+    #[error("the gossip message has an unknown format or version")]
     Foreign,
     /// A field has an invalid value.
-    #[error("a gossip message has {0} out of range")]
+    #[error("the gossip message has an invalid {0}")]
     OutOfRange(&'static str),
 }
 
@@ -132,18 +132,18 @@ pub fn decode(bytes: &[u8]) -> Result<Message, DecodeError> {
         2 => Body::Ack { sequence: first, asked_by: second, about: third },
         3 => Body::PingRequest { target: second, sequence: first },
         4 if first <= 1 => Body::Sync { answer: first == 1 },
-        _ => return Err(DecodeError::OutOfRange("its kind")),
+        _ => return Err(DecodeError::OutOfRange("message kind")),
     };
     let count = usize::from(input.u16()?);
     if count > 2 * MEMBER_COUNT_MAX {
-        return Err(DecodeError::OutOfRange("its count of updates"));
+        return Err(DecodeError::OutOfRange("update count"));
     }
     let mut updates = Vec::new();
     for _ in 0..count {
         updates.push(input.update()?);
     }
     if !input.0.is_empty() {
-        return Err(DecodeError::OutOfRange("its length"));
+        return Err(DecodeError::OutOfRange("length"));
     }
     Ok(Message { cluster_id, from, body, updates })
 }
@@ -191,7 +191,7 @@ impl<'a> Input<'a> {
     fn text(&mut self) -> Result<String, DecodeError> {
         let length = usize::from(self.u8()?);
         let text = std::str::from_utf8(self.take(length)?);
-        text.map(str::to_owned).map_err(|_| DecodeError::OutOfRange("a text"))
+        text.map(str::to_owned).map_err(|_| DecodeError::OutOfRange("string"))
     }
 
     fn update(&mut self) -> Result<Update, DecodeError> {
@@ -199,30 +199,35 @@ impl<'a> Input<'a> {
             1 => Ok(Update::Member(Member {
                 node: self.u32()?,
                 incarnation: self.u64()?,
-                state: MemberState::from_byte(self.u8()?).ok_or(DecodeError::OutOfRange("a state"))?,
+                state: MemberState::from_byte(self.u8()?).ok_or(DecodeError::OutOfRange("member state"))?,
                 shard_count: self.u16()?,
                 peer_address: self.text()?,
                 gateway_address: self.text()?,
                 version: self.text()?,
             })),
             2 => Ok(Update::Status { node: self.u32()?, epoch: self.u64()?, status: self.status()? }),
-            _ => Err(DecodeError::OutOfRange("an update's kind")),
+            _ => Err(DecodeError::OutOfRange("update kind")),
         }
     }
 
     fn status(&mut self) -> Result<Status, DecodeError> {
         let version = self.u64()?;
-        let healthy = self.flag("a flag")?;
-        let disk = DiskHealth::from_byte(self.u8()?).ok_or(DecodeError::OutOfRange("a disk"))?;
+        let healthy = self.flag("health flag")?;
+        let disk = DiskHealth::from_byte(self.u8()?).ok_or(DecodeError::OutOfRange("disk state"))?;
         let count = usize::from(self.u16()?);
         if count > ROLE_COUNT_MAX {
-            return Err(DecodeError::OutOfRange("its count of roles"));
+            return Err(DecodeError::OutOfRange("role count"));
         }
         let mut roles = Vec::new();
         for _ in 0..count {
             let partition = self.u16()?;
-            let role = RoleKind::from_byte(self.u8()?).ok_or(DecodeError::OutOfRange("a role"))?;
-            roles.push(PartitionRole { partition, role, healthy: self.flag("a flag")?, term: self.u64()? });
+            let role = RoleKind::from_byte(self.u8()?).ok_or(DecodeError::OutOfRange("role"))?;
+            roles.push(PartitionRole {
+                partition,
+                role,
+                healthy: self.flag("health flag")?,
+                term: self.u64()?,
+            });
         }
         Ok(Status { version, healthy, disk, roles })
     }

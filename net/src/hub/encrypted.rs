@@ -83,7 +83,11 @@ impl PeerHub {
         // The number of a contact point is meaningless to users.
         let broker = Some(link.node()).filter(|node| *node < CONTACT_NODE_FIRST).map(|node| node - 1);
         if link.attempts == 0 || link.attempts.is_power_of_two() {
-            tracing::warn!(broker, ?address, "a connection to another broker is not trusted: {error}");
+            tracing::warn!(
+                broker,
+                ?address,
+                "cannot establish a trusted connection to another broker: {error}"
+            );
         }
         self.fail(slot);
     }

@@ -50,13 +50,13 @@ pub struct PeerFrame<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SendError {
     /// The queue for this broker is full, or there are too many connections.
-    #[error("too much waits for this broker")]
+    #[error("the send queue for this broker is full")]
     Full,
     /// The broker's address is unknown.
-    #[error("a broker without a known address")]
+    #[error("the broker's address is unknown")]
     Unknown,
     /// The body exceeds the maximum length.
-    #[error("a frame above {BODY_BYTES_MAX} bytes")]
+    #[error("the frame is larger than {BODY_BYTES_MAX} bytes")]
     TooLarge,
 }
 
@@ -67,7 +67,7 @@ pub enum AdoptError {
     #[error("too many peer connections")]
     Full,
     /// The broker runs a release that cannot read what this one sends.
-    #[error("the release of the broker is too old")]
+    #[error("the broker runs a release that is too old")]
     Release,
 }
 
@@ -142,7 +142,10 @@ impl PeerHub {
         if self.now_ns >= self.next_release_warning_ns {
             self.next_release_warning_ns = self.now_ns + RELEASE_WARNING_INTERVAL_NS;
             let broker = node.wrapping_sub(1);
-            tracing::error!(broker, "the broker is refused: this cluster needs Tidemill {agreed} or later");
+            tracing::error!(
+                broker,
+                "refusing a broker that runs an older release: this cluster needs Tidemill {agreed} or later"
+            );
         }
         false
     }

@@ -302,7 +302,7 @@ impl PeerListener {
         }
         self.next_warning_ns = self.now_ns + WARNING_INTERVAL_NS;
         let address = self.pending[slot].as_ref().map(|pending| pending.socket.address());
-        tracing::warn!(?address, "a connection at the peer port is refused: {error}");
+        tracing::warn!(?address, "refused a connection on the peer port: {error}");
     }
 
     fn hand_over(&mut self, adoption: Adoption) {

@@ -224,7 +224,9 @@ fn decrypt(
             *filled += count;
         }
         if *filled == HELLO_BYTES && !bytes.is_empty() {
-            return Err(rustls::Error::General("more than a hello before the welcome".into()).into());
+            return Err(
+                rustls::Error::General("the peer sent data before the handshake completed".into()).into()
+            );
         }
     }
     Ok(())

@@ -65,7 +65,7 @@ pub enum SessionError {
     #[error("TLS: {0}")]
     Protocol(#[from] rustls::Error),
     /// The certificate belongs to another broker.
-    #[error("TLS: the certificate does not name {0}")]
+    #[error("TLS: the certificate is not valid for {0}")]
     Name(String),
 }
 
@@ -146,8 +146,8 @@ impl std::fmt::Debug for PeerTls {
 /// # Errors
 /// The file contains no key, or one of an unsupported type. The message does not name the file.
 pub fn read_private_key(path: &Path) -> Result<PrivateKeyDer<'static>, String> {
-    let key =
-        PrivateKeyDer::from_pem_file(path).map_err(|error| format!("no key can be read from it: {error}"))?;
+    let key = PrivateKeyDer::from_pem_file(path)
+        .map_err(|error| format!("cannot read a private key from the file: {error}"))?;
     match ring::default_provider().key_provider.load_private_key(key.clone_key()) {
         Ok(_) => Ok(key),
         Err(_) => Err(
@@ -161,7 +161,7 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let failed = |message: String| TlsError::File { path: path.into(), message };
     let read = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
     let found = read.map_err(|error| failed(error.to_string()))?;
-    if found.is_empty() { Err(failed("there is no certificate in it".into())) } else { Ok(found) }
+    if found.is_empty() { Err(failed("the file contains no certificate".into())) } else { Ok(found) }
 }
 
 fn client(

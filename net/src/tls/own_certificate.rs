@@ -67,8 +67,8 @@ impl OwnCertificate {
                 Err(Error::InvalidCertificate(error)) => match error {
                     CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
                         return Err(refused(format!(
-                            "the certificate is not for {name}: a broker connects and is connected to, so it has to be \
-                             issued with extendedKeyUsage=serverAuth,clientAuth, or without any"
+                            "the certificate is not valid for {name}; brokers act as both clients and servers, so issue \
+                             it with extendedKeyUsage=serverAuth,clientAuth, or without that extension"
                         )));
                     }
                     CertificateError::Expired
@@ -87,8 +87,8 @@ impl OwnCertificate {
             ParsedCertificate::try_from(&self.chain[0]).map_err(|error| refused(error.to_string()))?;
         if verify_server_name(&parsed, &name).is_err() {
             return Err(refused(format!(
-                "the certificate does not name {wanted}: it has to be issued with \
-                 subjectAltName=DNS:{wanted}, or DNS:*.peers.tidemill for all brokers"
+                "the certificate is not valid for {wanted}; issue it with subjectAltName=DNS:{wanted}, or \
+                 DNS:*.peers.tidemill for all brokers"
             )));
         }
         Ok(Accepted { until_s: self.end_s(), is_believed_here })

@@ -33,7 +33,7 @@ pub(super) const NUMBER_MAX: u64 = 1 << 62;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum CodecError {
     /// Too short, too long, or not as long as it says.
-    #[error("a frame of {found} bytes says that it has {said}")]
+    #[error("the frame has {found} bytes, but its header specifies {said}")]
     Length {
         /// Bytes that came.
         found: usize,
@@ -44,13 +44,13 @@ pub enum CodecError {
     #[error("the checksum of a frame does not match")]
     Checksum,
     /// From another version of the protocol.
-    #[error("version {0} of frames is not known")]
+    #[error("unknown frame version {0}")]
     Version(u8),
     /// A kind of message that this version does not know.
-    #[error("kind {0} of frames is not known")]
+    #[error("unknown frame kind {0}")]
     Kind(u8),
     /// A number that is out of its range.
-    #[error("a frame of kind {kind} has an impossible {what}")]
+    #[error("a frame of kind {kind} has an invalid {what}")]
     Value {
         /// Which kind.
         kind: u8,
@@ -195,7 +195,7 @@ pub fn decode(frame: &[u8]) -> Result<Frame<'_>, CodecError> {
     let numbers: [u64; 7] = std::array::from_fn(|at| get(frame, 48 + 8 * at));
     let body = body_of(kind, bits, &numbers)?;
     if numbers_of(&body) != (kind, bits, numbers) || get(frame, 16) >> 32 != 0 {
-        return Err(impossible("number that should be zero"));
+        return Err(impossible("reserved field"));
     }
     let partition = u32::from_le_bytes(frame[16..20].try_into().expect("four bytes"));
     let partition = PartitionId::new(partition).ok_or(impossible("partition"))?;

@@ -53,22 +53,24 @@ pub(crate) fn pack(name: &str, plain: &[u8], key: Option<&Key>) -> Result<Vec<u8
 pub(crate) fn unpack(name: &str, bytes: &[u8], key: Option<&Key>) -> Result<Vec<u8>, BackupError> {
     let damaged = |what: &str| BackupError::damaged(name, what);
     let (header, content) =
-        bytes.split_first_chunk::<HEADER_BYTES>().ok_or_else(|| damaged("it is cut off"))?;
+        bytes.split_first_chunk::<HEADER_BYTES>().ok_or_else(|| damaged("it is truncated"))?;
     if header[..4] != *MAGIC {
-        return Err(damaged("it is no object of a backup"));
+        return Err(damaged("it is not a Tidemill backup object"));
     }
     if header[4] != VERSION || header[5] & !(COMPRESSED | ENCRYPTED) != 0 || header[6..8] != [0, 0] {
-        return Err(BackupError::Unusable(format!("{name} was written by a later version of tidemill")));
+        return Err(BackupError::Unusable(format!("{name} was written by a later version of Tidemill")));
     }
     let length = u64::from_le_bytes(header[8..].try_into().expect("eight bytes"));
     let length = usize::try_from(length).ok().filter(|length| *length <= OBJECT_BYTES_MAX);
-    let length = length.ok_or_else(|| damaged("its length is impossible"))?;
+    let length = length.ok_or_else(|| damaged("its length is invalid"))?;
     let content = match (header[5] & ENCRYPTED != 0, key) {
-        (true, None) => return Err(BackupError::Setting(format!("{name} is encrypted: the key is missing"))),
-        (true, Some(key)) => {
-            key.open(name, content).ok_or_else(|| damaged("it was changed, or has another key"))?
+        (true, None) => {
+            return Err(BackupError::Setting(format!("{name} is encrypted, but no key was given")));
         }
-        (false, Some(_)) => return Err(damaged("it is not encrypted, as everything else here")),
+        (true, Some(key)) => key
+            .open(name, content)
+            .ok_or_else(|| damaged("it was modified, or encrypted with a different key"))?,
+        (false, Some(_)) => return Err(damaged("it is not encrypted, although the store is")),
         (false, None) => {
             let (sum, content) =
                 content.split_at_checked(CHECKSUM_BYTES).ok_or_else(|| damaged("it is cut off"))?;

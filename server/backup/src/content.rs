@@ -135,7 +135,7 @@ pub(crate) fn chunk(store: &Store, chunk: &Chunk, progress: &Progress) -> Result
     let name = chunk.object();
     let bytes = store.get(&name)?.ok_or_else(|| BackupError::damaged(&name, "it is missing"))?;
     if content_hash(store.key(), &bytes) != chunk.hash || bytes.len() as u64 != chunk.bytes {
-        return Err(BackupError::damaged(&name, "it holds something else"));
+        return Err(BackupError::damaged(&name, "its content does not match its hash"));
     }
     progress.read_bytes.fetch_add(chunk.bytes, Ordering::Relaxed);
     Ok(bytes)
@@ -158,7 +158,7 @@ fn read_snapshot(
         return Err(later(name));
     }
     let meta = of_hex(&snapshot.head).and_then(|head| SnapshotMeta::take(snapshot.index, &head));
-    let meta = meta.ok_or_else(|| damaged("the snapshot's head cannot be read".to_owned()))?;
+    let meta = meta.ok_or_else(|| damaged("the snapshot header is invalid".to_owned()))?;
     target.snapshot(&meta)?;
     let mut check = StateCheck::default();
     for listed in &snapshot.rows {
@@ -168,13 +168,13 @@ fn read_snapshot(
     }
     let difference = meta.has_comparable_digests().then(|| meta.first_difference(check.sums())).flatten();
     match difference {
-        Some(table) => Err(damaged(format!("the snapshot does not hold what table {table} held"))),
+        Some(table) => Err(damaged(format!("the snapshot does not match the checksum of table {table}"))),
         None => Ok(meta.log_position()),
     }
 }
 
 fn later(name: &str) -> BackupError {
-    BackupError::Unusable(format!("{name} was written by a later version of tidemill"))
+    BackupError::Unusable(format!("{name} was written by a later version of Tidemill"))
 }
 
 /// Before the first entry of a log.
@@ -205,13 +205,14 @@ pub(crate) fn read_partition(
         for found in entries(&bytes) {
             let found =
                 found.filter(|entry| entry.first_position == at.next_position && entry.term >= at.term);
-            let entry =
-                found.ok_or_else(|| BackupError::damaged(&listed.object(), "the log does not go on here"))?;
+            let entry = found.ok_or_else(|| {
+                BackupError::damaged(&listed.object(), "it does not continue the preceding log")
+            })?;
             let chain = at.chain.expect("it is known from the start on");
             let header = entry.header(identity, at.index + 1, chain);
             let next_position = header.next_position();
             let next_position =
-                next_position.ok_or_else(|| BackupError::damaged(name, "positions overflow"))?;
+                next_position.ok_or_else(|| BackupError::damaged(name, "its record positions overflow"))?;
             at = LogPosition {
                 index: header.index,
                 chain: Some(header.checksum),
@@ -225,7 +226,7 @@ pub(crate) fn read_partition(
         let (found, wanted) = (at.index, cut.index);
         return Err(BackupError::damaged(
             name,
-            format!("the log ends with another entry {found} than {wanted}"),
+            format!("the log ends at entry {found}, which does not match the expected entry {wanted}"),
         ));
     }
     Ok(at)
@@ -242,14 +243,17 @@ pub(crate) fn manifest_of(
     let hash = complete.partitions.iter().find(|(known, _)| *known == partition).map(|(_, hash)| hash);
     let text = store.get(&name)?.ok_or_else(|| BackupError::damaged(&name, "it is missing"))?;
     if hash != Some(&content_hash(store.key(), &text)) {
-        return Err(BackupError::damaged(&name, "it is not the one that the backup was completed with"));
+        return Err(BackupError::damaged(
+            &name,
+            "it does not match the hash recorded when the backup completed",
+        ));
     }
     let manifest: PartitionManifest =
         serde_json::from_slice(&text).map_err(|error| BackupError::damaged(&name, error.to_string()))?;
     if manifest.cut.partition == partition {
         Ok(manifest)
     } else {
-        Err(BackupError::damaged(&name, "it is of another partition"))
+        Err(BackupError::damaged(&name, "it belongs to another partition"))
     }
 }
 
@@ -261,6 +265,6 @@ pub(crate) fn complete_of(store: &Store, id: BackupId) -> Result<Complete, Backu
     let is_there = read::<Begun>(store, &id.object("begun"))?.is_some();
     let why = if is_there { "is not complete" } else { "does not exist" };
     Err(BackupError::Unusable(format!(
-        "backup {id} {why}; `tidemill backup list` shows those that there are"
+        "backup {id} {why}; run `tidemill backup list` to see the available backups"
     )))
 }

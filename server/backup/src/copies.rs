@@ -37,5 +37,7 @@ pub fn join_copy(
             return Ok(copy);
         }
     }
-    Err(BackupError::Unusable(format!("backup {id} was restored {COPY_COUNT_MAX} times under this name")))
+    Err(BackupError::Unusable(format!(
+        "backup {id} has already been restored {COPY_COUNT_MAX} times under this cluster name"
+    )))
 }

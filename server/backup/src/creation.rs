@@ -35,11 +35,11 @@ impl Creation {
         store.prepare()?;
         let lock = StoreLock::take(store, who, &purpose_of(id))?;
         if read::<Complete>(store, &id.object("complete"))?.is_some() {
-            return Err(BackupError::Unusable(format!("there is a backup {id} already")));
+            return Err(BackupError::Unusable(format!("backup {id} already exists")));
         }
         let removed = remove_unfinished(&lock)?;
         if !removed.is_empty() {
-            tracing::info!(?removed, "backups that were never completed are removed");
+            tracing::info!(?removed, "removed incomplete backups");
         }
         Ok(Self { lock, id, nonce: random_number()? })
     }
@@ -66,7 +66,7 @@ impl Creation {
             let manifest: PartitionManifest = serde_json::from_slice(&text)
                 .map_err(|error| BackupError::damaged(&name, error.to_string()))?;
             if manifest.cut != *cut {
-                return Err(BackupError::damaged(&name, "it is not of this backup"));
+                return Err(BackupError::damaged(&name, "it belongs to another backup"));
             }
             completed.bytes += manifest.bytes();
             completed.sent_bytes += manifest.sent_bytes;
@@ -92,7 +92,7 @@ impl Creation {
     pub fn fail(&self, reason: &str) {
         let failed = Failed { reason: reason.to_owned() };
         if let Err(error) = write(self.lock.store(), &self.id.object("failed"), &failed) {
-            tracing::warn!("the store does not know why backup {} failed: {error}", self.id);
+            tracing::warn!("cannot record the failure of backup {} in the store: {error}", self.id);
         }
     }
 }
@@ -105,8 +105,8 @@ pub fn begun(store: &Store, id: BackupId, nonce: u64) -> Result<Begun, BackupErr
     let begun = read::<Begun>(store, &id.object("begun"))?.filter(|begun| begun.nonce == nonce);
     begun.ok_or_else(|| {
         BackupError::Setting(format!(
-            "backup {id} is not in {store}: all brokers need the same --backup-store, and a folder has to be shared by \
-             their machines"
+            "backup {id} was not found in {store}; all brokers must use the same --backup-store, and a directory must be \
+             shared between their machines"
         ))
     })
 }

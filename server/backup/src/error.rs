@@ -6,7 +6,7 @@ use thiserror::Error;
 #[derive(Debug, Error)]
 pub enum BackupError {
     /// The store does not do what it is asked for.
-    #[error("the backup store {store}: {message}")]
+    #[error("backup store {store}: {message}")]
     Store {
         /// Which one.
         store: String,
@@ -14,7 +14,7 @@ pub enum BackupError {
         message: String,
     },
     /// An object is not what was written.
-    #[error("the backup is damaged: {object}: {what}")]
+    #[error("the backup is corrupt: {object}: {what}")]
     Damaged {
         /// Its name in the store.
         object: String,
@@ -34,7 +34,7 @@ pub enum BackupError {
     #[error("{0}")]
     Local(String),
     /// It was asked to end.
-    #[error("the backup was given up")]
+    #[error("the backup was canceled")]
     Cancelled,
 }
 

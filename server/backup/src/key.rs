@@ -45,7 +45,7 @@ impl Key {
     pub fn generate() -> Result<String, BackupError> {
         let mut bytes = [0; KEY_BYTES];
         let filled = SystemRandom::new().fill(&mut bytes);
-        filled.map_err(|_| BackupError::Local("the system gives no random numbers".to_owned()))?;
+        filled.map_err(|_| BackupError::Local("the system random number generator failed".to_owned()))?;
         Ok(format!("{}\n", hex(&bytes)))
     }
 
@@ -57,7 +57,7 @@ impl Key {
         let digits: String = text.trim_start_matches('\u{feff}').split_whitespace().collect();
         let wrong = || {
             BackupError::Setting(
-                "a backup key has 64 hexadecimal digits; `tidemill backup new-key FILE` makes one".to_owned(),
+                "a backup key must consist of 64 hexadecimal digits; create one with `tidemill backup new-key FILE`".to_owned(),
             )
         };
         of_hex(&digits).map(Self).ok_or_else(wrong)
@@ -93,7 +93,7 @@ impl Key {
     pub(crate) fn seal(&self, name: &str, plain: &[u8], out: &mut Vec<u8>) -> Result<(), BackupError> {
         let mut nonce = [0; NONCE_LEN];
         let filled = SystemRandom::new().fill(&mut nonce);
-        filled.map_err(|_| BackupError::Local("the system gives no random numbers".to_owned()))?;
+        filled.map_err(|_| BackupError::Local("the system random number generator failed".to_owned()))?;
         out.extend_from_slice(&nonce);
         let start = out.len();
         out.extend_from_slice(plain);

@@ -30,7 +30,7 @@ impl FromStr for Location {
         // What is wrong is not repeated: it may hold a password.
         let wrong = |why: &str| {
             BackupError::Setting(format!(
-                "the backup store has to be file:///FOLDER or s3://BUCKET/PREFIX: {why}"
+                "the backup store must be file:///DIRECTORY or s3://BUCKET/PREFIX: {why}"
             ))
         };
         if text.starts_with('/') {
@@ -39,16 +39,17 @@ impl FromStr for Location {
         let url = Url::parse(text).map_err(|error| wrong(&error.to_string()))?;
         if !url.username().is_empty() || url.password().is_some() {
             return Err(wrong(
-                "credentials come from the environment (AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY)",
+                "pass credentials in the environment (AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY), not in the URL",
             ));
         }
         if url.query().is_some() || url.fragment().is_some() {
-            return Err(wrong("nothing may follow the path"));
+            return Err(wrong("the URL must not have a query or a fragment"));
         }
         match url.scheme() {
-            "file" => {
-                url.to_file_path().map(Self::Folder).map_err(|()| wrong("the folder is no absolute path"))
-            }
+            "file" => url
+                .to_file_path()
+                .map(Self::Folder)
+                .map_err(|()| wrong("the directory must be an absolute path")),
             "s3" => {
                 let bucket = url
                     .host_str()
@@ -57,7 +58,7 @@ impl FromStr for Location {
                 let prefix = url.path().trim_matches('/').to_owned();
                 Ok(Self::S3 { bucket: bucket.to_owned(), prefix })
             }
-            other => Err(wrong(&format!("'{other}' is neither"))),
+            other => Err(wrong(&format!("the scheme '{other}' is not supported"))),
         }
     }
 }
@@ -101,7 +102,7 @@ mod tests {
             "s3://mine?x=1",
         ] {
             let error = text.parse::<Location>().unwrap_err().to_string();
-            assert!(error.contains("file:///FOLDER") && !error.contains("secret"), "{text}: {error}");
+            assert!(error.contains("file:///DIRECTORY") && !error.contains("secret"), "{text}: {error}");
         }
     }
 }

@@ -34,7 +34,7 @@ pub struct Holder {
 pub(crate) fn random_number() -> Result<u64, BackupError> {
     let mut bytes = [0; 8];
     let filled = SystemRandom::new().fill(&mut bytes);
-    filled.map_err(|_| BackupError::Local("the system gives no random numbers".to_owned()))?;
+    filled.map_err(|_| BackupError::Local("the system random number generator failed".to_owned()))?;
     Ok(u64::from_le_bytes(bytes))
 }
 
@@ -77,13 +77,14 @@ impl StoreLock {
             if let Some(other) = current(store)?.filter(|other| other.who != who) {
                 let Holder { who, purpose, .. } = other;
                 return Err(BackupError::Locked(format!(
-                    "{who} is changing the backup store ({purpose}); a lock that is left over ends by itself after two \
-                     minutes"
+                    "the backup store is locked by {who} ({purpose}); a stale lock expires after two minutes"
                 )));
             }
             store.remove(NAME)?;
             if !store.put_new(NAME, &text)? {
-                return Err(BackupError::Locked("another process was quicker; try again".to_owned()));
+                return Err(BackupError::Locked(
+                    "another process has just locked the backup store; try again".to_owned(),
+                ));
             }
         }
         let (stop, stopped) = sync_channel(1);
@@ -94,16 +95,17 @@ impl StoreLock {
                 match manifest::read::<Holder>(&kept, NAME) {
                     Ok(Some(holder)) if holder == own => {
                         if let Err(error) = manifest::write(&kept, NAME, &own) {
-                            tracing::warn!("the lock of the backup store was not refreshed: {error}");
+                            tracing::warn!("cannot refresh the lock on the backup store: {error}");
                         }
                     }
-                    Err(error) => tracing::warn!("the lock of the backup store cannot be read: {error}"),
+                    Err(error) => tracing::warn!("cannot read the lock on the backup store: {error}"),
                     Ok(_) => return lost.store(true, Ordering::Release),
                 }
             }
         });
-        let refreshing =
-            refreshing.map_err(|error| BackupError::Local(format!("no thread for the lock: {error}")))?;
+        let refreshing = refreshing.map_err(|error| {
+            BackupError::Local(format!("cannot start the thread that refreshes the lock: {error}"))
+        })?;
         Ok(Self { store: Arc::clone(store), holder, is_lost, refreshing: Some((stop, refreshing)) })
     }
 
@@ -116,7 +118,7 @@ impl StoreLock {
         if !self.is_lost.load(Ordering::Acquire) && holder.as_ref() == Some(&self.holder) {
             return Ok(());
         }
-        Err(BackupError::Locked("another process has taken the backup store over meanwhile".to_owned()))
+        Err(BackupError::Locked("the lock on the backup store was lost to another process".to_owned()))
     }
 
     /// The store that it is for.
@@ -135,7 +137,7 @@ impl Drop for StoreLock {
         if self.check().is_ok()
             && let Err(error) = self.store.remove(NAME)
         {
-            tracing::warn!("the lock of the backup store stays for two minutes: {error}");
+            tracing::warn!("cannot release the lock on the backup store: {error}; it expires in two minutes");
         }
     }
 }

@@ -48,7 +48,7 @@ impl FromStr for BackupId {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let number = text.trim().parse().ok().and_then(Self::new);
-        number.ok_or_else(|| format!("'{text}' is no id of a backup: that is a whole number above 0"))
+        number.ok_or_else(|| format!("'{text}' is not a valid backup id; expected a positive integer"))
     }
 }
 

@@ -74,18 +74,18 @@ fn before(backups: &[Overview], time_ms: i64) -> Result<BackupId, BackupError> {
     let time = time_text(time_ms);
     match (earlier.last(), backups.iter().map(began).min()) {
         (Some(Overview { id, log_to_ms: Some(to_ms), .. }), _) => {
-            told(format!("the log behind backup {id} ends at {}, before {time}", time_text(*to_ms)))
+            told(format!("the log archived after backup {id} ends at {}, before {time}", time_text(*to_ms)))
         }
         (Some(last), _) => told(format!(
-            "backup {} of {} is the last one before {time}, and there is no log behind it: brokers send log with \
-             --backup-log",
+            "backup {}, taken at {}, is the last one before {time}, and no log was archived after it; start the brokers \
+             with --backup-log to archive the log",
             last.id,
             time_text(began(last))
         )),
         (None, Some(first_ms)) => {
-            told(format!("the first backup is of {}, which is after {time}", time_text(first_ms)))
+            told(format!("the first backup was taken at {}, which is after {time}", time_text(first_ms)))
         }
-        (None, None) => told("there is no backup that could be restored".to_owned()),
+        (None, None) => told("there is no backup to restore".to_owned()),
     }
 }
 
@@ -93,7 +93,7 @@ fn before(backups: &[Overview], time_ms: i64) -> Result<BackupId, BackupError> {
 fn newest(backups: &[Overview]) -> Result<(BackupId, Option<i64>), BackupError> {
     let newest = backups.iter().max_by_key(|backup| (backup.began_ms, backup.id));
     let newest = newest.map(|backup| (backup.id, backup.log_to_ms));
-    newest.ok_or_else(|| BackupError::Unusable("there is no backup that could be restored".to_owned()))
+    newest.ok_or_else(|| BackupError::Unusable("there is no backup to restore".to_owned()))
 }
 
 /// Describes a gap in the archived log.
@@ -216,8 +216,8 @@ mod tests {
         assert_eq!((found(1000), found(2999), found(3000), found(5000)), (Ok(1), Ok(1), Ok(2), Ok(2)));
         assert_eq!((found(5001), found(8000)), (Ok(1), Ok(1)), "the earlier one leads there as well");
         let refused = found(999).unwrap_err();
-        assert!(refused.contains("first backup is of 1970-01-01T00:00:01 UTC"), "{refused}");
-        assert!(found(9001).unwrap_err().contains("no log behind it"));
+        assert!(refused.contains("first backup was taken at 1970-01-01T00:00:01 UTC"), "{refused}");
+        assert!(found(9001).unwrap_err().contains("no log was archived after it"));
         assert!(before(&all[..2], 9001).unwrap_err().to_string().contains("backup 2 ends at"));
         assert!(before(&[], 1).is_err());
     }

@@ -33,7 +33,7 @@ struct Log {
 }
 
 fn told(error: &dyn std::fmt::Display) -> BackupError {
-    BackupError::Local(format!("the restored partition cannot be written: {error}"))
+    BackupError::Local(format!("cannot write the restored partition: {error}"))
 }
 
 impl Log {
@@ -72,7 +72,7 @@ impl Log {
 
     fn append(&mut self, entry: KeptEntry<'_>) -> Result<(), BackupError> {
         let (term, position) = (Term::new(entry.term), Position::new(entry.first_position));
-        let position = position.ok_or_else(|| told(&"positions count from 1"))?;
+        let position = position.ok_or_else(|| told(&"a record position is less than 1"))?;
         loop {
             match self.journal.append(term, position, entry.payload, entry.record_count) {
                 Ok(_) => return Ok(()),
@@ -192,7 +192,7 @@ impl Moment {
             return read_partition(store, &id.partition(partition), &manifest, target, progress);
         }
         if self.log.is_none() {
-            return Err(BackupError::Unusable(format!("backup {id} lacks partition {partition}")));
+            return Err(BackupError::Unusable(format!("backup {id} does not contain partition {partition}")));
         }
         // It has come since, and is in the log from its first entry on.
         let start = log_start(Identity { cluster: self.begun.cluster_id, partition });
@@ -222,7 +222,7 @@ fn read_log(
         return Ok(());
     }
     Err(BackupError::Unusable(format!(
-        "the log of partition {partition} is in the store up to entry {} of {} only, not up to {}",
+        "the archived log of partition {partition} ends at entry {} ({}) and does not reach {}",
         at.index,
         time_text(last_ms),
         time_text(log.time_ms)

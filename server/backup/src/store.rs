@@ -69,8 +69,8 @@ fn bucket(name: &str) -> Result<Arc<dyn ObjectStore>, String> {
         || given("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")
         || (given("AWS_CONTAINER_CREDENTIALS_FULL_URI") && given("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"));
     if !has_credentials {
-        return Err("there are no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, \
-                    or AWS_WEB_IDENTITY_TOKEN_FILE and AWS_ROLE_ARN"
+        return Err("no credentials were found; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or \
+            AWS_WEB_IDENTITY_TOKEN_FILE and AWS_ROLE_ARN"
             .to_owned());
     }
     let endpoints = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
@@ -162,15 +162,15 @@ impl Store {
     fn check(&self, marker: &Marker) -> Result<(), BackupError> {
         let own = self.key.as_ref().map(Key::fingerprint);
         let why = match (&marker.key, &own) {
-            _ if marker.format > FORMAT => "it was made by a later version of tidemill",
+            _ if marker.format > FORMAT => "it was created by a later version of Tidemill",
             (None, Some(_)) => {
-                "it is not encrypted: leave the key out, or choose another prefix for an encrypted store"
+                "it is not encrypted; omit the key, or choose another prefix for an encrypted store"
             }
-            (Some(_), None) => "it is encrypted: give its key with --backup-key-file",
-            (Some(theirs), Some(own)) if theirs != own => "it is encrypted with another key",
+            (Some(_), None) => "it is encrypted; pass its key with --backup-key-file",
+            (Some(theirs), Some(own)) if theirs != own => "it is encrypted with a different key",
             _ => return Ok(()),
         };
-        Err(BackupError::Setting(format!("the backup store {self}: {why}")))
+        Err(BackupError::Setting(format!("cannot use the backup store {self}: {why}")))
     }
 
     /// Makes sure that backups can be written: an empty store gets its format and key.

@@ -49,7 +49,7 @@ impl Source {
         let first = journal.first_index();
         snapshots.retain(|snapshot| snapshot.index() + 1 >= first);
         if snapshots.is_empty() && first > 1 {
-            return Err(told(&"there is no snapshot whose log is whole; try again"));
+            return Err(told(&"no snapshot is recent enough for the retained log; try again"));
         }
         hold.move_to(snapshots.last().map_or(1, |snapshot| snapshot.index() + 1));
         Ok(Self { files, journal, cluster_id, cut, snapshots, hold })
@@ -82,7 +82,7 @@ impl Source {
         }
         self.journal.request_snapshot(self.cut.index);
         self.failed(&format!(
-            "{error}; the partition now takes a snapshot that replaces these entries, so try again"
+            "{error}; the partition is taking a snapshot that replaces these entries, so try again"
         ))
     }
 }
@@ -109,7 +109,7 @@ pub fn upload(
             Err(error @ BackupError::Local(_)) => {
                 tracing::error!(
                     partition = source.cut.partition,
-                    "{error}; the backup takes what was before it"
+                    "{error}; the backup falls back to an earlier snapshot or the log"
                 );
             }
             Err(error) => return Err(error),
@@ -203,9 +203,11 @@ fn send_log(
         for index in first..=cut.index {
             progress.check()?;
             let entry = reader.next().map_err(|error| source.unreadable(&error))?;
-            let entry = entry.ok_or_else(|| source.failed(&format!("entry {index} is not there")))?;
+            let entry = entry.ok_or_else(|| source.failed(&format!("entry {index} is missing")))?;
             if index == cut.index && (entry.header.term, entry.header.checksum) != (cut.term, cut.chain) {
-                return Err(source.failed(&format!("entry {index} is not the one that was agreed on")));
+                return Err(
+                    source.failed(&format!("entry {index} does not match the entry chosen for the backup"))
+                );
             }
             head.clear();
             put_entry(&entry.header, &mut head);

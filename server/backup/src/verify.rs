@@ -77,8 +77,8 @@ pub fn verify(
         first_gap = first_gap.or(find_gap(store, archive, identity, end, &later, progress)?);
     }
     if let Some(gap) = first_gap {
-        let usable =
-            log_to_ms.map_or("only as it was made".to_owned(), |ms| format!("up to {}", time_text(ms)));
+        let usable = log_to_ms
+            .map_or("only to the time when it was taken".to_owned(), |ms| format!("up to {}", time_text(ms)));
         return Err(BackupError::Unusable(format!(
             "{gap}; backup {id} is intact and can be restored {usable}"
         )));

@@ -35,7 +35,7 @@ impl DiskGauges {
         Self {
             free_bytes: registry.gauge(
                 "tidemill_disk_free_bytes",
-                "Bytes free on the disk of the data directory, at the last look.",
+                "Free space on the disk of the data directory.",
                 &[],
             ),
             is_full: registry.gauge(
@@ -105,10 +105,10 @@ impl DiskSpace {
                 tracing::error!(
                     free_bytes = free,
                     least = self.free_bytes_min,
-                    "disk nearly full: refusing new work"
+                    "the disk is nearly full; refusing new work until space is freed"
                 );
             } else {
-                tracing::info!(free_bytes = free, "disk has room again");
+                tracing::info!(free_bytes = free, "the disk has enough free space again; accepting new work");
             }
             self.full = full;
             return Some(full);

@@ -78,27 +78,28 @@ impl MemoryGauges {
     /// The gauges of this registry.
     pub fn register(registry: &Registry) -> Self {
         let gauge = |name, help| registry.gauge(name, help, &[]);
-        let of_use = |name| registry.gauge("tidemill_memory_use_bytes", "Memory by use.", &[("use", name)]);
+        let of_use =
+            |name| registry.gauge("tidemill_memory_use_bytes", "Memory usage by category.", &[("use", name)]);
         Self {
-            budget: gauge("tidemill_memory_budget_bytes", "Memory that the broker may take (--memory)."),
+            budget: gauge("tidemill_memory_budget_bytes", "Memory budget of the broker (--memory)."),
             taken: gauge(
                 "tidemill_memory_taken_bytes",
-                "Memory that the broker takes, without what it can use again.",
+                "Memory used by the broker, excluding freed memory that it can reuse.",
             ),
             is_full: gauge(
                 "tidemill_memory_nearly_full",
-                "1 while new instances are refused for lack of memory.",
+                "1 while new instances are refused because the memory budget is nearly exhausted.",
             ),
             by_use: USES.map(of_use),
             other: of_use("other"),
             cold: Engine::new(EngineConfig::new(1, 1))
                 .cold_tables()
                 .map(|(table, _)| {
-                    let help = "Rows of a table that are on the disk instead of in memory.";
+                    let help = "Size of a table's rows that have been evicted from memory to disk.";
                     (table, registry.gauge("tidemill_cold_bytes", help, &[("table", table)]))
                 })
                 .collect(),
-            cold_files: gauge("tidemill_cold_files_bytes", "Disk space for rows that are not in memory."),
+            cold_files: gauge("tidemill_cold_files_bytes", "Disk space used by spill files."),
         }
     }
 
@@ -237,7 +238,8 @@ impl MemoryWatch {
             tracing::error!(
                 taken_bytes = taken,
                 budget_bytes = budget.bytes,
-                "the memory is exhausted: timers and large steps of instances wait; cancel instances, or raise --memory"
+                "the memory budget is exhausted, so timers and large processing steps are postponed; cancel instances or \
+                 raise --memory"
             );
         }
         self.was_exhausted = is_exhausted || self.was_exhausted && room.for_new == 0;
@@ -304,10 +306,11 @@ impl MemoryWatch {
             tracing::error!(
                 taken_bytes = taken,
                 budget_bytes = budget.bytes,
-                "the memory is nearly used up: refusing new instances; complete or cancel some, or raise --memory"
+                "the memory budget is nearly exhausted, so new instances are refused; complete or cancel instances, or \
+                 raise --memory"
             );
         } else if was_full && !is_full {
-            tracing::info!(taken_bytes = taken, "there is memory for new instances again");
+            tracing::info!(taken_bytes = taken, "memory usage has dropped; accepting new instances again");
         }
     }
 }

@@ -94,11 +94,11 @@ impl Catalog {
                 Some(other) if *other == topic => {}
                 Some(other) => {
                     let (other, topic) = (&other.name, &topic.name);
-                    tracing::error!(%other, %topic, "two catalogs of topics differ; the one that came first stays");
+                    tracing::error!(%other, %topic, "two topic catalogs conflict; keeping the one that was received first");
                     return;
                 }
                 None if topic.first_partition < known.end => {
-                    tracing::error!(topic = %topic.name, "a topic on partitions of another one is left out");
+                    tracing::error!(topic = %topic.name, "ignoring a topic whose partitions belong to another topic");
                     return;
                 }
                 None => {

@@ -32,7 +32,7 @@ pub fn load(directory: &Path, founder_count: u32) -> io::Result<ReplicaPlacement
     let contents: Contents =
         toml::from_str(&text).map_err(|error| io::Error::other(error.message().to_owned()))?;
     if contents.change.iter().any(|row| row.brokers.is_empty() || row.change == 0) {
-        return Err(io::Error::other("a change without a number or without brokers"));
+        return Err(io::Error::other("a membership change has no number or no brokers"));
     }
     placement.learn(contents.change);
     Ok(placement)

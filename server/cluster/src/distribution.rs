@@ -17,13 +17,13 @@ pub struct Distribution {
 #[derive(Debug, Error, PartialEq, Eq)]
 pub enum DistributionError {
     /// The number of brokers is out of range.
-    #[error("a cluster has between 1 and {BROKER_COUNT_MAX} brokers, not {0}")]
+    #[error("the cluster size must be between 1 and {BROKER_COUNT_MAX}, not {0}")]
     Brokers(u32),
     /// The number of partitions is out of range.
-    #[error("a cluster has between 1 and {PARTITION_COUNT_MAX} partitions, not {0}")]
+    #[error("the number of partitions must be between 1 and {PARTITION_COUNT_MAX}, not {0}")]
     Partitions(u32),
     /// There are more replicas than brokers, or none.
-    #[error("{brokers} broker(s) hold between 1 and {brokers} copies of a partition, not {factor}")]
+    #[error("with {brokers} broker(s), the replication factor must be between 1 and {brokers}, not {factor}")]
     Factor {
         /// Number of brokers.
         brokers: u32,
@@ -147,9 +147,9 @@ mod tests {
             let error = Distribution::new(brokers, partitions, factor).unwrap_err();
             assert_eq!(error.to_string(), expected);
         };
-        check(0, 1, 1, "a cluster has between 1 and 1024 brokers, not 0");
-        check(3, 5000, 1, "a cluster has between 1 and 4095 partitions, not 5000");
-        check(3, 1, 4, "3 broker(s) hold between 1 and 3 copies of a partition, not 4");
-        check(3, 1, 0, "3 broker(s) hold between 1 and 3 copies of a partition, not 0");
+        check(0, 1, 1, "the cluster size must be between 1 and 1024, not 0");
+        check(3, 5000, 1, "the number of partitions must be between 1 and 4095, not 5000");
+        check(3, 1, 4, "with 3 broker(s), the replication factor must be between 1 and 3, not 4");
+        check(3, 1, 0, "with 3 broker(s), the replication factor must be between 1 and 3, not 0");
     }
 }

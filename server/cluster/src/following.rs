@@ -29,7 +29,7 @@ pub struct ReplicaNotFollowing {
     pub reason: String,
 }
 
-const SAYS_SO: &str = "it reports that it does not follow; see the log of its broker";
+const SAYS_SO: &str = "it reports that it is not replicating; see that broker's log";
 
 impl ClusterView {
     /// Stores the lagging replicas of a partition whose leader is on this broker.
@@ -75,24 +75,24 @@ impl ClusterView {
 fn reason_of_leader(replica: &LaggingReplica) -> String {
     let missing = replica.missing_entries;
     if replica.is_reachable {
-        format!("it lacks {missing} entries and stores none; see the log of its broker")
+        format!("it is {missing} entries behind and is not storing new ones; see that broker's log")
     } else {
-        format!("it does not answer its leader and lacks {missing} entries")
+        format!("it is not responding to the leader and is {missing} entries behind")
     }
 }
 
 fn reason_of_peer(peer: Option<&Peer>, partition: u32) -> Option<&'static str> {
     let Some(peer) = peer.filter(|peer| peer.member.state.is_reachable()) else {
-        return Some("its broker is not there");
+        return Some("its broker is not reachable");
     };
     // Without a report from the broker, its replicas count as healthy.
     let status = peer.status.as_ref()?;
     match status.roles.iter().find(|role| u32::from(role.partition) == partition) {
-        None => Some("its broker has no copy yet"),
+        None => Some("its broker has not created the replica yet"),
         Some(role) if role.healthy => None,
         Some(_) if status.disk == DiskHealth::Full => Some("its disk is nearly full"),
         Some(_) if status.disk == DiskHealth::Slow => Some("its disk is slow"),
-        Some(role) if role.role == RoleKind::Inactive => Some("it knows no leader"),
+        Some(role) if role.role == RoleKind::Inactive => Some("it has no known leader"),
         Some(_) => Some(SAYS_SO),
     }
 }

@@ -90,7 +90,7 @@ impl GossipDriver {
         match codec::decode(body) {
             Ok(message) if message.cluster_id != self.cluster_id => self.ignore(&message, now_ms),
             Ok(message) => self.gossip.receive(now_ms, message),
-            Err(error) => tracing::warn!("another broker sent what is no gossip: {error}"),
+            Err(error) => tracing::warn!("received an invalid gossip message: {error}"),
         }
     }
 
@@ -100,8 +100,8 @@ impl GossipDriver {
         tracing::warn!(
             broker,
             %address,
-            "another broker is ignored: its cluster or its figures differ from this one's; start all with the same \
-             --cluster-name, --cluster-size, --partitions and --replication-factor"
+            "ignoring a broker that belongs to another cluster or has different settings; start all brokers with the \
+             same --cluster-name, --cluster-size, --partitions and --replication-factor"
         );
     }
 
@@ -146,7 +146,7 @@ impl GossipDriver {
                 }
                 Event::Status(_) => {}
                 Event::DuplicateNode { peer_address } => tracing::error!(
-                    "the broker at {peer_address} has this broker's --node-id as well; stop one of them"
+                    "the broker at {peer_address} has the same --node-id as this broker; stop one of them"
                 ),
             }
         }
@@ -186,10 +186,10 @@ impl GossipDriver {
         let Some(member) = self.gossip.member(node) else { return };
         let (broker, address) = (node.wrapping_sub(1), &member.peer_address);
         match member.state {
-            MemberState::Alive => tracing::info!(broker, %address, "a broker is there"),
-            MemberState::Suspect => tracing::warn!(broker, %address, "a broker does not answer"),
-            MemberState::Dead => tracing::warn!(broker, %address, "a broker is gone"),
-            MemberState::Left => tracing::info!(broker, %address, "a broker has left"),
+            MemberState::Alive => tracing::info!(broker, %address, "a broker is reachable"),
+            MemberState::Suspect => tracing::warn!(broker, %address, "a broker is not responding"),
+            MemberState::Dead => tracing::warn!(broker, %address, "a broker is unreachable"),
+            MemberState::Left => tracing::info!(broker, %address, "a broker has shut down"),
         }
     }
 

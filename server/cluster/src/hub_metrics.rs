@@ -12,19 +12,25 @@ type Figure = fn(&HubCounters) -> u64;
 
 const FIGURES: [(&str, &str, Figure); 14] = [
     ("frames_sent", "Frames queued for other brokers.", |it| it.frames_sent),
-    ("sent_bytes", "Bytes of those frames, headers included.", |it| it.bytes_sent),
-    ("sends", "Sends handed to the kernel; each carries all frames that had gathered.", |it| it.sends),
-    ("frames_received", "Frames of other brokers.", |it| it.frames_received),
+    ("sent_bytes", "Bytes queued for other brokers, including frame headers.", |it| it.bytes_sent),
+    (
+        "sends",
+        "Send operations submitted to the kernel. Each carries all frames queued at that time.",
+        |it| it.sends,
+    ),
+    ("frames_received", "Frames received from other brokers.", |it| it.frames_received),
     ("received_bytes", "Bytes received from other brokers.", |it| it.bytes_received),
-    ("frames_refused", "Frames refused because too much waited for their broker.", |it| it.refused),
-    ("dropped_bytes", "Bytes that waited for connections that were lost.", |it| it.dropped_bytes),
-    ("connects", "Connections to other brokers that were welcomed.", |it| it.connected),
-    ("connect_failures", "Attempts to connect that failed.", |it| it.connect_failures),
-    ("adopted", "Connections of other brokers.", |it| it.adopted),
-    ("lost", "Connections, ours and theirs, that ended after they worked.", |it| it.lost + it.ended),
-    ("corrupted", "Connections ended for bytes that break the protocol.", |it| it.corrupted),
-    ("silent", "Connections ended for saying or taking nothing for too long.", |it| it.silent),
-    ("untrusted", "Connections ended because of a certificate.", |it| it.untrusted),
+    ("frames_refused", "Frames refused because the send queue for their broker was full.", |it| it.refused),
+    ("dropped_bytes", "Queued bytes dropped because their connection was lost.", |it| it.dropped_bytes),
+    ("connects", "Outbound connections established to other brokers.", |it| it.connected),
+    ("connect_failures", "Failed attempts to connect to other brokers.", |it| it.connect_failures),
+    ("adopted", "Inbound connections accepted from other brokers.", |it| it.adopted),
+    ("lost", "Established connections that were closed or lost, both inbound and outbound.", |it| {
+        it.lost + it.ended
+    }),
+    ("corrupted", "Connections closed because of a protocol violation.", |it| it.corrupted),
+    ("silent", "Connections closed because of a read or write timeout.", |it| it.silent),
+    ("untrusted", "Connections closed because a certificate was rejected.", |it| it.untrusted),
 ];
 
 /// The shared counters of one shard's hub.
@@ -43,7 +49,7 @@ impl HubMetrics {
         let counter = |(name, help, _): (&str, &str, Figure)| {
             registry.counter(&format!("tidemill_peer_{name}_total"), help, &labels)
         };
-        let help = "Connections with other brokers, in any state and both directions.";
+        let help = "Inbound and outbound connections with other brokers, in any state.";
         Self {
             counters: FIGURES.map(counter),
             connections: registry.gauge("tidemill_peer_connections", help, &labels),

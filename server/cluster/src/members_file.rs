@@ -35,7 +35,7 @@ fn place(directory: &Path) -> PathBuf {
 pub fn load(directory: &Path) -> Vec<Member> {
     let Ok(text) = fs::read_to_string(place(directory)) else { return Vec::new() };
     let contents: Contents = toml::from_str(&text).unwrap_or_else(|error| {
-        tracing::warn!("members.toml is not usable and is written anew: {}", error.message());
+        tracing::warn!("members.toml is invalid and will be rewritten: {}", error.message());
         Contents::default()
     });
     let usable = |known: &Known| {

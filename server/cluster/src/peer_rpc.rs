@@ -91,7 +91,7 @@ pub enum CallError {
     #[error("the request timed out")]
     TimedOut,
     /// The response is invalid.
-    #[error("the response cannot be read: {0}")]
+    #[error("cannot decode the response: {0}")]
     Unreadable(String),
 }
 

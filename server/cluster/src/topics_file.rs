@@ -34,7 +34,7 @@ struct Known {
 pub fn load(directory: &Path, default_partition_count: u32, broker_count: u32) -> Vec<Topic> {
     let Ok(text) = fs::read_to_string(directory.join("topics.toml")) else { return Vec::new() };
     let contents: Contents = toml::from_str(&text).unwrap_or_else(|error| {
-        tracing::warn!("topics.toml is not usable and is written anew: {}", error.message());
+        tracing::warn!("topics.toml is invalid and will be rewritten: {}", error.message());
         Contents::default()
     });
     let mut end = default_partition_count + 1;
@@ -43,7 +43,7 @@ pub fn load(directory: &Path, default_partition_count: u32, broker_count: u32) -
         let last = known.first_partition.saturating_add(known.partitions);
         let fits = known.first_partition >= end && last <= PARTITION_COUNT_MAX as u32 + 1;
         if !fits || known.partitions == 0 || !(1..=broker_count).contains(&known.replication_factor) {
-            tracing::warn!(topic = %known.name, "topics.toml names a topic that cannot be; it is looked up again");
+            tracing::warn!(topic = %known.name, "topics.toml contains an invalid topic; it will be reloaded from the catalog");
             break;
         }
         end = last;

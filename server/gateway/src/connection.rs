@@ -90,7 +90,7 @@ pub(crate) async fn accept<F: Future<Output = ()> + 'static>(
                     tracing::warn!(
                         count,
                         refused_count,
-                        "too many connections of clients: new ones are closed at once"
+                        "too many client connections; closing new connections immediately"
                     );
                 }
             }
@@ -105,7 +105,7 @@ pub(crate) async fn accept<F: Future<Output = ()> + 'static>(
                 });
             }
             Err(error) => {
-                tracing::warn!(%error, "a client cannot be accepted");
+                tracing::warn!(%error, "cannot accept a client connection");
                 tokio::time::sleep(ACCEPT_BACKOFF).await;
             }
         }

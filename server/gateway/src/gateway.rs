@@ -234,7 +234,7 @@ impl Gateway {
         if starts.iter().take(handle.threads.len()).count() < handle.threads.len() {
             // The thread that failed returns the error.
             handle.shutdown()?;
-            return Err(io::Error::other("a gateway thread ended at its start"));
+            return Err(io::Error::other("a gateway thread failed to start"));
         }
         Ok(handle)
     }
@@ -315,7 +315,8 @@ fn rest_listener(address: RestAddress, handed: &HandedSockets) -> io::Result<Opt
         RestAddress::IfFree(address) => match listener(address, handed) {
             Ok(socket) => Ok(Some(socket)),
             Err(error) => {
-                tracing::info!(%address, "the REST API has no address of its own: {error}; choose one with --rest-addr");
+                tracing::info!(%address, "cannot listen on the default REST address: {error}; the REST API is still \
+                    served on --http-addr, or set --rest-addr");
                 Ok(None)
             }
         },

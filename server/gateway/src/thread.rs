@@ -93,7 +93,7 @@ async fn serve_all(plan: ThreadPlan) -> std::io::Result<()> {
         _ = listeners.join_all() => Ok(()),
         open_count = end => {
             if open_count > 0 {
-                tracing::warn!(open_count, "some requests were still open when the gateway went down");
+                tracing::warn!(open_count, "some requests were still in progress when the gateway shut down");
             }
             Ok(())
         }

@@ -118,13 +118,13 @@ async fn invalid_changes_name_their_field() {
     let before = std::fs::read(&users.0).expect("the users file");
     for (request, body, status, told) in [
         ("POST users", json!({"username": "ann"}), 400, "No password provided."),
-        ("POST users", json!({"username": "a b", "password": "x"}), 400, "a user's name has"),
+        ("POST users", json!({"username": "a b", "password": "x"}), 400, "a user with a password must have"),
         ("POST users", json!({"username": "ann", "password": "x", "role": "admin"}), 400, "[role]"),
         ("POST users", json!({"username": "ann", "password": "x", "name": 7}), 400, "[name]"),
         ("POST users", json!({"username": "ann", "password": "x"}), 400, "at least 8 characters"),
         ("PUT users/boss", json!({"password": "x"}), 400, "at least 8 characters"),
         ("PUT users/eve", json!({}), 404, "'eve'"),
-        ("POST roles", json!({"roleId": "admin", "name": "x"}), 409, "there is a role 'admin' already"),
+        ("POST roles", json!({"roleId": "admin", "name": "x"}), 409, "role 'admin' already exists"),
         ("PUT roles/admin", json!({"name": "x"}), 400, "built-in"),
         ("DELETE roles/admin", Json::Null, 400, "built-in"),
         ("POST groups", json!({"groupId": "a", "name": "x".repeat(2_000)}), 400, "1000 characters"),
@@ -134,7 +134,7 @@ async fn invalid_changes_name_their_field() {
             400,
             "No claimName provided. No claimValue",
         ),
-        ("PUT roles/reader/users/eve", Json::Null, 404, "there is no user 'eve'"),
+        ("PUT roles/reader/users/eve", Json::Null, 404, "user 'eve' does not exist"),
         ("DELETE roles/reader/users/boss", Json::Null, 404, "'boss' of users has no 'reader' of roles"),
         ("PUT tenants/%3Cdefault%3E/roles/reader", Json::Null, 501, "Roles are assigned to no tenant"),
         (

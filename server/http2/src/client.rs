@@ -212,12 +212,14 @@ impl<C: Clone> ClientConnection<C> {
             kind::HEADERS => {
                 let mut fragment = head.without_padding(payload)?;
                 if head.has(flags::PRIORITY) {
-                    fragment = fragment.get(5..).ok_or(ConnectionError::size("a priority is cut off"))?;
+                    fragment = fragment
+                        .get(5..)
+                        .ok_or(ConnectionError::size("truncated priority field in a HEADERS frame"))?;
                 }
                 return self.take_headers(head, fragment, head.has(flags::END_STREAM), Vec::new());
             }
             kind::CONTINUATION => {
-                let unexpected = ConnectionError::protocol("headers go on that never began");
+                let unexpected = ConnectionError::protocol("unexpected CONTINUATION frame");
                 let block = self.block.take().ok_or(unexpected)?;
                 return self.take_headers(head, payload, block.is_end, block.bytes);
             }
@@ -232,7 +234,7 @@ impl<C: Clone> ClientConnection<C> {
                 return Ok(call.map(part));
             }
             kind::GO_AWAY => {
-                let last = number(payload).ok_or(ConnectionError::size("a farewell is cut off"))?;
+                let last = number(payload).ok_or(ConnectionError::size("truncated GOAWAY frame"))?;
                 self.is_leaving = true;
                 let refused = self.calls.extract_if(|number, _| *number > last);
                 return Ok(Some(Answer::Leaving { refused: refused.map(|(_, call)| call.owner).collect() }));
@@ -241,7 +243,7 @@ impl<C: Clone> ClientConnection<C> {
             kind::SETTINGS if !head.has(flags::ACK) => self.take_settings(payload)?,
             kind::PING if !head.has(flags::ACK) => self.output.frame(kind::PING, flags::ACK, 0, payload),
             kind::PUSH_PROMISE => {
-                return Err(ConnectionError::protocol("the server pushes what nobody wants"));
+                return Err(ConnectionError::protocol("unexpected PUSH_PROMISE frame"));
             }
             _ => {}
         }
@@ -287,7 +289,7 @@ impl<C: Clone> ClientConnection<C> {
         }
         bytes.extend_from_slice(part);
         if bytes.len() > BLOCK_BYTES_MAX {
-            return Err(ConnectionError::size("the headers of an answer are too long"));
+            return Err(ConnectionError::size("the response headers are too large"));
         }
         if head.has(flags::END_HEADERS) {
             return self.take_block(head.stream, &bytes, is_end);
@@ -318,7 +320,7 @@ impl<C: Clone> ClientConnection<C> {
         });
         decoded.map_err(|_| ConnectionError {
             code: ErrorCode::CompressionError,
-            what: "the headers of an answer cannot be decoded",
+            what: "cannot decode the response headers",
         })?;
         let head = (status, Rc::new(headers));
         if self.decoder.version() == version {
@@ -328,7 +330,7 @@ impl<C: Clone> ClientConnection<C> {
     }
 
     fn take_window(&mut self, head: FrameHead, payload: &[u8]) -> Outcome<()> {
-        let more = number(payload).ok_or(ConnectionError::size("a window update has a wrong length"))?;
+        let more = number(payload).ok_or(ConnectionError::size("invalid length of a WINDOW_UPDATE frame"))?;
         if head.stream == 0 {
             self.send_window += i64::from(more);
             self.flush_all();
@@ -347,7 +349,7 @@ impl<C: Clone> ClientConnection<C> {
                 setting::STREAM_COUNT => self.call_count_max = value as usize,
                 setting::STREAM_WINDOW => self.stream_window = i64::from(value),
                 setting::PAYLOAD_BYTES if value < PAYLOAD_BYTES_MAX as u32 => {
-                    return Err(ConnectionError::protocol("the server takes no frames of a usual size"));
+                    return Err(ConnectionError::protocol("invalid SETTINGS_MAX_FRAME_SIZE"));
                 }
                 setting::PAYLOAD_BYTES => self.payload_bytes_max = value.min(WINDOW_BYTES) as usize,
                 _ => {}

@@ -88,7 +88,7 @@ impl Block {
         if head.kind == kind::CONTINUATION && head.stream == self.stream {
             return Ok(());
         }
-        Err(ConnectionError::protocol("another frame came between those of a block of headers"))
+        Err(ConnectionError::protocol("expected a CONTINUATION frame"))
     }
 }
 

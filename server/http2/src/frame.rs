@@ -59,7 +59,7 @@ impl FrameHead {
     pub(crate) fn split(input: &[u8]) -> Result<Option<(Self, &[u8])>, ConnectionError> {
         let Some(head) = Self::read(input) else { return Ok(None) };
         if head.length > PAYLOAD_BYTES_MAX {
-            return Err(ConnectionError::size("a frame is too long"));
+            return Err(ConnectionError::size("the frame exceeds the maximum frame size"));
         }
         Ok(input[HEAD_BYTES..].get(..head.length).map(|payload| (head, payload)))
     }
@@ -80,7 +80,7 @@ impl FrameHead {
         if !self.has(flags::PADDED) {
             return Ok(payload);
         }
-        let too_long = ConnectionError::protocol("a frame has more padding than bytes");
+        let too_long = ConnectionError::protocol("the padding exceeds the frame's payload");
         let Some((padding, payload)) = payload.split_first() else { return Err(too_long) };
         let length = payload.len().checked_sub(usize::from(*padding)).ok_or(too_long)?;
         Ok(&payload[..length])

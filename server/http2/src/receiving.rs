@@ -36,7 +36,7 @@ impl<H, P: OnWritten> Connection<H, P> {
         if self.greeting == Greeting::Preface {
             let length = input.len().min(PREFACE.len());
             if input[..length] != PREFACE[..length] {
-                return Err(ConnectionError::protocol("the client speaks another protocol"));
+                return Err(ConnectionError::protocol("invalid HTTP/2 connection preface"));
             }
             if length < PREFACE.len() {
                 return Ok(unfinished);
@@ -52,14 +52,14 @@ impl<H, P: OnWritten> Connection<H, P> {
     fn take<'i>(&mut self, head: FrameHead, payload: &'i [u8]) -> Next<'i, H> {
         if self.greeting == Greeting::Settings {
             if head.kind != kind::SETTINGS || head.has(flags::ACK) {
-                return Err(ConnectionError::protocol("a connection begins with settings"));
+                return Err(ConnectionError::protocol("the first frame must be a SETTINGS frame"));
             }
             self.greeting = Greeting::Over;
         }
         self.block.as_ref().map_or(Ok(()), |block| block.check_next(head))?;
         let is_of_stream = !matches!(head.kind, kind::SETTINGS | kind::PING | kind::GO_AWAY);
         if is_of_stream == (head.stream == 0) && !matches!(head.kind, kind::WINDOW_UPDATE | 10..) {
-            return Err(ConnectionError::protocol("a frame came on the wrong stream"));
+            return Err(ConnectionError::protocol("invalid stream id for this frame type"));
         }
         match head.kind {
             kind::DATA => self.take_data(head, payload),
@@ -70,7 +70,9 @@ impl<H, P: OnWritten> Connection<H, P> {
             kind::WINDOW_UPDATE => self.take_window(head, payload),
             kind::SETTINGS => self.take_settings(head, payload).map(|()| None),
             kind::PING => self.take_ping(head, payload).map(|()| None),
-            kind::PUSH_PROMISE => Err(ConnectionError::protocol("a client pushes nothing")),
+            kind::PUSH_PROMISE => {
+                Err(ConnectionError::protocol("a client must not send PUSH_PROMISE frames"))
+            }
             // The client goes away; it hears its answers all the same. Later kinds are to be ignored.
             _ => Ok(None),
         }
@@ -111,7 +113,7 @@ impl<H, P: OnWritten> Connection<H, P> {
     /// Takes a frame of a stream that is not open.
     fn take_late(&mut self, head: FrameHead) -> Outcome<()> {
         if head.stream > self.last_stream {
-            return Err(ConnectionError::protocol("a frame came for a stream that never began"));
+            return Err(ConnectionError::protocol("received a frame on an idle stream"));
         }
         // Without an answer, if the client could not know.
         if self.streams.ended(head.stream) != Ended::ByUs {
@@ -124,13 +126,14 @@ impl<H, P: OnWritten> Connection<H, P> {
         let mut fragment = head.without_padding(payload)?;
         let mut is_malformed = false;
         if head.has(flags::PRIORITY) {
-            let (priority, rest) =
-                fragment.split_at_checked(5).ok_or(ConnectionError::size("a priority is cut off"))?;
+            let (priority, rest) = fragment
+                .split_at_checked(5)
+                .ok_or(ConnectionError::size("truncated priority field in a HEADERS frame"))?;
             is_malformed = number(priority) == Some(head.stream);
             fragment = rest;
         }
         if head.stream.is_multiple_of(2) {
-            return Err(ConnectionError::protocol("streams of clients have odd numbers"));
+            return Err(ConnectionError::protocol("a client must use odd stream ids"));
         }
         let is_end = head.has(flags::END_STREAM);
         if head.has(flags::END_HEADERS) {
@@ -141,14 +144,14 @@ impl<H, P: OnWritten> Connection<H, P> {
     }
 
     fn take_continuation<'i>(&mut self, head: FrameHead, payload: &[u8]) -> Next<'i, H> {
-        let unexpected = ConnectionError::protocol("headers go on that never began");
+        let unexpected = ConnectionError::protocol("unexpected CONTINUATION frame");
         let mut block = self.block.take().ok_or(unexpected)?;
         block.bytes.extend_from_slice(payload);
         // Each frame costs something, the empty ones as well.
         if block.bytes.len() > BLOCK_RATIO_MAX * self.limits.header_bytes_max
             || payload.is_empty() && !head.has(flags::END_HEADERS)
         {
-            let what = "the headers of a request are far too long";
+            let what = "the request headers are too large";
             return Err(ConnectionError { code: ErrorCode::EnhanceYourCalm, what });
         }
         if !head.has(flags::END_HEADERS) {
@@ -218,7 +221,7 @@ impl<H, P: OnWritten> Connection<H, P> {
         let decoded = self.decoder.decode(block, |field| builder.add(field));
         decoded.map(|()| builder).map_err(|_| ConnectionError {
             code: ErrorCode::CompressionError,
-            what: "the headers of a request cannot be decoded",
+            what: "cannot decode the request headers",
         })
     }
 
@@ -228,12 +231,10 @@ impl<H, P: OnWritten> Connection<H, P> {
             return match self.streams.ended(number) {
                 Ended::ByUs => Ok(None),
                 Ended::ByClient => {
-                    let what = "headers came for a stream that has ended";
+                    let what = "received HEADERS on a closed stream";
                     Err(ConnectionError { code: ErrorCode::StreamClosed, what })
                 }
-                Ended::Unknown => {
-                    Err(ConnectionError::protocol("a stream has a lower number than the last one"))
-                }
+                Ended::Unknown => Err(ConnectionError::protocol("stream ids must increase")),
             };
         };
         let stream = self.streams.get(id).expect("found just now");
@@ -265,10 +266,10 @@ impl<H, P: OnWritten> Connection<H, P> {
 
     fn take_reset<'i>(&mut self, head: FrameHead, payload: &[u8]) -> Next<'i, H> {
         if payload.len() != 4 {
-            return Err(ConnectionError::size("a reset has a wrong length"));
+            return Err(ConnectionError::size("invalid length of a RST_STREAM frame"));
         }
         if head.stream > self.last_stream {
-            return Err(ConnectionError::protocol("a stream was cancelled that never began"));
+            return Err(ConnectionError::protocol("received RST_STREAM on an idle stream"));
         }
         // What is in the output still will be ignored.
         self.output.forget(head.stream);
@@ -281,21 +282,21 @@ impl<H, P: OnWritten> Connection<H, P> {
 
     fn take_window<'i>(&mut self, head: FrameHead, payload: &[u8]) -> Next<'i, H> {
         let more = number(payload).filter(|_| payload.len() == 4);
-        let more = i64::from(more.ok_or(ConnectionError::size("a window update has a wrong length"))?);
+        let more = i64::from(more.ok_or(ConnectionError::size("invalid length of a WINDOW_UPDATE frame"))?);
         if head.stream == 0 {
             if more == 0 {
-                return Err(ConnectionError::protocol("a window grows by nothing"));
+                return Err(ConnectionError::protocol("the window increment must not be zero"));
             }
             self.send_window += more;
             if self.send_window > WINDOW_BYTES_MAX {
-                let what = "the window of the connection is too large";
+                let what = "the connection window is too large";
                 return Err(ConnectionError { code: ErrorCode::FlowControlError, what });
             }
             self.flush_line();
             return Ok(None);
         }
         if head.stream > self.last_stream {
-            return Err(ConnectionError::protocol("a window grows of a stream that never began"));
+            return Err(ConnectionError::protocol("received WINDOW_UPDATE on an idle stream"));
         }
         let Some(id) = self.streams.find(head.stream) else { return Ok(None) };
         let stream = self.streams.get(id).expect("found just now");
@@ -313,14 +314,14 @@ impl<H, P: OnWritten> Connection<H, P> {
     fn take_settings(&mut self, head: FrameHead, payload: &[u8]) -> Outcome<()> {
         let (settings, rest) = payload.as_chunks::<6>();
         if !rest.is_empty() || head.has(flags::ACK) && !payload.is_empty() {
-            return Err(ConnectionError::size("settings have a wrong length"));
+            return Err(ConnectionError::size("invalid length of a SETTINGS frame"));
         }
         if head.has(flags::ACK) {
             return Ok(());
         }
         self.settings_count += 1;
         if self.settings_count > SETTINGS_COUNT_MAX {
-            let what = "the client changes its settings all the time";
+            let what = "too many SETTINGS frames";
             return Err(ConnectionError { code: ErrorCode::EnhanceYourCalm, what });
         }
         let window_before = self.stream_window;
@@ -329,10 +330,10 @@ impl<H, P: OnWritten> Connection<H, P> {
             match (u16::from_be_bytes([*a, *b]), value) {
                 (setting::TABLE_BYTES, _) => self.encoder.limit_table(value as usize),
                 (setting::PUSH, 2..) => {
-                    return Err(ConnectionError::protocol("a setting is neither on nor off"));
+                    return Err(ConnectionError::protocol("invalid SETTINGS_ENABLE_PUSH"));
                 }
                 (setting::STREAM_WINDOW, _) if i64::from(value) > WINDOW_BYTES_MAX => {
-                    let what = "the window of streams is too large";
+                    let what = "invalid SETTINGS_INITIAL_WINDOW_SIZE";
                     return Err(ConnectionError { code: ErrorCode::FlowControlError, what });
                 }
                 (setting::STREAM_WINDOW, _) => self.stream_window = i64::from(value),
@@ -340,7 +341,7 @@ impl<H, P: OnWritten> Connection<H, P> {
                     self.payload_bytes_max = (value as usize).min(WINDOW_BYTES as usize)
                 }
                 (setting::PAYLOAD_BYTES, _) => {
-                    return Err(ConnectionError::protocol("the client takes no frames of a usual size"));
+                    return Err(ConnectionError::protocol("invalid SETTINGS_MAX_FRAME_SIZE"));
                 }
                 _ => {}
             }
@@ -354,7 +355,7 @@ impl<H, P: OnWritten> Connection<H, P> {
 
     fn take_ping(&mut self, head: FrameHead, payload: &[u8]) -> Outcome<()> {
         if payload.len() != 8 {
-            return Err(ConnectionError::size("a ping has a wrong length"));
+            return Err(ConnectionError::size("invalid length of a PING frame"));
         }
         if head.has(flags::ACK) {
             self.pong(payload);

@@ -30,13 +30,13 @@ impl Allowance {
         let allowance = Self::from(Permissions::of(&[permission]));
         let Some(pattern) = pattern else { return Ok(allowance) };
         if !permission.is_by_id() {
-            return Err(format!("{permission} cannot be limited to some ids"));
+            return Err(format!("{permission} cannot be limited to specific ids"));
         }
         let is_usable = (1..=ID_PATTERN_BYTES_MAX).contains(&pattern.len())
             && !pattern.contains(|it: char| it.is_whitespace() || it.is_control() || r"?\[]".contains(it));
         if !is_usable {
             return Err(format!(
-                "'{text}' needs the id of a process or decision behind the @, or a pattern like order-*"
+                "'{text}' needs a process or decision id after the @, or a pattern such as order-*"
             ));
         }
         Ok(Self { limits: BTreeMap::from([(permission, Arc::from([pattern.to_owned()]))]), ..allowance })
@@ -118,9 +118,9 @@ mod tests {
         for (text, expected) in [
             ("system:read@x", "cannot be limited"),
             ("process:deploy@x", "cannot be limited"),
-            ("process:read@", "behind the @"),
-            ("process:read@a b", "behind the @"),
-            ("process:fly@x", "there is no permission 'process:fly'"),
+            ("process:read@", "after the @"),
+            ("process:read@a b", "after the @"),
+            ("process:fly@x", "unknown permission 'process:fly'"),
         ] {
             assert!(Allowance::parse(text).unwrap_err().contains(expected), "{text}");
         }

@@ -31,7 +31,7 @@ impl Login {
         if header.len() > CREDENTIAL_BYTES_MAX {
             return Err(Refusal::Unusable("it is too long"));
         }
-        let text = std::str::from_utf8(header).map_err(|_| Refusal::Unusable("it is no text"))?;
+        let text = std::str::from_utf8(header).map_err(|_| Refusal::Unusable("it is not valid UTF-8"))?;
         let (scheme, value) = text.split_once(' ').ok_or(Refusal::Unusable("it has no scheme"))?;
         let value = value.trim();
         if scheme.eq_ignore_ascii_case("bearer") {
@@ -40,11 +40,11 @@ impl Login {
         if !scheme.eq_ignore_ascii_case("basic") {
             return Err(Refusal::Unusable("its scheme is neither Basic nor Bearer"));
         }
-        let decoded = STANDARD.decode(value).map_err(|_| Refusal::Unusable("it is no base64"))?;
+        let decoded = STANDARD.decode(value).map_err(|_| Refusal::Unusable("it is not valid base64"))?;
         let colon = decoded.iter().position(|byte| *byte == b':');
-        let colon = colon.ok_or(Refusal::Unusable("it has no colon behind the user name"))?;
+        let colon = colon.ok_or(Refusal::Unusable("it has no colon after the user name"))?;
         let name = String::from_utf8(decoded[..colon].to_vec());
-        let name = name.map_err(|_| Refusal::Unusable("the user name is no UTF-8"))?;
+        let name = name.map_err(|_| Refusal::Unusable("the user name is not valid UTF-8"))?;
         Ok(Self::Basic { name, password: decoded[colon + 1..].to_vec() })
     }
 }

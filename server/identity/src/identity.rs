@@ -51,7 +51,7 @@ impl FromStr for LoginMethod {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let found = [Self::None, Self::Basic, Self::Oidc].into_iter().find(|method| method.name() == text);
-        found.ok_or_else(|| format!("'{text}' is none of none, basic, oidc"))
+        found.ok_or_else(|| format!("unknown authentication method '{text}'; expected none, basic or oidc"))
     }
 }
 
@@ -77,13 +77,13 @@ pub enum IdentitySettings {
 #[derive(Debug, Error)]
 pub enum IdentityError {
     /// The users file.
-    #[error("the users file {0}")]
+    #[error("cannot use the users file {0}")]
     Access(#[from] AccessError),
     /// The provider of tokens.
     #[error(transparent)]
     Oidc(#[from] OidcError),
     /// The system gives no thread.
-    #[error("cannot start a thread for logins: {0}")]
+    #[error("cannot start an authentication thread: {0}")]
     Thread(#[from] std::io::Error),
 }
 
@@ -150,7 +150,9 @@ impl Identity {
         let stamp = Stamp::of(users.as_deref());
         let directory = users.as_deref().map(Directory::read).transpose()?.unwrap_or_default();
         if provider.is_none() && directory.users().next().is_none() {
-            tracing::warn!("the users file has no users: nobody can log in; see `tidemill user add`");
+            tracing::warn!(
+                "the users file has no users, so no one can log in; add a user with `tidemill user add`"
+            );
         }
         let shared = Arc::new(Shared {
             users,
@@ -209,7 +211,8 @@ impl Identity {
         change: impl FnOnce(&mut AccessFile) -> Result<T, AccessError>,
     ) -> Result<T, AccessError> {
         let path = self.shared.users.as_deref();
-        let path = path.ok_or_else(|| AccessError::Refused("this broker has no --users-file".to_owned()))?;
+        let path = path
+            .ok_or_else(|| AccessError::Refused("this broker was started without --users-file".to_owned()))?;
         let mut file = AccessFile::open(path)?;
         let done = change(&mut file)?;
         file.save()?;
@@ -294,13 +297,15 @@ impl Shared {
     fn read_users(&self, path: &Path) {
         match Directory::read(path) {
             Ok(directory) => {
-                tracing::info!(users = directory.users().count(), "the users file was read anew");
+                tracing::info!(users = directory.users().count(), "reloaded the users file");
                 *self.directory.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(directory);
                 // Behind that: who verifies at this moment looks which directory it was.
                 locked(&self.verified).clear();
             }
             Err(error) => {
-                tracing::error!("the users file cannot be used, the users of before stay: {error}");
+                tracing::error!(
+                    "cannot reload the users file, so the previous users remain in effect: {error}"
+                );
             }
         }
     }
@@ -324,9 +329,11 @@ impl Shared {
             (Login::Basic { name, password }, None) => self.check_password(&directory, name, password),
             (Login::Bearer(token), Some(provider)) => self.check_token(&directory, provider, token),
             (Login::Basic { .. }, Some(_)) => {
-                Err(Refusal::Unusable("this broker takes Bearer tokens").into())
+                Err(Refusal::Unusable("this broker requires a Bearer token").into())
             }
-            (Login::Bearer(_), None) => Err(Refusal::Unusable("this broker takes Basic logins").into()),
+            (Login::Bearer(_), None) => {
+                Err(Refusal::Unusable("this broker requires Basic authentication").into())
+            }
         };
         match checked {
             Ok((caller, lasts_ns)) => {
@@ -358,7 +365,7 @@ impl Shared {
         let count = locked(&self.guesses).wrong(guesser, self.clock.monotonic_ns());
         if count.is_power_of_two() {
             let name: String = name.chars().take(100).collect();
-            tracing::warn!(target: "tidemill_audit", ?name, %address, count, "wrong login");
+            tracing::warn!(target: "tidemill_audit", ?name, %address, count, "login failed");
         }
     }
 
@@ -383,7 +390,7 @@ impl Shared {
             Rejected::UnknownKey => Outcome::UnknownKey,
             Rejected::Expired => Refusal::ExpiredToken.into(),
             Rejected::Invalid(reason) => {
-                tracing::debug!(reason, "a token is refused");
+                tracing::debug!(reason, "rejected a token");
                 Refusal::InvalidToken.into()
             }
         })?;

@@ -29,7 +29,7 @@ impl PasswordHash {
         let is_argon2 = text.starts_with("$argon2");
         let read = phc::PasswordHash::new(text).ok().filter(|hash| is_argon2 && hash.hash.is_some());
         read.map(Self).ok_or_else(|| {
-            "the password is not a hash of argon2; `tidemill user set-password` makes one".to_owned()
+            "the password is not an Argon2 hash; set it with `tidemill user set-password`".to_owned()
         })
     }
 }
@@ -44,11 +44,11 @@ pub(crate) fn is_right(password: &[u8], hash: Option<&PasswordHash>) -> bool {
 pub(crate) fn hash(password: &str) -> Result<String, String> {
     if password.chars().count() < PASSWORD_CHARS_MIN || password.len() > PASSWORD_BYTES_MAX {
         return Err(format!(
-            "a password has at least {PASSWORD_CHARS_MIN} characters and at most {PASSWORD_BYTES_MAX} bytes"
+            "a password must have at least {PASSWORD_CHARS_MIN} characters and at most {PASSWORD_BYTES_MAX} bytes"
         ));
     }
     let hash: Result<phc::PasswordHash, _> = Argon2::default().hash_password(password.as_bytes());
-    hash.map(|hash| hash.to_string()).map_err(|error| format!("the password cannot be hashed: {error}"))
+    hash.map(|hash| hash.to_string()).map_err(|error| format!("cannot hash the password: {error}"))
 }
 
 #[cfg(test)]

@@ -28,18 +28,18 @@ macro_rules! permissions {
 }
 
 permissions! {
-    ProcessRead = "process:read", "See definitions, instances, variables, incidents, tasks and records";
+    ProcessRead = "process:read", "View definitions, instances, variables, incidents, tasks and records";
     ProcessDeploy = "process:deploy", "Deploy and delete processes, decisions and forms";
     ProcessStart = "process:start", "Create instances, publish messages, broadcast signals";
     ProcessWork = "process:work", "Activate, complete and fail jobs; work on user tasks";
     ProcessChange = "process:change", "Cancel, modify and migrate instances, set variables, resolve incidents";
-    DecisionRead = "decision:read", "See decisions and what they were evaluated to";
+    DecisionRead = "decision:read", "View decisions and their evaluation results";
     DecisionEvaluate = "decision:evaluate", "Evaluate decisions";
     TopicRead = "topic:read", "List topics";
     TopicCreate = "topic:create", "Create topics";
-    TenantAll = "tenant:all", "Act for every tenant, without being assigned to it";
-    SystemRead = "system:read", "See metrics, brokers and partitions";
-    SystemChange = "system:change", "Add and remove brokers, move leaders, change users and the clock";
+    TenantAll = "tenant:all", "Access all tenants without being assigned to them";
+    SystemRead = "system:read", "View metrics, brokers and partitions";
+    SystemChange = "system:change", "Add and remove brokers, transfer leadership, manage users and set the clock";
 }
 
 impl Permission {
@@ -77,7 +77,7 @@ impl FromStr for Permission {
         let found = Self::ALL.iter().copied().find(|permission| permission.name() == text);
         found.ok_or_else(|| {
             let known: Vec<_> = Self::ALL.iter().map(|permission| permission.name()).collect();
-            format!("there is no permission '{text}'; there are {}", known.join(", "))
+            format!("unknown permission '{text}'; expected one of {}", known.join(", "))
         })
     }
 }

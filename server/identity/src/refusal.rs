@@ -8,13 +8,13 @@ use super::Permission;
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Refusal {
     /// No login came with it.
-    #[error("a login is needed: this broker takes no requests without one")]
+    #[error("authentication is required, but the request has no credentials")]
     NoCredentials,
     /// The header is no login of the kind that is asked for.
-    #[error("the Authorization header is not usable: {0}")]
+    #[error("the Authorization header is invalid: {0}")]
     Unusable(&'static str),
     /// The user or the password; which of them is not told.
-    #[error("the user name or the password is wrong")]
+    #[error("the user name or password is incorrect")]
     WrongPassword,
     /// A token whose time is over.
     #[error("the token has expired")]
@@ -23,25 +23,25 @@ pub enum Refusal {
     #[error("the token is not valid for this broker")]
     InvalidToken,
     /// The certificate names no known user.
-    #[error("the client certificate is nobody's who is known here")]
+    #[error("the client certificate does not belong to a known user")]
     UnknownCertificate,
     /// Too many wrong logins.
-    #[error("too many wrong logins; try again in {wait_s} s")]
+    #[error("too many failed logins; try again in {wait_s} s")]
     TooManyGuesses {
         /// How long.
         wait_s: u64,
     },
     /// Too many logins wait to be verified, or the keys of the provider are not there.
-    #[error("logins cannot be verified at the moment; try again later")]
+    #[error("authentication is temporarily unavailable; try again later")]
     Busy,
     /// The caller is known and may not do this.
-    #[error("the permission {0} is missing")]
+    #[error("the permission {0} is required")]
     Forbidden(Permission),
     /// The caller may do this for some processes or decisions, and it is about any.
-    #[error("the permission {0} is limited to some ids, and this needs it for all")]
+    #[error("the permission {0} is limited to specific ids, but this request requires it for all ids")]
     Limited(Permission),
     /// The caller may do less than when the request began.
-    #[error("what the caller may do has changed; send the request again")]
+    #[error("the caller's permissions have changed; send the request again")]
     Reduced,
 }
 

@@ -15,10 +15,10 @@ pub struct BuiltInRole {
 
 /// All of them, the mightiest first.
 pub const ROLES: [BuiltInRole; 4] = [
-    BuiltInRole { name: "admin", meaning: "everything, for all tenants", permissions: Permissions::all() },
+    BuiltInRole { name: "admin", meaning: "full access to all tenants", permissions: Permissions::all() },
     BuiltInRole {
         name: "operator",
-        meaning: "people who deploy processes and look after them",
+        meaning: "people who deploy and operate processes",
         permissions: Permissions::of(&[
             Permission::ProcessRead,
             Permission::ProcessDeploy,
@@ -33,7 +33,7 @@ pub const ROLES: [BuiltInRole; 4] = [
     },
     BuiltInRole {
         name: "worker",
-        meaning: "applications that start instances and do their jobs",
+        meaning: "applications that start instances and work on jobs",
         permissions: Permissions::of(&[
             Permission::ProcessStart,
             Permission::ProcessWork,
@@ -42,7 +42,7 @@ pub const ROLES: [BuiltInRole; 4] = [
     },
     BuiltInRole {
         name: "reader",
-        meaning: "people and monitors who only look",
+        meaning: "read-only access for people and monitoring systems",
         permissions: Permissions::of(&[
             Permission::ProcessRead,
             Permission::DecisionRead,

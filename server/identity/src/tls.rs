@@ -140,9 +140,9 @@ impl EndpointTlsFiles {
         let days_left = (until.timestamp() - Clock::system().wall().ms() / 1000) / DAY_SECONDS;
         let certificate = self.certificate.display();
         if days_left < WARNING_DAYS {
-            tracing::warn!(%certificate, %until, days_left, "the certificate for clients expires soon");
+            tracing::warn!(%certificate, %until, days_left, "the TLS certificate of the client endpoints expires soon");
         } else {
-            tracing::info!(%certificate, %until, "certificate for clients");
+            tracing::info!(%certificate, %until, "loaded the TLS certificate of the client endpoints");
         }
     }
 }
@@ -152,7 +152,7 @@ pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, 
     let unusable = |message: String| EndpointTlsError { path: path.into(), message };
     let read = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
     let found = read.map_err(|error| unusable(error.to_string()))?;
-    if found.is_empty() { Err(unusable("there is no certificate in it".into())) } else { Ok(found) }
+    if found.is_empty() { Err(unusable("the file contains no certificate".into())) } else { Ok(found) }
 }
 
 impl EndpointTls {
@@ -167,7 +167,7 @@ impl EndpointTls {
         let tls = Arc::new(Self { files, stamp: Mutex::new(stamp), current: RwLock::new(current) });
         watch("identity-tls", Arc::downgrade(&tls), Self::look).map_err(|error| EndpointTlsError {
             path: tls.files.certificate.clone(),
-            message: format!("no thread can watch it: {error}"),
+            message: format!("cannot start a thread to watch the file: {error}"),
         })?;
         Ok(tls)
     }
@@ -185,7 +185,9 @@ impl EndpointTls {
                 *self.current.write().unwrap_or_else(PoisonError::into_inner) = configs;
             }
             // Certificate and key are seldom replaced at the same moment.
-            Err(error) => tracing::warn!("new files of TLS cannot be used yet, the old ones stay: {error}"),
+            Err(error) => tracing::warn!(
+                "cannot load the changed TLS files yet, so the previous ones remain in use: {error}"
+            ),
         }
     }
 

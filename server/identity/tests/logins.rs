@@ -47,7 +47,7 @@ async fn only_the_right_password_lets_in() {
         assert_eq!(refusal, Refusal::WrongPassword, "{name}:{password}");
     }
     let refusal = login(&identity, "Bearer abc").await.unwrap_err();
-    assert_eq!(refusal, Refusal::Unusable("this broker takes Basic logins"));
+    assert_eq!(refusal, Refusal::Unusable("this broker requires Basic authentication"));
     let nobody = Credentials { authorization: None, ..again };
     assert_eq!(identity.look(&nobody), Some(Err(Refusal::NoCredentials)));
     let by_certificate = |name: &str| {
@@ -129,18 +129,18 @@ fn files_are_changed_whole_or_not_at_all() {
         assert!(error.contains(expected), "{error}");
         assert_eq!(std::fs::read_to_string(&path).unwrap(), before, "{expected}");
     };
+    refused(edit(&path, |file| file.add("ann", &change("long enough", &[]))), "user 'ann' already exists");
     refused(
-        edit(&path, |file| file.add("ann", &change("long enough", &[]))),
-        "there is a user 'ann' already",
+        edit(&path, |file| file.add("a:b", &change("long enough", &[]))),
+        "a user with a password must have",
     );
-    refused(edit(&path, |file| file.add("a:b", &change("long enough", &[]))), "a user's name has");
     refused(
         edit(&path, |file| file.add("bob", &change("long enough", &["boss"]))),
-        "there is no role 'boss'",
+        "role 'boss' does not exist",
     );
-    refused(edit(&path, |file| file.add("bob", &change("x", &[]))), "a password has");
-    refused(edit(&path, |file| file.remove("bob")), "there is no user 'bob'");
-    refused(edit(&path, |file| file.change("bob", &change("long enough", &[]))), "there is no user 'bob'");
+    refused(edit(&path, |file| file.add("bob", &change("x", &[]))), "a password must have at least");
+    refused(edit(&path, |file| file.remove("bob")), "user 'bob' does not exist");
+    refused(edit(&path, |file| file.change("bob", &change("long enough", &[]))), "user 'bob' does not exist");
     let settings = IdentitySettings::Basic { users: folder.path("none.toml") };
     let error = Identity::start(settings, Clock::system()).unwrap_err();
     assert!(matches!(error, IdentityError::Access(AccessError::File { .. })), "{error}");

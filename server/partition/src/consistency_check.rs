@@ -40,7 +40,8 @@ impl ComparisonMetrics {
         let counter = |result: &str| {
             let mut all = labels.to_vec();
             all.push(("result", result));
-            let help = "Comparisons of a partition's tables with those of another replica at the same entry.";
+            let help =
+                "Comparisons of a partition's state with that of another replica at the same log entry.";
             registry.counter("tidemill_state_comparisons_total", help, &all)
         };
         Self { equal: counter("equal"), different: counter("different") }
@@ -158,7 +159,7 @@ impl ConsistencyCheck {
     /// Digests of another replica came in.
     pub(crate) fn on_digests(&mut self, from: NodeId, body: &[u8]) {
         let Some((index, digests)) = decode(body) else {
-            tracing::debug!(partition = self.partition, "digests of tables in another format");
+            tracing::debug!(partition = self.partition, "ignoring state checksums in an unknown format");
             return;
         };
         self.received.retain(|known| known.from != from || known.index != index);
@@ -210,7 +211,7 @@ impl ConsistencyCheck {
                 index,
                 table,
                 broker,
-                "the tables of two replicas differ after one entry"
+                "the state of two replicas differs at the same log entry"
             );
         }
         let of_voters =
@@ -237,8 +238,8 @@ impl ConsistencyCheck {
         let index = own.index;
         overruled.get_or_insert_with(|| {
             format!(
-                "partition {partition}: the tables differ from those of the other replicas after entry {index}, first \
-                 in table {table}; the replica ends, its next start builds them anew"
+                "partition {partition}: the state differs from that of the other replicas after entry {index}, first in \
+                 table {table}; the broker exits and will rebuild the state on its next start"
             )
         });
     }

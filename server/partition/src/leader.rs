@@ -269,7 +269,7 @@ impl Partition {
         let is_joint = self.consensus.raft.configuration().is_joint();
         let is_seed = self.is_member() && self.membership.join.is_seed();
         if is_seed && self.membership.has_voting_majority(&self.consensus.raft) {
-            tracing::info!(partition = self.id, "a majority of the members has the restored data");
+            tracing::info!(partition = self.id, "a majority of the replicas has the restored data");
             self.membership.join.enter(ReplicaState::Member, &mut self.hard_state);
         }
         // While the disk holds the order, a restart would carry it out again. So no other replica may get entries yet.
@@ -281,12 +281,20 @@ impl Partition {
             MemberStep::None => {}
             MemberStep::Change(changes) => {
                 if self.propose_change(&changes).is_ok() {
-                    tracing::info!(partition = self.id, "changing the group: {}", steps_text(&changes));
+                    tracing::info!(
+                        partition = self.id,
+                        "changing the partition's membership: {}",
+                        steps_text(&changes)
+                    );
                 }
             }
             MemberStep::HandOver(next_leader) => {
                 let broker = next_leader.get() - 1;
-                tracing::info!(partition = self.id, broker, "this replica leaves the group and hands over");
+                tracing::info!(
+                    partition = self.id,
+                    broker,
+                    "this replica is leaving the group; transferring leadership"
+                );
                 self.transfer_leadership(next_leader, now_ns);
             }
         }
@@ -298,7 +306,10 @@ impl Partition {
         assert!(self.is_serving() && self.membership.is_forced(), "a leader with an order");
         if self.forced_at > self.consensus.term_start {
             if self.log.committed().min(self.state.applied()) >= self.forced_at {
-                tracing::warn!(partition = self.id, "the group goes on with what this replica has");
+                tracing::warn!(
+                    partition = self.id,
+                    "forced recovery is complete; the partition continues with this replica's data"
+                );
                 self.membership.join.finish_forced(&mut self.hard_state);
                 let hints = self.commit_hints();
                 self.hard_state.write_hints(hints, true);

@@ -72,16 +72,16 @@ impl fmt::Display for Unavailable {
             }
             UnavailableCause::NoLeader => write!(
                 formatter,
-                "partition {partition} has no leader: an election is under way, or too few of its replicas are there"
+                "partition {partition} has no leader: an election is in progress, or too few of its replicas are reachable"
             ),
             UnavailableCause::NotReady => {
-                write!(formatter, "the new leader of partition {partition} does not serve yet")
+                write!(formatter, "the new leader of partition {partition} is not ready yet")
             }
             UnavailableCause::Transferring => {
-                write!(formatter, "partition {partition} is changing its leader")
+                write!(formatter, "partition {partition} is transferring its leadership")
             }
             UnavailableCause::Stopping => {
-                write!(formatter, "the broker that leads partition {partition} is stopping")
+                write!(formatter, "the leader of partition {partition} is shutting down")
             }
         }
     }
@@ -574,7 +574,7 @@ impl Partition {
             }
             ReplicaFrame::Consensus if body.len() >= FRAME_HEADER_BYTES => {}
             ReplicaFrame::Consensus => {
-                return tracing::debug!(partition = self.id, "a message of consensus without its header");
+                return tracing::debug!(partition = self.id, "ignoring a consensus message without a header");
             }
         }
         let (head, payload) = body.split_at(FRAME_HEADER_BYTES);

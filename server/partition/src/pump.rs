@@ -114,7 +114,7 @@ impl Partition {
             self.membership.restore_change(index.get(), change);
         }
         if self.consensus.raft.damages().is_empty() {
-            tracing::info!(partition = self.id, "the other replicas have repaired the log");
+            tracing::info!(partition = self.id, "the log was repaired from the other replicas");
         }
     }
 
@@ -216,7 +216,7 @@ impl Partition {
                     let kept = self.settings.directory.join("superseded-journal");
                     tracing::error!(
                         partition,
-                        "{}: this replica keeps its files in {} and beside it, and rejoins with an empty log",
+                        "{}; this replica moves its files to {} and its sibling directories, and rejoins with an empty log",
                         alarm_text(&alarm),
                         kept.display()
                     );
@@ -262,7 +262,7 @@ impl Partition {
             None => return,
             Some(Ok(installed)) => self.adopt(installed),
             Some(Err(reason)) => {
-                tracing::error!(partition = self.id, "a snapshot from another broker is not used: {reason}");
+                tracing::error!(partition = self.id, "rejected a snapshot from another broker: {reason}");
                 self.consensus.raft.snapshot_refused();
             }
         }

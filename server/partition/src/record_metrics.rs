@@ -81,15 +81,15 @@ impl RecordMetrics {
             registry.counter(name, help, &all)
         };
         let records = |action: &str| {
-            counter("zeebe_stream_processor_records_total", "Records of the log.", &[("action", action)])
+            counter("zeebe_stream_processor_records_total", "Log records, by action.", &[("action", action)])
         };
-        let help = "Process instances that no other one has called.";
+        let help = "Root process instances, by action.";
         let instance = |action: &str| {
             let labels = [("organizationId", "null"), ("type", "ROOT_PROCESS_INSTANCE"), ("action", action)];
             counter("zeebe_executed_instances_total", help, &labels)
         };
         let incident = |action: &str| {
-            counter("zeebe_incident_events_total", "Incidents by what happened.", &[("action", action)])
+            counter("zeebe_incident_events_total", "Incident events, by action.", &[("action", action)])
         };
         Self {
             written: records("written"),
@@ -181,7 +181,7 @@ impl RecordMetrics {
             ("type", kind.element_type.name()),
             ("eventType", kind.event_type.name()),
         ];
-        let help = "Elements of process instances by what happened to them.";
+        let help = "Element instance events, by action and element type.";
         let counter = self.registry.counter("zeebe_element_instance_events_total", help, &labels);
         counter.increment();
         self.elements.resize(self.elements.len().max(slot + 1), None);
@@ -213,7 +213,7 @@ impl RecordMetrics {
         let partition = self.partition.to_string();
         let actions = JOB_ACTIONS.map(|action| {
             let labels = [("partition", partition.as_str()), ("action", action), ("type", label)];
-            let help = "Jobs by type and by what happened to them.";
+            let help = "Job events, by action and job type.";
             self.registry.counter("zeebe_job_events_total", help, &labels)
         });
         self.job_counters.push(JobCounters { job_type: label.into(), actions });

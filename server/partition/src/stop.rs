@@ -36,14 +36,14 @@ impl Partition {
         let waited_ns = now_ns.saturating_sub(since_ns);
         self.refuse_waiting();
         if waited_ns >= HAND_OVER_NS_MAX {
-            tracing::warn!(partition, leads, "nobody took the leadership over in time");
+            tracing::warn!(partition, leads, "leadership transfer timed out during shutdown");
             return true;
         }
         if !leads {
             let leader = self.consensus.raft.leadership().leader;
             if leader.is_some() {
                 let (broker, ms) = (leader.get() - 1, waited_ns / 1_000_000);
-                tracing::info!(partition, broker, ms, "leadership handed over");
+                tracing::info!(partition, broker, ms, "leadership transferred");
             }
             return leader.is_some();
         }

@@ -99,7 +99,7 @@ pub fn next(journal: &JournalHandle, place: Place, last: Option<u64>, batch: &mu
     match fill(&mut reader, place, last, batch) {
         Ok(next) => next,
         Err(error) if batch.place.is_some() => {
-            tracing::debug!("a batch ends before what cannot be read: {error}");
+            tracing::debug!("ending the batch before an unreadable entry: {error}");
             Next::Records
         }
         Err(error) => failed(place, &error),

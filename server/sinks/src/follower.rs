@@ -117,12 +117,12 @@ impl Follower {
                 return Some(rest);
             }
             Ok(Err(failure)) => failure.0,
-            Err(_) => "it panicked; the log has the reason".to_owned(),
+            Err(_) => "the sink panicked; see the broker's log".to_owned(),
         };
         // From now on only the limit of the retained log applies, which leaves an operator time.
         self.hold.admit_up_to(i64::MAX);
         let (sink, partition) = (self.setup.name, self.partition);
-        tracing::warn!(sink, partition, "a sink does not go on: {failure}; trying again");
+        tracing::warn!(sink, partition, "sink failed: {failure}; retrying");
         let reason = failure.chars().take(SINK_REASON_LENGTH_MAX).collect();
         let acknowledged = self.control.update(|state| {
             state.failure = reason;
@@ -234,7 +234,7 @@ impl Follower {
                 tracing::warn!(
                     sink,
                     partition,
-                    "the log is not the one that the sink has followed; it begins anew"
+                    "the sink's position does not match the log; restarting the sink from the beginning"
                 );
                 feeding.sink.restart()?;
                 feeding.place = feeding.sink.acknowledged();
@@ -340,7 +340,7 @@ impl Follower {
                 partition,
                 first,
                 last,
-                "the log has lost records that the sink has not seen"
+                "records were deleted from the log before the sink read them"
             );
         }
         feeding.sink.skip(gap, next)?;

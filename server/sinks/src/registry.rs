@@ -22,7 +22,7 @@ const LOOK_FOR_END: Duration = Duration::from_millis(2);
 
 /// There is no sink of that name.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
-#[error("there is no sink '{0}'; `tidemill sinks` lists those that there are")]
+#[error("sink '{0}' does not exist; run `tidemill sinks` to list the sinks")]
 pub struct UnknownSink(pub String);
 
 /// The sinks. Cheap to clone.
@@ -193,7 +193,7 @@ impl Sinks {
         };
         self.0.end(followers);
         if watcher.is_some_and(|thread| thread.join().is_err()) {
-            tracing::warn!("the thread that watches sinks did not end in order");
+            tracing::warn!("the sink monitor thread panicked");
         }
     }
 }
@@ -243,7 +243,7 @@ impl Inner {
                 std::thread::sleep(LOOK_FOR_END);
             }
             if !thread.is_finished() || thread.join().is_err() {
-                tracing::warn!(sink, partition, "a sink did not end in order");
+                tracing::warn!(sink, partition, "a sink did not shut down cleanly");
             }
         }
     }

@@ -49,8 +49,8 @@ pub struct SinkMetrics {
 
 const GAUGES: [(&str, &str); 5] = [
     ("tidemill_sink_lag_records", "Records that a sink has not acknowledged."),
-    ("tidemill_sink_lag_seconds", "Age of the oldest record that a sink has not taken yet."),
-    ("tidemill_sink_held_log_bytes", "Log that waits for a sink."),
+    ("tidemill_sink_lag_seconds", "Age of the oldest record that a sink has not processed yet."),
+    ("tidemill_sink_held_log_bytes", "Size of the log retained for a sink."),
     ("tidemill_sink_backpressure", "1 while the partition refuses new instances because a sink lags."),
     ("tidemill_sink_stopped", "1 while a sink is paused or failing."),
 ];
@@ -60,7 +60,7 @@ impl SinkMetrics {
     pub fn register(registry: &Registry, sink: &str, partition: u32) -> Self {
         let partition = partition.to_string();
         let labels = [("sink", sink), ("partition", partition.as_str())];
-        let help = "Records that a sink has missed since the broker started.";
+        let help = "Records that a sink has skipped since the broker started.";
         let skipped = registry.counter(SKIPPED, help, &labels);
         Self { gauges: GAUGES.map(|(name, help)| registry.gauge(name, help, &labels)), skipped }
     }

@@ -130,7 +130,7 @@ fn damaged_log_is_waited_for() {
     log.damage(1, 4096 + 150);
     let (sinks, _) = start(vec![setup("a", &target, u64::MAX, OnLag::Skip)]);
     sinks.add_partition(1, log.handle()).unwrap();
-    until("the reason is shown", || sinks.list()[0].reason.contains("damage"));
+    until("the reason is shown", || sinks.list()[0].reason.contains("corrupt"));
     assert!(target.positions().is_empty(), "nothing behind it comes before it");
     assert_eq!(sinks.list()[0].state, SinkState::Failing);
     log.damage(1, 4096 + 150);

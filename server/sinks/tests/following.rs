@@ -90,7 +90,7 @@ fn a_paused_sink_rests_and_misses_nothing() {
     sinks.resume("a").unwrap();
     caught_up(&sinks, "a");
     assert_eq!((target.positions(), sinks.list()[0].lag_records), (all(10), 0));
-    assert!(sinks.pause("b", LONG).unwrap_err().to_string().contains("no sink 'b'"));
+    assert!(sinks.pause("b", LONG).unwrap_err().to_string().contains("sink 'b' does not exist"));
     sinks.remove("a").unwrap();
     assert!(target.positions().is_empty() && sinks.list().is_empty());
     sinks.stop();

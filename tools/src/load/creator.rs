@@ -46,7 +46,7 @@ async fn create_one(shared: &Shared, client: &mut Caller, due: Instant) -> bool 
         let answer = tokio::time::timeout(timeout, call).await;
         answer.map(|answer| answer.map(|it: CreateProcessInstanceWithResultResponse| it.process_instance_key))
     };
-    let answer = outcome.unwrap_or_else(|_| Err(tonic::Status::deadline_exceeded("no answer in time")));
+    let answer = outcome.unwrap_or_else(|_| Err(tonic::Status::deadline_exceeded("the request timed out")));
     shared.ended(number, &answer.clone().map(Some));
     shared.created(answer, due)
 }

@@ -60,7 +60,8 @@ pub async fn deploy(options: &LoadOptions, connector: &dyn Connector) -> Result<
     });
     let mut wanted =
         processes.filter(|it| options.process_id.as_ref().is_none_or(|id| *id == it.bpmn_process_id));
-    let process = wanted.next().ok_or_else(|| failed("no such process in the file".into()))?;
+    let process =
+        wanted.next().ok_or_else(|| failed("the file does not contain the requested process".into()))?;
     Ok(Process { definition_key: process.process_definition_key, foreign_job_types })
 }
 

@@ -56,7 +56,7 @@ impl Inbox {
         };
         let length = u32::from_be_bytes(*length) as usize;
         if *compressed != 0 || length > MESSAGE_BYTES_MAX {
-            return Err(Status::out_of_range("the gateway sends a message that is compressed or too long"));
+            return Err(Status::out_of_range("the gateway sent a message that is compressed or too large"));
         }
         let Some(message) = rest.get(..length) else { return Ok(None) };
         let message = M::decode(message).map_err(|error| Status::internal(error.to_string()))?;
@@ -148,7 +148,7 @@ impl DirectClient {
         let answer = messages.next().await?;
         // What stands behind the message can still be an error.
         messages.next::<M>().await?;
-        answer.ok_or_else(|| Status::internal("the gateway answers with nothing"))
+        answer.ok_or_else(|| Status::internal("the gateway sent an empty response"))
     }
 }
 
@@ -191,7 +191,7 @@ impl<'a> Connection<'a> {
 
     /// What is under way will not be answered.
     fn lose(self, error: &io::Error) {
-        let status = Status::unavailable(format!("the connection is lost: {error}"));
+        let status = Status::unavailable(format!("the connection was lost: {error}"));
         self.http2.into_calls().for_each(|inbox| inbox.borrow_mut().put(&[], Some(status.clone())));
     }
 
@@ -280,7 +280,7 @@ fn deliver(answer: Answer<'_, SharedInbox>) -> Option<u32> {
             None
         }
         Answer::Leaving { refused } => {
-            let status = Status::unavailable("the gateway goes down");
+            let status = Status::unavailable("the gateway is shutting down");
             refused.into_iter().for_each(|inbox| inbox.borrow_mut().put(&[], Some(status.clone())));
             None
         }
@@ -289,9 +289,9 @@ fn deliver(answer: Answer<'_, SharedInbox>) -> Option<u32> {
 
 fn status_of(end: Ending) -> Status {
     match end {
-        Ending::Reset => Status::unavailable("the gateway has given the call up"),
+        Ending::Reset => Status::unavailable("the gateway reset the stream"),
         Ending::Whole { status, headers } => Status::from_header_map(&headers).unwrap_or_else(|| {
-            Status::unknown(format!("the answer is not one of gRPC: {status}; is this a gRPC address?"))
+            Status::unknown(format!("the response is not a gRPC response: {status}; is this a gRPC address?"))
         }),
     }
 }

@@ -103,8 +103,8 @@ impl Ledger {
     /// Why the run does not prove exactly-once processing; `None` when it does.
     pub fn shortfall(&self) -> Option<Shortfall> {
         let counts = [
-            (self.twice() as u64, "instances were seen completed twice"),
-            (self.completed_twice, "jobs were completed with OK twice"),
+            (self.twice() as u64, "instances were reported as completed twice"),
+            (self.completed_twice, "jobs were completed successfully twice"),
         ];
         let counts = counts.iter().filter(|(count, _)| *count > 0);
         let twice: Vec<String> = counts.map(|(count, what)| format!("{count} {what}")).collect();
@@ -165,7 +165,7 @@ mod tests {
         ledger.completed(1);
         ledger.job_completed(5);
         ledger.job_completed(5);
-        let twice = "1 instances were seen completed twice, 1 jobs were completed with OK twice";
+        let twice = "1 instances were reported as completed twice, 1 jobs were completed successfully twice";
         assert_eq!(ledger.shortfall(), Some(Shortfall::Twice(twice.into())));
     }
 

@@ -48,7 +48,7 @@ impl Report {
             Shortfall::Twice(_) => None,
             _ if types.is_empty() => self.ledger.samples().next(),
             _ => Some(format!(
-                "its file has jobs of type '{types}', not completed by this run: see --job-type"
+                "the model has jobs of type '{types}', which this run does not complete; see --job-type"
             )),
         };
         Some(reason.map_or(shortfall.to_string(), |reason| format!("{shortfall}; {reason}")))
@@ -70,8 +70,8 @@ impl Report {
         let what = if self.create_only { "creates" } else { "instances" };
         let ledger = self.ledger.to_json();
         let mut text = format!(
-            "{:.0} {what}/s  ({} in {:.1} s; {:.1} us of processor time each for this tool)\n\
-             {what:<9}  {}\njobs       {}\n",
+            "{:.0} {what}/s  ({} in {:.1} s; the load generator used {:.1} us of CPU time for each)\n{what:<9}  {}\njobs \
+                   {}\n",
             self.per_second(),
             self.completed,
             self.seconds,

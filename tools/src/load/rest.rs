@@ -40,7 +40,7 @@ fn broken(error: impl std::fmt::Display) -> Status {
 /// Keys are texts.
 fn key(value: &Value, name: &str) -> Result<i64, Status> {
     let key = value[name].as_str().and_then(|text| text.parse().ok());
-    key.ok_or_else(|| Status::internal(format!("there is no {name} in {value}")))
+    key.ok_or_else(|| Status::internal(format!("{name} is missing from the response {value}")))
 }
 
 impl RestClient {
@@ -52,7 +52,7 @@ impl RestClient {
         let Some(address) = address else { return Ok(None) };
         if address.is_tls() {
             return Err(LoadError::Option(
-                "--rest and --verify-history take an http:// address, without TLS".into(),
+                "--rest and --verify-history require an http:// address; TLS is not supported".into(),
             ));
         }
         let authorization = connector.authorization(&address).map_err(LoadError::Option)?;

@@ -124,8 +124,8 @@ fn check(options: &LoadOptions) -> Result<(), LoadError> {
         return Ok(());
     }
     Err(LoadError::Option(
-        "rate, duration, timeouts, concurrency and connections have to be greater than 0, times less than a year, \
-         workers less than 1000"
+        "the rate, duration, timeouts, concurrency and connections must be greater than 0, times must be less than a \
+         year, and there must be fewer than 1000 workers"
             .into(),
     ))
 }
@@ -196,7 +196,7 @@ async fn run_here(
         let expected = Expected { keys: &keys, definition_key: process.definition_key, id_pattern, steps };
         match verify(client, &expected).await {
             Ok(()) => progress(&format!("the history has all {} completed instances", keys.len())),
-            Err(fault) => history_fault = Some(format!("the history is not complete: {fault}")),
+            Err(fault) => history_fault = Some(format!("the history is incomplete: {fault}")),
         }
     }
     Ok(Report {

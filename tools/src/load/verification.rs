@@ -31,7 +31,7 @@ async fn search(client: &RestClient, entity: &str, filter: &Value) -> Result<Val
             return Ok(response);
         }
     }
-    Err("it does not catch up with the log".to_owned())
+    Err("it did not catch up with the log in time".to_owned())
 }
 
 /// Returns the first difference.
@@ -47,7 +47,7 @@ pub async fn verify(client: &RestClient, expected: &Expected<'_>) -> Result<(), 
             let page = search(client, entity, &filter).await?["page"].take();
             if page["totalItems"] != count {
                 return Err(format!(
-                    "it has {} of {count} {entity} from instance {} on: {page}",
+                    "it has {} of {count} {entity}, starting at instance {}: {page}",
                     page["totalItems"], keys[0]
                 ));
             }
@@ -61,7 +61,7 @@ pub async fn verify(client: &RestClient, expected: &Expected<'_>) -> Result<(), 
         if search(client, "process-instances", &by_id).await?["items"][0]["processInstanceKey"].as_str()
             != Some(&key.to_string())
         {
-            return Err(format!("instance {key} is not found by its bench_id {id}"));
+            return Err(format!("a search for bench_id {id} does not find instance {key}"));
         }
     }
     Ok(())

@@ -111,14 +111,14 @@ fn read(
     let damaged = |what: &str| BackupError::damaged(&name, what);
     let (mut chain, mut index, mut found) = (piece.before, piece.first - 1, Vec::new());
     for entry in entries(&bytes) {
-        let entry = entry.ok_or_else(|| damaged("it holds no entries"))?;
+        let entry = entry.ok_or_else(|| damaged("it contains an invalid log entry"))?;
         index += 1;
         let header = entry.header(piece.identity, index, chain);
         chain = header.checksum;
         found.push((header, entry));
     }
     if (index, chain) != (piece.last, piece.after) {
-        return Err(damaged("it does not hold the entries that it is named by"));
+        return Err(damaged("its entries do not match its name"));
     }
     progress.read_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
     let mut given = Given::Nothing;
@@ -130,7 +130,7 @@ fn read(
         if until.is_before(header.index, &entry) {
             return Ok(Given::All);
         }
-        let next_position = header.next_position().ok_or_else(|| damaged("positions overflow"))?;
+        let next_position = header.next_position().ok_or_else(|| damaged("its record positions overflow"))?;
         take(&header, entry)?;
         *at = LogPosition {
             index: header.index,

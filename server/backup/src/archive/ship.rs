@@ -193,10 +193,13 @@ impl LogStream {
         reader.seek_index(start.index + 1).map_err(|error| failed(&error))?;
         while gathered.end.index < end && gathered.bytes.len() < LOG_PIECE_BYTES_MAX {
             let entry = reader.next().map_err(|error| failed(&error))?;
-            let entry = entry.ok_or_else(|| failed(&"an entry that was committed is gone"))?;
+            let entry = entry.ok_or_else(|| failed(&"a committed entry is missing"))?;
             let header = entry.header;
             if header.chain_before != gathered.end.chain {
-                return Err(failed(&format!("entry {} is of another log than what was sent", header.index)));
+                return Err(failed(&format!(
+                    "entry {} does not continue the log that was already archived",
+                    header.index
+                )));
             }
             put_entry(&header, &mut gathered.bytes);
             gathered.bytes.extend_from_slice(entry.payload());

@@ -56,8 +56,8 @@ impl Archiver {
     ) -> std::io::Result<Self> {
         let (stop, stopped) = sync_channel(1);
         let clock = part.clock.clone();
-        let help = "Age of the newest moment that a restore can go back to, of the partition that is furthest behind \
-                    among those led here; while none of its log is archived, the time since that began.";
+        let help = "Age of the newest restorable point in time, for the partition led by this broker that lags the most. \
+            If no log has been archived yet, the time since archiving started.";
         let lag = registry.gauge("tidemill_backup_log_lag_seconds", help, &[]);
         let cluster_id = part.directory.identity().cluster_id;
         let mut shipper = LogShipper::new(view, cluster_id, log_bytes, clock.clone());
@@ -70,7 +70,7 @@ impl Archiver {
                 pause = match shipper.ship(part.records.journals(), &|| part.open_store()) {
                     Ok(()) => SEND_EVERY,
                     Err(error) => {
-                        tracing::warn!("the log is not sent to the backup store: {error}; trying again");
+                        tracing::warn!("cannot archive the log to the backup store: {error}; retrying");
                         (pause * 2).clamp(SEND_EVERY, PAUSE_MAX)
                     }
                 };
@@ -91,12 +91,14 @@ impl Archiver {
         while !thread.is_finished() {
             if self.clock.monotonic_ns() >= until_ns {
                 self.progress.is_cancelled.store(true, Ordering::Relaxed);
-                return tracing::warn!("the backup store does not take the last of the log in time");
+                return tracing::warn!(
+                    "timed out archiving the rest of the log to the backup store during shutdown"
+                );
             }
             std::thread::sleep(LOOK_FOR_END);
         }
         if thread.join().is_err() {
-            tracing::warn!("the thread that sends log did not end in order");
+            tracing::warn!("the log archiver thread panicked");
         }
     }
 }
@@ -275,8 +277,8 @@ impl Place {
         if waits && !self.is_waiting {
             tracing::warn!(
                 partition,
-                "the log behind the last backup is not here any more: no restore can go back to moments between that \
-                 and the next backup; make one"
+                "the log since the last backup is no longer available, so point-in-time restore is not possible until \
+                 the next backup; run `tidemill backup create`"
             );
         }
         self.is_waiting = waits;

@@ -65,10 +65,11 @@ impl Maker {
         }
         // The previous second, because `tidemill backup create` may choose the current one.
         let id = BackupId::of_time(self.part.clock.wall().ms() - 1000);
-        let id = id.ok_or_else(|| Refused::Failed("the clock is wrong".to_owned()))?;
+        let id =
+            id.ok_or_else(|| Refused::Failed("the system clock is set to an invalid time".to_owned()))?;
         tracing::info!(
             backup = id.get(),
-            "making the first backup after a restore, so that the log can be archived"
+            "creating the first backup after a restore, so that the log can be archived"
         );
         self.try_start(id).map(|()| Check::Started)
     }
@@ -84,7 +85,7 @@ fn run(maker: &Weak<Maker>) {
             Ok(Check::Done) => return,
             Ok(Check::Wait) => continue,
             Ok(Check::Started) => {}
-            Err(error) => tracing::warn!("the first backup after a restore failed: {error}; trying again"),
+            Err(error) => tracing::warn!("the first backup after a restore failed: {error}; retrying"),
         }
         retry_pause = (retry_pause * 2).min(RETRY_PAUSE_MAX);
         pause = retry_pause;

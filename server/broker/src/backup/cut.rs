@@ -97,17 +97,17 @@ fn try_cut(brokers: &mut dyn Brokers) -> Result<Cuts, String> {
     let marked = if unled.is_none() { mark(brokers, number) } else { Led::new() };
     let mut released = take_step(brokers, CutStep::Release(number));
     if let Some(partition) = unled {
-        return Err(format!("no broker that can be reached leads partition {partition}"));
+        return Err(format!("partition {partition} has no reachable leader"));
     }
     let known = marked.values().find_map(|(_, standing)| standing.catalog);
     if known != Some(catalog) || brokers.view().map().placement_change() != catalog.1 {
-        return Err("topics or brokers are being changed".to_owned());
+        return Err("a topic or membership change is in progress".to_owned());
     }
     let until_ns = brokers.now_ns() + COMMIT_NS_MAX;
     for partition in &partitions {
         while !is_committed(*partition, &held, &marked, &released)? {
             if brokers.now_ns() >= until_ns {
-                return Err(format!("partition {partition} commits nothing"));
+                return Err(format!("timed out waiting for partition {partition} to commit"));
             }
             brokers.sleep(LOOK_AGAIN);
             // Nothing waits any more: this only looks.
@@ -144,10 +144,10 @@ fn mark(brokers: &mut dyn Brokers, number: u64) -> Led {
 fn is_committed(partition: u32, held: &Led, marked: &Led, released: &Led) -> Result<bool, String> {
     let term = |led: &Led| led.get(&partition).map(|(_, standing)| standing.term);
     if term(held).is_none() || term(held) != term(marked) || term(held) != term(released) {
-        return Err(format!("partition {partition} has changed its leader"));
+        return Err(format!("the leader of partition {partition} changed"));
     }
     match marked[&partition].1.index {
-        0 => Err(format!("partition {partition} has no room for another entry")),
+        0 => Err(format!("partition {partition} is too busy to append another entry")),
         index => Ok(released[&partition].1.committed >= index),
     }
 }

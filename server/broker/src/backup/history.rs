@@ -44,7 +44,7 @@ fn lock(prepared: &Mutex<Prepared>) -> MutexGuard<'_, Prepared> {
 }
 
 fn failed(error: io::Error) -> BackupError {
-    BackupError::Local(format!("the history cannot be copied: {error}"))
+    BackupError::Local(format!("cannot copy the history: {error}"))
 }
 
 impl HistoryBackup {
@@ -72,10 +72,10 @@ impl HistoryBackup {
             std::thread::sleep(PREPARED_TIME_MAX);
             let mut prepared = lock(&prepared);
             if prepared.0 == cut {
-                prepared
-                    .1
-                    .values_mut()
-                    .for_each(|export| *export = Err(io::Error::other("the cut took too long")));
+                prepared.1.values_mut().for_each(|export| {
+                    *export =
+                        Err(io::Error::other("timed out waiting for a consistent cut of the partitions"))
+                });
             }
         };
         if let Err(error) = std::thread::Builder::new().name("backup-expiry".to_owned()).spawn(expire) {
@@ -146,11 +146,11 @@ pub(crate) fn restore_history(
         Some((AUDIT, audit::FILE)) => {
             fs::create_dir_all(&audit_dir).and_then(|()| File::create(audit_dir.join(audit::FILE))).map(Some)
         }
-        _ => Err(io::Error::other("this release does not know such a file")),
+        _ => Err(io::Error::other("the backup contains a file that this release does not support")),
     };
     moment.restore_files(store, partition, &create, progress).map_err(|error| error.to_string())?;
     let sync = |path: &Path| if path.exists() { File::open(path)?.sync_all() } else { Ok(()) };
     let finished =
         import.finish().and_then(|()| sync(&data_dir.join(HISTORY))).and_then(|()| sync(&audit_dir));
-    finished.map_err(|error| format!("the history of partition {partition} cannot be restored: {error}"))
+    finished.map_err(|error| format!("cannot restore the history of partition {partition}: {error}"))
 }

@@ -80,7 +80,7 @@ impl Maker {
     fn turn(self: &Arc<Self>, purpose: String) -> Result<Turn, Refused> {
         let mut busy = self.busy.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(other) = &*busy {
-            return Err(Refused::Busy(format!("this broker is busy with the {other}")));
+            return Err(Refused::Busy(format!("this broker is busy {other}")));
         }
         *busy = Some(purpose);
         Ok(Turn(Arc::clone(self)))
@@ -140,7 +140,7 @@ impl Maker {
 
     /// Starts a backup without waiting for one that is in progress.
     pub(super) fn try_start(self: &Arc<Self>, id: BackupId) -> Result<(), Refused> {
-        let turn = self.turn(format!("making of backup {id}"))?;
+        let turn = self.turn(format!("creating backup {id}"))?;
         let (begun, told) = sync_channel(1);
         let maker = Arc::clone(self);
         let thread = std::thread::Builder::new().name("backup-maker".to_owned()).spawn(move || {
@@ -148,7 +148,7 @@ impl Maker {
             drop(turn);
             if let Err(error) = made {
                 if matches!(error, BackupError::Locked(_)) {
-                    tracing::info!(backup = id.get(), "the backup is not made: {error}");
+                    tracing::info!(backup = id.get(), "the backup was not started: {error}");
                 } else {
                     tracing::error!(backup = id.get(), "the backup failed: {error}");
                 }
@@ -156,23 +156,25 @@ impl Maker {
                 let _ = begun.try_send(Err(error.into()));
             }
         });
-        thread.map_err(|error| Refused::Failed(format!("no thread for the backup: {error}")))?;
+        thread.map_err(|error| Refused::Failed(format!("cannot start the backup thread: {error}")))?;
         match told.recv_timeout(BEGIN_TIME_MAX) {
             Ok(begun) => begun,
-            Err(RecvTimeoutError::Timeout) => {
-                Err(Refused::Failed("the store takes too long; see the list of backups later".to_owned()))
-            }
-            Err(RecvTimeoutError::Disconnected) => {
-                Err(Refused::Failed("the backup ended with a fault of the broker; see its log".to_owned()))
-            }
+            Err(RecvTimeoutError::Timeout) => Err(Refused::Failed(
+                "timed out waiting for the backup store; check the result later with `tidemill backup list`"
+                    .to_owned(),
+            )),
+            Err(RecvTimeoutError::Disconnected) => Err(Refused::Failed(
+                "the backup failed with an internal error; see the broker's log".to_owned(),
+            )),
         }
     }
 
     fn make(&self, id: BackupId, told: &SyncSender<Result<(), Refused>>) -> Result<(), BackupError> {
         let store = self.part.open_store()?;
         let creation = Creation::begin(&store, id, &self.who())?;
-        let cuts = cut(&mut &*self)
-            .map_err(|reason| BackupError::Local(format!("the partitions cannot be cut: {reason}")))?;
+        let cuts = cut(&mut &*self).map_err(|reason| {
+            BackupError::Local(format!("cannot take a consistent cut of the partitions: {reason}"))
+        })?;
         let nodes: Vec<u32> =
             self.nodes().into_iter().filter(|node| cuts.iter().any(|(leader, _)| leader == node)).collect();
         let made = self.take_all(id, &creation, &cuts, &nodes).and_then(|()| {
@@ -216,7 +218,7 @@ impl Maker {
             match self.call_all(&[*node], &request).pop() {
                 Some((_, Some(BackupResponse::Working))) => {}
                 Some((_, Some(BackupResponse::Failed(reason)))) => return Err(of_broker(*node, &reason)),
-                _ => return Err(of_broker(*node, "it does not answer")),
+                _ => return Err(of_broker(*node, "it is not responding")),
             }
         }
         Ok(())
@@ -236,7 +238,7 @@ impl Maker {
                     Some(BackupResponse::Failed(reason)) => return Err(of_broker(node, &reason)),
                     Some(_) => left[at].1 = now_ns,
                     None if now_ns - left[at].1 >= SILENT_NS_MAX => {
-                        return Err(of_broker(node, "it does not answer any more"));
+                        return Err(of_broker(node, "it stopped responding"));
                     }
                     None => {}
                 }
@@ -282,7 +284,7 @@ impl Maker {
 
     /// Removes one; `false` when there is none.
     pub(crate) fn delete(self: &Arc<Self>, id: BackupId) -> Result<bool, Refused> {
-        let _turn = self.turn(format!("removal of backup {id}"))?;
+        let _turn = self.turn(format!("deleting backup {id}"))?;
         Ok(tidemill_backup::delete(&self.part.open_store()?, id, &self.who())?)
     }
 }

@@ -57,7 +57,7 @@ impl BrokerPart {
         clock: Clock,
     ) -> Result<Self, Fatal> {
         let (io, _) = open_io(BackendChoice::Portable, 1)
-            .map_err(|error| Fatal::new(ExitCode::Machine, format!("cannot read files: {error}")))?;
+            .map_err(|error| Fatal::new(ExitCode::Machine, format!("cannot initialize file I/O: {error}")))?;
         let files = io.files();
         Ok(Self { settings, shards, files, directory, records, clock, history, upload: Mutex::default() })
     }
@@ -67,7 +67,7 @@ impl BrokerPart {
         let settings = self.settings.as_ref();
         let settings = settings.ok_or_else(|| {
             BackupError::Setting(
-                "this broker has no store for backups: start it with --backup-store".to_owned(),
+                "no backup store is configured; start the broker with --backup-store".to_owned(),
             )
         });
         settings?.open()
@@ -121,7 +121,7 @@ impl BrokerPart {
 
     fn look(&self, nonce: u64) -> BackupResponse {
         let Some(upload) = self.upload(nonce) else {
-            return BackupResponse::Failed("the broker has started again since".to_owned());
+            return BackupResponse::Failed("the broker restarted during the backup".to_owned());
         };
         let outcome = upload.outcome.lock().unwrap_or_else(PoisonError::into_inner);
         match &*outcome {
@@ -144,14 +144,17 @@ impl BrokerPart {
             let sent = part.send(id, &upload, sources).map_err(|error| error.to_string());
             *upload.outcome.lock().unwrap_or_else(PoisonError::into_inner) = Some(sent);
         });
-        thread.map(drop).map_err(|error| BackupError::Local(format!("no thread for the backup: {error}")))
+        thread
+            .map(drop)
+            .map_err(|error| BackupError::Local(format!("cannot start the backup thread: {error}")))
     }
 
     fn source(&self, cut: Cut) -> Result<Source, BackupError> {
         let partition = cut.partition;
         let journal = self.records.journal(partition);
-        let journal =
-            journal.ok_or_else(|| BackupError::Local(format!("partition {partition} has moved away")))?;
+        let journal = journal.ok_or_else(|| {
+            BackupError::Local(format!("partition {partition} has moved to another broker"))
+        })?;
         let snapshots = self.directory.partition_path(partition).join("snapshots");
         let cluster_id = self.directory.identity().cluster_id;
         Source::open(Arc::clone(&self.files), &snapshots, journal, cluster_id, cut)

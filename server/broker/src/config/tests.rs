@@ -83,7 +83,7 @@ fn what_the_file_has_in_vain_is_named_with_what_may_be_meant() {
         ),
         ("colour = 1\n", "there is no setting 'colour'; `tidemill start --help` has them all"),
         ("config = 'other.toml'\n", "there is no setting 'config'"),
-        ("grpc-addr = ':7'\n", "it has no host"),
+        ("grpc-addr = ':7'\n", "the host is missing"),
         (
             "log = 'verbose'\n",
             "--log is 'verbose', but has to be a level (off, error, warn, info, debug, trace)",

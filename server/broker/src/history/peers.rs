@@ -225,13 +225,13 @@ impl Server {
                 self.status(partition).map(Response::Status)
             }
             Request::Open { .. } if self.sessions().len() >= SESSIONS_MAX => {
-                Err(io::Error::other("it serves other copies"))
+                Err(io::Error::other("the broker is already sending the maximum number of history copies"))
             }
             Request::Open { partition } => {
                 let export = self
                     .history
                     .export(partition)?
-                    .ok_or_else(|| io::Error::other("it has no such history"))?;
+                    .ok_or_else(|| io::Error::other("the broker has no history for this partition"))?;
                 let (files, now_ns) = (export.files()?, self.clock.monotonic_ns());
                 let session = now_ns ^ u64::from(partition).reverse_bits();
                 self.sessions().insert(session, Session { export, file: None, used_ns: now_ns });

@@ -16,16 +16,16 @@ pub(crate) fn declare(routes: &mut Routes, maker: &Arc<Maker>) {
         move |request: &AdminRequest| handler(&maker, request)
     };
     let details = with(|maker, _| Ok(HttpResponse::json(&json!({ "backups": maker.list()? }))));
-    routes.add_blocking("GET /backups", Full(SystemRead), details, "All backups, with their details");
+    routes.add_blocking("GET /backups", Full(SystemRead), details, "List backups with their details");
     for root in ["/actuator/backups", "/actuator/backupRuntime"] {
         let list =
             with(|maker, _| Ok(HttpResponse::json(&Value::from_iter(maker.list()?.iter().map(described)))));
-        routes.add_blocking(&format!("GET {root}"), Full(SystemRead), list, "All backups");
+        routes.add_blocking(&format!("GET {root}"), Full(SystemRead), list, "List backups");
         routes.add_blocking(
             &format!("GET {root}/{{id}}"),
             Full(SystemRead),
             with(find),
-            "The state of a backup",
+            "Get the state of a backup",
         );
         routes
             .add_blocking(&format!("POST {root}"), Full(SystemChange), with(create), "Start a backup")
@@ -82,8 +82,8 @@ fn described(backup: &Overview) -> Value {
 
 /// The backup id in a request body, as a number or a string.
 fn requested_id(body: &[u8]) -> Result<BackupId, String> {
-    let body: Value =
-        serde_json::from_slice(body).map_err(|error| format!("the body is no JSON: {error}"))?;
+    let body: Value = serde_json::from_slice(body)
+        .map_err(|error| format!("the request body is not valid JSON: {error}"))?;
     let id = match &body["backupId"] {
         Value::String(text) => text.clone(),
         Value::Null => return Err("backupId is missing".to_owned()),
@@ -95,15 +95,12 @@ fn requested_id(body: &[u8]) -> Result<BackupId, String> {
 fn create(maker: &Arc<Maker>, request: &AdminRequest) -> HttpResult {
     let id = requested_id(&request.body).map_err(|text| message(400, text))?;
     maker.start(id)?;
-    Ok(message(
-        202,
-        format!("backup {id} is being made; GET /actuator/backups/{id} tells when it is complete"),
-    ))
+    Ok(message(202, format!("backup {id} has started; poll GET /actuator/backups/{id} for its state")))
 }
 
 fn find(maker: &Arc<Maker>, request: &AdminRequest) -> HttpResult {
     let id = request.parameter.parse().map_err(|text| message(400, text))?;
-    let backup = maker.find(id)?.ok_or_else(|| message(404, format!("there is no backup {id}")))?;
+    let backup = maker.find(id)?.ok_or_else(|| message(404, format!("backup {id} does not exist")))?;
     Ok(HttpResponse::json(&described(&backup)))
 }
 

@@ -63,10 +63,11 @@ impl ClusterRoutes {
         value: Vec<u8>,
     ) -> Result<(), String> {
         let shards = self.shards.lock().unwrap_or_else(PoisonError::into_inner);
-        let shard = shards.get(self.view.map().shard_of(partition)).ok_or("this broker is alone")?;
+        let shard =
+            shards.get(self.view.map().shard_of(partition)).ok_or("this broker is not part of a cluster")?;
         let sent = shard.changes.try_send((intent, value));
         shard.waker.wake();
-        sent.map_err(|_| "too many changes at the same time".to_owned())
+        sent.map_err(|_| "too many cluster changes are in progress; try again".to_owned())
     }
 
     fn describe(&self) -> Value {
@@ -133,23 +134,24 @@ impl ClusterRoutes {
     fn ask(&self, partition: u32, node: u32) -> Result<(), String> {
         let shards = self.shards.lock().unwrap_or_else(PoisonError::into_inner);
         let shard = self.view.map().shard_of(partition);
-        let shard = shards.get(shard).ok_or("this broker is alone: there is nobody to take over")?;
+        let shard =
+            shards.get(shard).ok_or("cannot transfer leadership: this broker is not part of a cluster")?;
         let sent = shard.transfers.try_send((partition, node));
         shard.waker.wake();
-        sent.map_err(|_| "too many transfers at the same time".to_owned())
+        sent.map_err(|_| "too many leadership transfers are in progress; try again".to_owned())
     }
 
     /// Transfers leadership to broker `node_id` (from 0).
     fn transfer(&self, partition: u32, node_id: u32) -> Result<(), String> {
         let map = self.view.map();
         if !map.contains(partition) {
-            return Err(format!("there is no partition {partition}"));
+            return Err(format!("partition {partition} does not exist"));
         }
         if !map.members(partition).contains(&node_id) {
-            return Err(format!("broker {node_id} holds no copy of partition {partition}"));
+            return Err(format!("broker {node_id} has no replica of partition {partition}"));
         }
         if self.view.brokers_with_full_disk().contains(&node_id) {
-            return Err(format!("broker {node_id} cannot lead: its disk is nearly full"));
+            return Err(format!("broker {node_id} cannot become the leader: its disk is nearly full"));
         }
         let node = node_id + 1;
         let leads = || self.view.live_leaders().get(&partition).is_some_and(|(leader, _)| *leader == node);
@@ -161,7 +163,7 @@ impl ClusterRoutes {
             if passed(began_ns) >= TRANSFER_TIME {
                 let seconds = TRANSFER_TIME.as_secs();
                 return Err(format!(
-                    "broker {node_id} did not take partition {partition} over in {seconds} s"
+                    "broker {node_id} did not become the leader of partition {partition} within {seconds} s"
                 ));
             }
             if sent_ns.is_none_or(|sent_ns| passed(sent_ns) >= RESEND_INTERVAL) {
@@ -222,7 +224,7 @@ impl ClusterRoutes {
             Full(SystemRead),
             None,
             |cluster, _| respond(Ok(cluster.describe())),
-            "Brokers, partitions and leaders",
+            "List brokers, partitions and leaders",
         );
         let transfer: Handler = |cluster, request| {
             let (partition, to) = (request.query.required("partition")?, request.query.required("to")?);
@@ -233,7 +235,7 @@ impl ClusterRoutes {
             Full(SystemChange),
             Some(Update),
             transfer,
-            "Make a broker the leader of a partition",
+            "Transfer the leadership of a partition to a broker",
         );
         let rebalance: Handler = |cluster, _| respond(Ok(cluster.rebalance()));
         add(
@@ -241,7 +243,7 @@ impl ClusterRoutes {
             Full(SystemChange),
             Some(Update),
             rebalance,
-            "Move partitions to their preferred leaders",
+            "Transfer leadership to each partition's preferred leader",
         );
         let upgrade: Handler = |cluster, _| respond(cluster.finish_upgrade());
         add(
@@ -249,7 +251,7 @@ impl ClusterRoutes {
             Full(SystemChange),
             Some(Update),
             upgrade,
-            "Switch all brokers to the newest formats",
+            "Finish an upgrade by switching all brokers to the newest formats",
         );
         let add_node: Handler = |cluster, request| {
             respond(cluster.change_members(request.query.required("node")?, MemberChange::Add))

@@ -18,13 +18,19 @@ use crate::start::log_levels;
 const ROOT: &str = "ROOT";
 
 pub(crate) fn declare(routes: &mut Routes) {
-    let levels = || log_levels().ok_or_else(|| HttpResponse::error(404, "this process has no logger"));
+    let levels =
+        || log_levels().ok_or_else(|| HttpResponse::error(404, "logging is not configured in this process"));
     let list = move |_: &AdminRequest| Ok(HttpResponse::json(&all(&levels()?.filter())));
-    routes.add_blocking("GET /actuator/loggers", Full(SystemRead), list, "All log levels");
+    routes.add_blocking("GET /actuator/loggers", Full(SystemRead), list, "List log levels");
     let get = move |request: &AdminRequest| {
         Ok(HttpResponse::json(&described(&levels()?.filter(), &request.parameter)))
     };
-    routes.add_blocking("GET /actuator/loggers/{name}", Full(SystemRead), get, "The log level of a module");
+    routes.add_blocking(
+        "GET /actuator/loggers/{name}",
+        Full(SystemRead),
+        get,
+        "Get the log level of a module",
+    );
     let set = move |request: &AdminRequest| {
         let result = levels()?.change(|filter| changed(filter, &request.parameter, &request.body));
         result.map(|()| HttpResponse::no_content()).map_err(|error| HttpResponse::error(400, error))
@@ -57,12 +63,12 @@ fn all(filter: &LogFilter) -> Value {
 
 /// Sets a logger's level from a request body.
 fn changed(filter: &LogFilter, name: &str, body: &[u8]) -> Result<LogFilter, String> {
-    let body: Value =
-        serde_json::from_slice(body).map_err(|error| format!("the body is no JSON: {error}"))?;
+    let body: Value = serde_json::from_slice(body)
+        .map_err(|error| format!("the request body is not valid JSON: {error}"))?;
     let level = match body.get("configuredLevel") {
         None | Some(Value::Null) => None,
         Some(Value::String(level)) => Some(level.as_str()),
-        Some(other) => return Err(format!("configuredLevel is {other}, but has to be a text or null")),
+        Some(other) => return Err(format!("configuredLevel must be a string or null, not {other}")),
     };
     filter.with_level((name != ROOT).then_some(name), level).map_err(|error| error.to_string())
 }

@@ -50,8 +50,8 @@ impl ClusterRoutes {
     pub(super) fn change_members(&self, node_id: u32, requested: MemberChange) -> Result<Value, String> {
         if self.is_alone() {
             return Err(
-                "this broker was founded alone (--cluster-size 1): it has no peer port, and nobody can be \
-                        added to it or removed"
+                "cannot add or remove brokers: this broker was created as a standalone broker (--cluster-size 1) and has \
+                 no peer port"
                     .to_owned(),
             );
         }
@@ -64,7 +64,9 @@ impl ClusterRoutes {
             // Repeating a removal is allowed, and reports the remaining moves.
             if requested == MemberChange::Remove && !placement.has_had(node_id) {
                 let brokers = joined(placement.brokers());
-                return Err(format!("broker {node_id} is no member of the cluster; these are: {brokers}"));
+                return Err(format!(
+                    "broker {node_id} is not a member of the cluster; the members are: {brokers}"
+                ));
             }
             let is_member = placement.brokers().contains(&node_id);
             if is_member == (requested == MemberChange::Add) {
@@ -78,8 +80,8 @@ impl ClusterRoutes {
             }
             if passed(began_ns) >= CHANGE_TIME {
                 return Err(format!(
-                    "partition {CATALOG_PARTITION}, which keeps the list of brokers, did not take the change in \
-                     within {} s; the same command again goes on",
+                    "partition {CATALOG_PARTITION}, which stores the cluster membership, did not commit the change \
+                     within {} s; run the same command again to continue",
                     CHANGE_TIME.as_secs()
                 ));
             }
@@ -105,9 +107,9 @@ impl ClusterRoutes {
                 || peer.is_some_and(|peer| peer.member.state == MemberState::Alive);
             if node_id >= BROKER_COUNT_MAX || !is_reachable_broker {
                 return Err(format!(
-                    "broker {node_id} is not there: start it with --join, --node-id {node_id}, the contact points of \
-                     others, and --cluster-size, --partitions, --replication-factor and --cluster-name as they have \
-                     them"
+                    "broker {node_id} is not reachable; start it with --join, --node-id {node_id} and --contact-points, \
+                     and with the same --cluster-size, --partitions, --replication-factor and --cluster-name as the \
+                     other brokers"
                 ));
             }
             return Ok(());
@@ -116,8 +118,8 @@ impl ClusterRoutes {
         let largest = map.factors().max_by_key(|(_, factor)| *factor);
         match largest.filter(|(_, factor)| *factor > left) {
             Some((partition, factor)) => Err(format!(
-                "without broker {node_id} there would be {left} broker(s), fewer than the copies of partition \
-                 {partition} ({factor}): add another broker first"
+                "removing broker {node_id} would leave {left} broker(s), fewer than the replication factor of partition \
+                 {partition} ({factor}); add another broker first"
             )),
             None => Ok(()),
         }
@@ -165,7 +167,7 @@ mod tests {
         let way = ShardControl { transfers, changes, waker: waker().unwrap().1 };
         let routes = ClusterRoutes::new(view, vec![way]);
         let remove = |node_id| routes.change_members(node_id, MemberChange::Remove);
-        assert_eq!(remove(9).unwrap_err(), "broker 9 is no member of the cluster; these are: 0,1");
+        assert_eq!(remove(9).unwrap_err(), "broker 9 is not a member of the cluster; the members are: 0,1");
         assert_eq!(remove(2).unwrap()["brokers"], json!([0, 1]));
     }
 }

@@ -44,7 +44,7 @@ impl CorruptionLog {
         ranges.push((range.segment.clone(), range.offset));
         drop(ranges);
         self.count.add(1);
-        tracing::error!(partition, "a reader of records met damage in the journal: {range}");
+        tracing::error!(partition, "found corruption in the journal while reading records: {range}");
     }
 }
 
@@ -53,7 +53,7 @@ impl Records {
     pub fn new(journals: Vec<(u32, JournalHandle)>, view: Arc<ClusterView>, registry: &Registry) -> Self {
         let count = registry.counter(
             "tidemill_journal_damage_met_total",
-            "Damaged places in journals that readers of records met since the start, each counted once.",
+            "Corrupt journal ranges found while reading records since the broker started. Each range is counted once.",
             &[],
         );
         let corruption = Arc::new(CorruptionLog { ranges: Mutex::default(), count });
@@ -64,7 +64,7 @@ impl Records {
     pub(super) fn elsewhere(&self, partition: u32) -> String {
         let (map, peers) = (self.view.map(), self.view.peers());
         if !map.contains(partition) {
-            return format!("there is no partition {partition}");
+            return format!("partition {partition} does not exist");
         }
         let leader = self.view.live_leaders().get(&partition).map(|(node, _)| node - 1);
         let holders = map.members(partition);
@@ -76,11 +76,13 @@ impl Records {
         let whom = match there.map(|peer| &peer.member) {
             Some(member) => {
                 let (broker, address) = (member.node - 1, &member.gateway_address);
-                format!("ask broker {broker} at its HTTP address (its gRPC address is {address})")
+                format!(
+                    "send the request to the HTTP address of broker {broker} (its gRPC address is {address})"
+                )
             }
-            None => "the brokers that do are not there".to_owned(),
+            None => "none of its replicas is reachable".to_owned(),
         };
-        format!("this broker holds no copy of partition {partition}: {whom}")
+        format!("this broker has no replica of partition {partition}; {whom}")
     }
 
     pub(crate) fn journal(&self, partition: u32) -> Option<JournalHandle> {
@@ -238,13 +240,13 @@ mod tests {
             };
             records.read(&request, &mut String::new()).unwrap_err()
         };
-        let none = "this broker holds no copy of partition 2: ";
-        assert_eq!(told(2), format!("{none}the brokers that do are not there"));
+        let none = "this broker has no replica of partition 2; ";
+        assert_eq!(told(2), format!("{none}none of its replicas is reachable"));
         let states = [(2, MemberState::Dead), (3, MemberState::Alive)];
         let peers = states.map(|(node, state)| peer(node, state));
         records.view.set_peers(peers.to_vec());
-        let whom = "ask broker 2 at its HTTP address (its gRPC address is h2:26500)";
+        let whom = "send the request to the HTTP address of broker 2 (its gRPC address is h2:26500)";
         assert_eq!(told(2), format!("{none}{whom}"));
-        assert_eq!(told(9), "there is no partition 9");
+        assert_eq!(told(9), "partition 9 does not exist");
     }
 }

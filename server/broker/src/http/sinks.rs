@@ -22,7 +22,7 @@ pub(crate) fn declare(routes: &mut Routes, sinks: &Sinks, history: &Option<Histo
             Ok(HttpResponse::json(&json!({"sinks": sinks.list(), "history": usage})))
         }
     };
-    routes.add_blocking("GET /sinks", Full(SystemRead), with(|_, _| Ok(())), "The progress of all sinks");
+    routes.add_blocking("GET /sinks", Full(SystemRead), with(|_, _| Ok(())), "List sinks and their progress");
     routes
         .add_blocking(
             "POST /sinks/{name}/pause",
@@ -41,7 +41,7 @@ pub(crate) fn declare(routes: &mut Routes, sinks: &Sinks, history: &Option<Histo
             "POST /sinks/{name}/skip",
             Full(SystemChange),
             skip,
-            "Let a sink lose records instead of applying backpressure",
+            "Allow a sink to skip records instead of applying backpressure",
         )
         .audit(AuditKind::admin(Update));
     let remove = with(|sinks, request| sinks.remove(&request.parameter));
@@ -58,6 +58,6 @@ pub(crate) fn declare(routes: &mut Routes, sinks: &Sinks, history: &Option<Histo
 fn pause(sinks: &Sinks, request: &AdminRequest) -> Result<(), String> {
     let seconds =
         request.query.number("seconds").ok().filter(|_| request.query.names().all(|name| name == "seconds"));
-    let seconds = seconds.ok_or("seconds has to be a whole number")?.unwrap_or(PAUSE_SECONDS_DEFAULT);
+    let seconds = seconds.ok_or("seconds must be an integer")?.unwrap_or(PAUSE_SECONDS_DEFAULT);
     sinks.pause(&request.parameter, Duration::from_secs(seconds)).map_err(|error| error.to_string())
 }

@@ -30,7 +30,7 @@ pub(crate) fn declare(routes: &mut Routes, view: Arc<ClusterView>, registry: Reg
         "GET /stages",
         Full(SystemRead),
         handler,
-        "Latency histograms of the stages of commands",
+        "Get latency histograms for each stage of command processing",
     );
 }
 

@@ -44,7 +44,7 @@ impl ClusterRoutes {
             let is_there = node_id + 1 == view.node()
                 || peer.is_some_and(|peer| peer.member.state == MemberState::Alive);
             match self.release(node_id).filter(|_| is_there) {
-                None => Some(format!("broker {node_id} is not there")),
+                None => Some(format!("broker {node_id} is not reachable")),
                 Some(release) if release.known < Level::LATEST => {
                     Some(format!("broker {node_id} runs Tidemill {}", release.version))
                 }
@@ -63,7 +63,7 @@ impl ClusterRoutes {
             let obstacles = self.obstacles();
             if !obstacles.is_empty() {
                 return Err(format!(
-                    "the upgrade cannot be finished: {}; all brokers have to run Tidemill {newest} or later",
+                    "cannot finish the upgrade: {}; all brokers must run Tidemill {newest} or later",
                     obstacles.join(", ")
                 ));
             }
@@ -80,8 +80,8 @@ impl ClusterRoutes {
             }
             if Duration::from_nanos(clock.monotonic_ns() - began_ns) >= AGREEMENT_TIME {
                 return Err(format!(
-                    "the cluster uses the formats of {newest} from now on, but these brokers have not said that they \
-                     do: {}; the same command again waits for them",
+                    "the cluster has switched to the formats of release {newest}, but these brokers have not confirmed \
+                     the switch: {}; run the same command again to wait for them",
                     behind.join(", ")
                 ));
             }
@@ -124,9 +124,9 @@ mod tests {
             routes.finish_upgrade().unwrap_err()
         };
         let error = refused(vec![peer(2, alive, "0.1.0")]);
-        assert!(error.contains("broker 1 runs Tidemill 0.1.0, broker 2 is not there"), "{error}");
+        assert!(error.contains("broker 1 runs Tidemill 0.1.0, broker 2 is not reachable"), "{error}");
         let error = refused(vec![peer(2, alive, own), peer(3, MemberState::Dead, own)]);
-        assert!(error.contains("broker 2 is not there"), "{error}");
+        assert!(error.contains("broker 2 is not reachable"), "{error}");
         assert_eq!(view.catalog().placement().level(), Level::RELEASE_0_1, "nothing was agreed on");
         // The thread that writes the data directory.
         view.level().raise(Level::LATEST);

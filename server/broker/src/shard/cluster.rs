@@ -179,8 +179,7 @@ impl BrokerShard {
     fn refuse_lost_requests(&mut self) {
         let Some(part) = &mut self.cluster else { return };
         for (gateway, request_id) in part.lost.drain(..) {
-            let message =
-                "The partition's leader was lost after the command was handed over: its outcome is unknown";
+            let message = "The partition's leader was lost after the command was forwarded to it, so its outcome is unknown";
             self.encoded.clear();
             RefusalFrame { request_id, code: tidemill_partition::aborted(), message, transient: false }
                 .put(&mut self.encoded);
@@ -202,7 +201,11 @@ impl BrokerShard {
             if to == own {
                 self.take_over(partition, now_ns);
             } else if let Err(error) = remote.hub.send(to, partition, PeerFrameKind::TakeOver.number(), &[]) {
-                tracing::warn!(partition, broker = to - 1, "cannot be asked to take over: {error}");
+                tracing::warn!(
+                    partition,
+                    broker = to - 1,
+                    "cannot send a leadership transfer request: {error}"
+                );
             }
         }
     }

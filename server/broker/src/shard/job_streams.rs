@@ -57,7 +57,7 @@ impl BrokerShard {
             if !partition.engine_mut().open_stream(&frame) {
                 tracing::warn!(
                     partition = partition.id(),
-                    "too many job streams: one more is served by polling only"
+                    "too many job streams are open; the new stream receives jobs by polling only"
                 );
             }
         }

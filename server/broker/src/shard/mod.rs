@@ -191,10 +191,12 @@ impl BrokerShard {
         let message = match why {
             Some(unavailable) => unavailable.to_string(),
             None if self.awaited.iter().any(|awaited| i64::from(*awaited) == i64::from(partition_id)) => {
-                format!("partition {partition_id} is being loaded after a start; /health says how far it is")
+                format!(
+                    "partition {partition_id} is still loading after a restart; see /health for its progress"
+                )
             }
             None => format!(
-                "partition {partition_id} is on other brokers, and none that leads it can be reached from here"
+                "partition {partition_id} is hosted by other brokers, and this broker cannot reach its leader"
             ),
         };
         // A replica is here, so the partition has a leader again soon, unless too few others are there.
@@ -213,7 +215,7 @@ impl BrokerShard {
             return self.forward(origin, partition_id, request_id, FrameKind::Command, bytes);
         };
         let Some(intent) = frame.intent() else {
-            let message = "a command of no known intent";
+            let message = "the command has an unknown intent";
             let frame = RefusalFrame { request_id, code: INTERNAL, message, transient: false };
             return self.refuse(origin, partition_id, &frame);
         };
@@ -308,7 +310,7 @@ impl BrokerShard {
         // The sender has it in its log and sends it again.
         let Some(place) = self.serving(i64::from(partition_id)) else { return };
         let Ok((record, _)) = RecordView::read(record) else {
-            tracing::error!(partition_id, "a command of another partition cannot be read");
+            tracing::error!(partition_id, "cannot decode a command from another partition");
             return;
         };
         let partition = &mut self.partitions[place];

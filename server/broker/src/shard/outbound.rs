@@ -78,13 +78,13 @@ pub struct Outbound {
 /// `None` for a pushed job: the engine pushes none that is larger than a message.
 #[cold]
 fn too_large(tag: u32, id: i64, bytes: &[u8]) -> Option<Vec<u8>> {
-    tracing::warn!(tag, "an answer is larger than a message may be");
+    tracing::warn!(tag, "a response exceeds the maximum message size");
     let message = match FrameKind::from_tag(tag)? {
         FrameKind::Answer => {
             let key = AnswerFrame::take(bytes).map_or(-1, |answer| answer.key);
-            format!("The command was done (key {key}), but its answer is larger than a message may be")
+            format!("The command was executed (key {key}), but its response exceeds the maximum message size")
         }
-        FrameKind::QueryAnswer => "The answer is larger than a message may be".to_owned(),
+        FrameKind::QueryAnswer => "The response exceeds the maximum message size".to_owned(),
         _ => return None,
     };
     Some(encoded(&RefusalFrame { request_id: id, code: INTERNAL, message: &message, transient: false }))
@@ -192,7 +192,7 @@ impl Outbound {
         }
         let gateway = usize::from(origin.gateway);
         let Some(ring) = self.gateways.get_mut(gateway) else {
-            tracing::debug!(tag, gateway, "an answer for a gateway thread of an earlier start");
+            tracing::debug!(tag, gateway, "dropped a response to a request from before the restart");
             self.note_undelivered(partition_id, tag, bytes);
             return true;
         };

@@ -138,7 +138,7 @@ impl BrokerShard {
             placement.next_move(view.map().factors(), &stuck, can_move)
         };
         let Some((partition, to, from)) = next else { return };
-        tracing::info!(partition, ?from, ?to, "the partition moves");
+        tracing::info!(partition, ?from, ?to, "moving the partition");
         let (brokers, former) = (joined(&to), joined(&from));
         let (change, partition) = (known as i64, partition as i32);
         let value =
@@ -191,7 +191,7 @@ impl BrokerShard {
             Some((intent, value)) if ClusterValue::take(value).is_ok() => {
                 self.on_cluster_command(context, Intent(*intent), value);
             }
-            _ => tracing::warn!(broker = from - 1, "a change of the cluster that cannot be read"),
+            _ => tracing::warn!(broker = from - 1, "cannot decode a cluster change from another broker"),
         }
     }
 

@@ -44,7 +44,7 @@ fn on_heartbeats(partitions: &mut [Partition], inbox: &mut PeerInbox, frame: &Pe
         }
     });
     if let Err(error) = read {
-        tracing::warn!(broker = frame.from - 1, "heartbeats that cannot be read: {error}");
+        tracing::warn!(broker = frame.from - 1, "cannot decode heartbeats from another broker: {error}");
     }
 }
 
@@ -63,7 +63,7 @@ impl BrokerShard {
         remote.hub.on_completion(context.io, completion, &mut |frame| {
             let Some(kind) = PeerFrameKind::of_number(frame.kind) else {
                 let (broker, partition, kind) = (frame.from - 1, frame.partition, frame.kind);
-                return tracing::warn!(broker, partition, kind, "a frame of an unknown kind");
+                return tracing::warn!(broker, partition, kind, "ignoring a frame of an unknown kind");
             };
             if kind == PeerFrameKind::Heartbeats {
                 return on_heartbeats(partitions, &mut inbox, &frame, now);
@@ -178,7 +178,12 @@ impl BrokerShard {
             Some(kind @ (FrameKind::StreamOpen | FrameKind::StreamCredit | FrameKind::StreamClose)) => {
                 self.on_peer_stream(partition, kind, frame, context.now.monotonic_ns);
             }
-            _ => tracing::warn!(broker = node - 1, partition, tag, "a forwarded frame of an unknown kind"),
+            _ => tracing::warn!(
+                broker = node - 1,
+                partition,
+                tag,
+                "ignoring a forwarded frame of an unknown kind"
+            ),
         }
     }
 

@@ -117,7 +117,7 @@ impl BrokerShard {
     #[inline(never)]
     fn retire(&mut self, id: u32) {
         if let Some(place) = self.place_of(i64::from(id)) {
-            tracing::info!(partition = id, "the partition has moved away from this broker");
+            tracing::info!(partition = id, "the partition has moved to another broker");
             let partition = self.partitions.swap_remove(place);
             self.retired.push(partition);
         }
@@ -209,7 +209,7 @@ impl BrokerShard {
                 view.catalog().learn_changes(changes);
                 view.catalog().learn(topics.into_iter());
             }
-            None => tracing::warn!(broker = from - 1, "a catalog of topics that cannot be read"),
+            None => tracing::warn!(broker = from - 1, "cannot decode the topic catalog from another broker"),
         }
     }
 }

@@ -23,26 +23,26 @@ const COUNTED_IN_LOOK_MAX: usize = 5_000;
 const DEFINITIONS_IN_LOOK_MAX: usize = 5_000;
 
 const GAUGES: [(&str, &str); 17] = [
-    ("atomix_role", "What this broker is to the partition: 3 leader, 1 follower, 0 neither."),
-    ("zeebe_health", "1 while this copy of the partition does its part, else 0."),
-    ("atomix_partition_raft_commit_index", "Last committed entry of the log."),
-    ("atomix_partition_raft_append_index", "Last entry of the log."),
-    ("atomix_non_committed_entries", "Entries that wait for a majority."),
+    ("atomix_role", "Role of this broker in the partition: 3 for leader, 1 for follower, 0 for inactive."),
+    ("zeebe_health", "1 if this replica of the partition is healthy, 0 otherwise."),
+    ("atomix_partition_raft_commit_index", "Index of the last committed log entry."),
+    ("atomix_partition_raft_append_index", "Index of the last appended log entry."),
+    ("atomix_non_committed_entries", "Log entries that are not committed yet."),
     ("zeebe_log_appender_last_appended_position", "Position of the last record in the log."),
-    ("zeebe_stream_processor_last_processed_position", "Position of the last record that the state holds."),
-    ("zeebe_snapshot_count_total", "Snapshots that this copy has taken since the broker started."),
+    ("zeebe_stream_processor_last_processed_position", "Position of the last record applied to the state."),
+    ("zeebe_snapshot_count_total", "Snapshots taken by this replica since the broker started."),
     ("zeebe_snapshot_size_bytes", "Size of the newest snapshot."),
-    ("tidemill_checkpoints_total", "Checkpoints that this copy has taken since the broker started."),
+    ("tidemill_checkpoints_total", "Checkpoints taken by this replica since the broker started."),
     // What follows only a leader shows, so that sums over brokers are right.
-    ("zeebe_backpressure_requests_limit", "Entries that may wait for a majority before work is refused."),
-    ("zeebe_backpressure_inflight_requests_count", "Entries that wait for a majority at the leader."),
+    ("zeebe_backpressure_requests_limit", "Maximum number of uncommitted entries on the leader."),
+    ("zeebe_backpressure_inflight_requests_count", "Uncommitted entries on the leader."),
     ("zeebe_pending_incidents_total", "Open incidents."),
     (
         "zeebe_banned_instances_total",
-        "Process instances that were set aside because of a fault of the engine.",
+        "Process instances that were banned because of an internal error in the engine.",
     ),
-    ("zeebe_buffered_messages_count", "Messages that wait to be received."),
-    ("tidemill_process_instances", "Running process instances, called ones included."),
+    ("zeebe_buffered_messages_count", "Buffered messages waiting to be correlated."),
+    ("tidemill_process_instances", "Running process instances, including those started by call activities."),
     ("tidemill_user_tasks", "Open user tasks."),
 ];
 
@@ -215,7 +215,7 @@ impl Tables {
             }
             let gauge = self.0.entry(name).or_insert_with(|| {
                 let partition = partition.id().to_string();
-                let help = "Memory of a table of the state, once it has had a megabyte.";
+                let help = "Memory used by a state table. Reported once the table has reached one megabyte.";
                 registry.gauge(TABLE_BYTES, help, &[("partition", &partition), ("table", name)])
             });
             gauge.set(i64::try_from(bytes).unwrap_or(i64::MAX));
@@ -319,10 +319,10 @@ impl WaitingJobs {
                 let gauge =
                     |name, help| registry.gauge(name, help, &[("partition", &partition), ("type", label)]);
                 ShownType {
-                    count: gauge(WAITING, "Jobs that wait for a worker."),
+                    count: gauge(WAITING, "Jobs waiting for a worker."),
                     seconds: gauge(
                         WAITING_SECONDS,
-                        "For how long the leader has seen the oldest of them wait.",
+                        "How long the oldest job has been waiting for a worker, as observed by the current leader.",
                     ),
                     oldest: waiting.oldest,
                     since_ns: now_ns,

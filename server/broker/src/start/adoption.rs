@@ -75,7 +75,7 @@ pub(super) fn adopt(directory: &Arc<DataDirectory>, cluster_id: u64) -> Result<A
         tracing::error!(
             partition = replica.partition,
             "the other brokers belong to a restored cluster, but this partition already has records of its own; to join \
-             them, start this broker with an empty data directory and keep clients away until it has joined"
+             them, restart this broker with an empty data directory and do not send it requests until it has joined"
         );
         return Ok(Arc::clone(directory));
     }

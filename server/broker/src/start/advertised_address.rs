@@ -32,13 +32,13 @@ fn settle_peer(cluster: &mut ClusterConfig, known: impl Iterator<Item = String>)
     let Some(all) = unspecified(&cluster.advertised_peer_addr) else { return Ok(()) };
     let ip = own_ip(all.ip(), cluster.contact_points.iter().cloned().chain(known)).ok_or_else(|| {
         let reason = format!(
-            "other brokers cannot connect to {all}, and the --contact-points do not show which address this machine \
-             has for them; say it with --advertised-peer-addr"
+            "other brokers cannot connect to {all}, and this machine's address cannot be derived from --contact-points; \
+             set --advertised-peer-addr"
         );
         Fatal::new(ExitCode::Configuration, reason)
     })?;
     cluster.advertised_peer_addr = SocketAddr::new(ip, all.port()).to_string();
-    tracing::info!(address = %cluster.advertised_peer_addr, "other brokers are told to connect here");
+    tracing::info!(address = %cluster.advertised_peer_addr, "advertising this peer address to the other brokers");
     Ok(())
 }
 

@@ -41,7 +41,8 @@ impl BenchClient {
             .map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
         if !directory.hosted().is_empty() {
             return Err(bad(
-                "a visitor holds no partition: give it the last number of a larger cluster".into()
+                "the benchmark client must not host a partition; use the highest node id of a larger cluster"
+                    .into(),
             ));
         }
         let config = advertised_address::settle(&config, &directory)?;

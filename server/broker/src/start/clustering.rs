@@ -168,7 +168,8 @@ impl Clustering {
         let address = config.cluster.peer_addr;
         let peer_listener = ListenerThread::start(address, settings, self.tls.clone(), shard_of, handoffs);
         let peer_listener = peer_listener.map_err(|error| {
-            let reason = format!("cannot listen at {address}: {error}; choose another with --peer-addr");
+            let reason =
+                format!("cannot listen on {address}: {error}; choose another address with --peer-addr");
             Fatal::new(ExitCode::Port, reason)
         })?;
         Ok(Some(peer_listener))

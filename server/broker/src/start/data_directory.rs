@@ -40,9 +40,7 @@ pub(super) const RESTORING: &str = "tidemill-restore-unfinished";
 #[derive(Debug, Error)]
 pub enum DataDirectoryError {
     /// Not to be created, read or written.
-    #[error(
-        "cannot {action} {path}: {source}; choose another place with --data-dir or make this one writable"
-    )]
+    #[error("cannot {action} {path}: {source}; make the directory writable or choose another --data-dir")]
     Unusable {
         /// What was tried.
         action: &'static str,
@@ -52,10 +50,14 @@ pub enum DataDirectoryError {
         source: io::Error,
     },
     /// Another broker runs on it.
-    #[error("the data directory {0} is in use by another broker; stop that one or choose another --data-dir")]
+    #[error(
+        "the data directory {0} is in use by another broker; stop that broker or choose another --data-dir"
+    )]
     InUse(PathBuf),
     /// The notes of the first start cannot be understood.
-    #[error("{path} is damaged or of another version ({message}); restore it or choose another --data-dir")]
+    #[error(
+        "{path} is corrupt or was written by another version ({message}); restore the file or choose another --data-dir"
+    )]
     Damaged {
         /// The file.
         path: PathBuf,
@@ -67,8 +69,8 @@ pub enum DataDirectoryError {
     HalfRestored(PathBuf),
     /// A setting differs from the first start's.
     #[error(
-        "the data directory {path} was made with --{flag} {stored}, but --{flag} says {wanted}; \
-         start with --{flag} {stored} or choose another --data-dir"
+        "the data directory {path} was created with --{flag} {stored}, but --{flag} is now {wanted}; start with --{flag} \
+         {stored} or choose another --data-dir"
     )]
     Differs {
         /// Which directory.
@@ -85,8 +87,8 @@ pub enum DataDirectoryError {
     Distribution(#[from] DistributionError),
     /// The broker's number is none of the cluster's.
     #[error(
-        "--node-id is {node_id}, but the {cluster_size} brokers are numbered from 0; a broker that is to be added to \
-         them while they run starts with --join"
+        "--node-id is {node_id}, but it must be less than the cluster size of {cluster_size}; to add a broker to a \
+         running cluster, start it with --join"
     )]
     NodeId {
         /// The number.
@@ -95,11 +97,11 @@ pub enum DataDirectoryError {
         cluster_size: u32,
     },
     /// A broker that is alone does not listen to others.
-    #[error("--join needs the --cluster-size of the brokers that founded the cluster, which is 2 or more")]
+    #[error("--join requires the --cluster-size that the cluster was created with, which must be at least 2")]
     JoinsNobody,
     /// Brokers could have different ideas of the partition count.
     #[error(
-        "several brokers have to agree on the number of partitions: give --partitions at the first start"
+        "all brokers of a cluster must have the same number of partitions; set --partitions on the first start"
     )]
     PartitionsUnsaid,
 }
@@ -306,8 +308,8 @@ impl DataDirectory {
             tracing::warn!(
                 founded_by,
                 ?brokers,
-                "--cluster-size {told} is not used: the cluster has changed since it \
-                was founded, and is as the data directory knows it"
+                "ignoring --cluster-size {told}: the membership has changed since the cluster was created, so the \
+                 membership stored in the data directory is used"
             );
         }
         if let Some((flag, stored, wanted)) = identity.difference(wanted, has_changed) {

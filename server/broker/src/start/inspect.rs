@@ -26,16 +26,16 @@ pub struct Inspected {
 /// The directory is in use or no data directory, or the journal cannot be read.
 pub fn inspect_journal(path: &Path, partition: u32, mut each: impl FnMut(&str)) -> Result<Inspected, String> {
     if super::stored_partitions(path).is_none() {
-        return Err(format!("{} is no data directory of a broker", path.display()));
+        return Err(format!("{} is not a Tidemill data directory", path.display()));
     }
     let directory = DataDirectory::open(path, &Wanted::default(), 1, 0).map_err(|error| error.to_string())?;
     let identity = directory.identity();
     let last = directory.topics().last().map_or(identity.partitions, |topic| topic.end() - 1);
     if !(1..=last).contains(&partition) {
-        return Err(format!("there are partitions 1 to {last}, not {partition}"));
+        return Err(format!("partition {partition} does not exist; the partitions are numbered 1 to {last}"));
     }
     if !directory.hosted().contains(&partition) {
-        return Err(format!("broker {} holds no copy of partition {partition}", identity.node_id));
+        return Err(format!("broker {} has no replica of partition {partition}", identity.node_id));
     }
     let (io, _) = open_io(BackendChoice::Portable, 1).map_err(|error| error.to_string())?;
     let place = directory.partition_path(partition).join("journal");

@@ -35,7 +35,7 @@ pub fn check_addresses(config: &Config) -> Result<(), Fatal> {
     let handed = &config.handed_sockets;
     if let Some(address) = handed.unwanted(&served_addresses(config)) {
         let reason = format!(
-            "the service manager has opened a socket at {address}, which no setting names; set --grpc-addr, \
+            "the service manager passed a socket for {address}, but no endpoint uses that address; set --grpc-addr, \
              --http-addr, --rest-addr or --metrics-addr to it"
         );
         return Err(Fatal::new(ExitCode::Port, reason));
@@ -43,14 +43,15 @@ pub fn check_addresses(config: &Config) -> Result<(), Fatal> {
     for (place, (flag, address)) in wanted.iter().enumerate() {
         let is_same = |(_, other): &&(&str, SocketAddr)| other == address && address.port() != 0;
         if let Some((other, _)) = wanted[..place].iter().find(is_same) {
-            let reason = format!("{other} and {flag} are both {address}; choose two");
+            let reason = format!("{other} and {flag} are both set to {address}; use different addresses");
             return Err(Fatal::new(ExitCode::Port, reason));
         }
     }
     for (flag, address) in wanted.into_iter().filter(|(_, address)| !handed.has(*address)) {
         TcpListener::bind(address).map_err(|error| {
-            let reason =
-                format!("cannot listen at {address}: {error}; free it or choose another with {flag}");
+            let reason = format!(
+                "cannot listen on {address}: {error}; free the port or choose another address with {flag}"
+            );
             Fatal::new(ExitCode::Port, reason)
         })?;
     }
@@ -162,7 +163,7 @@ pub fn open(
     };
     let parts = HttpParts { backends, routes };
     let opened = Gateway::start(setup, threads, Arc::new(topology), Some(parts), registry);
-    opened.map_err(|error| Fatal::new(ExitCode::Port, format!("cannot open the endpoints: {error}")))
+    opened.map_err(|error| Fatal::new(ExitCode::Port, format!("cannot open the client endpoints: {error}")))
 }
 
 fn thread(side: GatewaySide, partitions: &[Vec<u32>]) -> GatewayThread {

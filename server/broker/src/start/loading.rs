@@ -123,7 +123,7 @@ impl Loading {
         while let Some(Task { shard, settings, is_small }) = next() {
             let (id, began_ns) = (settings.engine.partition_id, clock.monotonic_ns());
             if !is_small {
-                tracing::info!(partition = id, "loading a large state");
+                tracing::info!(partition = id, "loading the partition's state, which may take a while");
             }
             settings.snapshots.load_ahead(&*files);
             let (done, opened) = channel();
@@ -141,7 +141,7 @@ impl Loading {
                 tracing::info!(
                     partition = id,
                     ms = (clock.monotonic_ns() - began_ns) / 1_000_000,
-                    "the partition is loaded"
+                    "partition loaded"
                 );
             }
             self.absent().retain(|absent| absent.partition != id);
@@ -171,7 +171,7 @@ impl Loading {
         let mut absent = self.absent();
         while !is_enough(&absent) {
             if signal::received().is_some() {
-                return Err(Fatal::new(ExitCode::Success, "stopped before it was ready"));
+                return Err(Fatal::new(ExitCode::Success, "stopped before startup completed"));
             }
             let waited = self.0.changed.wait_timeout(absent, SIGNAL_LOOK);
             absent = waited.unwrap_or_else(PoisonError::into_inner).0;

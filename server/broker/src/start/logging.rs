@@ -45,7 +45,7 @@ impl LogLevels {
         let mut filter = self.filter.lock().unwrap_or_else(PoisonError::into_inner);
         let changed = change(&filter)?;
         (self.apply)(parsed(&changed)?)?;
-        tracing::info!(from = filter.as_str(), to = changed.as_str(), "the log's levels were changed");
+        tracing::info!(from = filter.as_str(), to = changed.as_str(), "log levels changed");
         *filter = changed;
         Ok(())
     }

@@ -37,9 +37,14 @@ pub fn examine(config: &Config, directory: &Path, shard_count: usize) -> Result<
     let io = IoFactory::new(config.io.into(), shard_count, IO_DEPTH)
         .map_err(|reason| Fatal::new(ExitCode::Machine, reason))?;
     if config.io == IoChoice::Portable {
-        tracing::warn!("portable io chosen: same guarantees, higher latency than io_uring");
+        tracing::warn!(
+            "using portable I/O as configured; it gives the same guarantees as io_uring, with higher latency"
+        );
     } else if io.backend() == Backend::Portable {
-        tracing::warn!("{}; until then portable io: same guarantees, higher latency", io.probe.diagnosis);
+        tracing::warn!(
+            "{}; falling back to portable I/O, which gives the same guarantees with higher latency",
+            io.probe.diagnosis
+        );
     }
     let mut own = io.open_small().map_err(|error| Fatal::new(ExitCode::Machine, error))?;
     let calibration = load_or_calibrate(&mut *own, directory).map_err(|error| {
@@ -47,14 +52,14 @@ pub fn examine(config: &Config, directory: &Path, shard_count: usize) -> Result<
         Fatal::new(ExitCode::DataDirectory, reason)
     })?;
     if !calibration.direct {
-        tracing::warn!("the filesystem refuses O_DIRECT: writes go through the page cache and are flushed");
+        tracing::warn!("the filesystem does not support O_DIRECT; using buffered writes followed by a flush");
     }
-    tracing::info!(method = ?calibration.method, depth = calibration.depth, "durable step");
+    tracing::info!(method = ?calibration.method, depth = calibration.depth, "durable write method");
     let FlushDelay { time_ms, kib } = config.may_lose;
     if time_ms > 0 {
         tracing::warn!(
-            "a crash of the machine may lose {time_ms} ms or {kib} KiB of each partition's acknowledged work, as \
-             --flush-may-lose-ms and --flush-may-lose-kib say"
+            "--flush-may-lose-ms is set: a machine crash can lose up to {time_ms} ms or {kib} KiB (--flush-may-lose-kib) \
+             of acknowledged writes per partition"
         );
     }
     Ok(Machine { io, calibration })
@@ -67,7 +72,7 @@ pub fn examine(config: &Config, directory: &Path, shard_count: usize) -> Result<
 pub fn open(factory: &IoFactory) -> Result<Box<dyn Io>, Fatal> {
     let (io, refusal) = factory.open().map_err(|error| Fatal::new(ExitCode::Machine, error))?;
     if let Some(error) = refusal {
-        tracing::warn!("{error}: this thread has portable io instead, with higher latency");
+        tracing::warn!("{error}; this thread falls back to portable I/O, which has higher latency");
     }
     Ok(io)
 }

@@ -65,7 +65,8 @@ pub fn run(settings: Settings, in_vain: &[String]) -> ProcessCode {
     config.handed_sockets = match HandedSockets::new(descriptors::handed_over()) {
         Ok(sockets) => sockets,
         Err(error) => {
-            let reason = format!("cannot use what the service manager has opened (LISTEN_FDS): {error}");
+            let reason =
+                format!("cannot use the sockets passed by the service manager (LISTEN_FDS): {error}");
             return complain(&Fatal::new(ExitCode::Port, reason));
         }
     };
@@ -88,8 +89,8 @@ fn tell_old_formats(directory: &DataDirectory) {
     let level = directory.identity().level;
     if level < Level::LATEST && !directory.is_new() {
         tracing::warn!(
-            "the data keeps the formats of release {level}, which can still be started with it: `tidemill cluster \
-             upgrade` tells when that can end"
+            "the data is still in the formats of release {level}, so a downgrade remains possible; run `tidemill cluster \
+             upgrade` to check whether the upgrade can be finished"
         );
     }
 }
@@ -98,7 +99,7 @@ fn tell_old_formats(directory: &DataDirectory) {
 fn warn_of_unknown_zone(config: &Config) {
     let found = &config.time_zone;
     if found.is_unknown {
-        tracing::warn!(source = %found.source, "the machine's time zone is unknown: UTC is used; set --time-zone");
+        tracing::warn!(source = %found.source, "cannot determine the system time zone, so UTC is used; set --time-zone");
     }
 }
 
@@ -123,7 +124,7 @@ fn start_and_wait(config: &Config) -> Result<(), Fatal> {
     open_doors::warn(config, is_one_of_several);
     tell_old_formats(&directory);
     warn_of_unknown_zone(config);
-    supervisor.status("reading the log");
+    supervisor.status("replaying the log");
     let machine = Arc::new(machine::examine(config, directory.path(), running::shard_count(config))?);
     let is_undecided = adoption::is_undecided(&directory);
     let mut running = running::Running::start(config, &directory, &machine)?;
@@ -146,7 +147,7 @@ fn start_and_wait(config: &Config) -> Result<(), Fatal> {
     }
     let signal = supervisor.wait(&signals, &running.pulse());
     supervisor.stopping();
-    tracing::info!(?signal, "stopping: no new work, answering what is held");
+    tracing::info!(?signal, "shutting down; refusing new requests and finishing pending ones");
     running.stop()?;
     tracing::info!("stopped");
     Ok(())
@@ -155,7 +156,7 @@ fn start_and_wait(config: &Config) -> Result<(), Fatal> {
 /// The system gives no thread more.
 fn no_thread(name: &str, error: &std::io::Error) -> Fatal {
     let reason = format!(
-        "cannot start a thread ({name}): {error}; raise `ulimit -u`, or LimitNPROC and TasksMax of its service"
+        "cannot start a thread ({name}): {error}; raise `ulimit -u`, or LimitNPROC and TasksMax in the systemd unit"
     );
     Fatal::new(ExitCode::Machine, reason)
 }
@@ -170,8 +171,8 @@ fn check_descriptors() -> Result<(), Fatal> {
         return Ok(());
     }
     let reason = format!(
-        "this process may open {count} files and needs {DESCRIPTOR_COUNT_MIN} or more: raise `ulimit -n`, or \
-         LimitNOFILE of its service"
+        "the open file limit is {count}, but at least {DESCRIPTOR_COUNT_MIN} is required; raise `ulimit -n`, or \
+         LimitNOFILE in the systemd unit"
     );
     Err(Fatal::new(ExitCode::Machine, reason))
 }

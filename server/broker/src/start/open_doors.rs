@@ -28,7 +28,7 @@ fn for_clients(config: &Config) -> Vec<OpenDoor> {
     let lacks = match (security.is_open(), security.tls.is_some()) {
         (true, false) => Some("TLS or authentication"),
         (true, true) => Some("authentication"),
-        (false, false) => Some("TLS: passwords and tokens can be read on the way"),
+        (false, false) => Some("TLS, so passwords and tokens are sent in clear text"),
         (false, true) => None,
     };
     let rest = match config.rest_addr {
@@ -38,7 +38,7 @@ fn for_clients(config: &Config) -> Vec<OpenDoor> {
     let clients = [("gRPC", config.grpc_addr), ("HTTP", config.http_addr)].into_iter().chain(rest);
     let clients = clients.filter_map(|(endpoint, address)| Some((endpoint, address, lacks?)));
     // What is served there is open to everybody who reaches it, with any other settings.
-    let metrics = config.metrics_addr.map(|address| ("the address of metrics", address, "authentication"));
+    let metrics = config.metrics_addr.map(|address| ("the metrics endpoint", address, "authentication"));
     let all = clients.chain(metrics).filter(|(_, address, _)| !address.ip().is_loopback());
     all.map(|(endpoint, address, lacks)| OpenDoor { endpoint, address, lacks }).collect()
 }
@@ -87,7 +87,7 @@ mod tests {
         assert_eq!(lacking(Settings::default()), Vec::<&str>::new());
         assert_eq!(lacking(past()), ["TLS or authentication"]);
         assert_eq!(lacking(Settings { tls_cert: file(), tls_key: file(), ..past() }), ["authentication"]);
-        assert!(lacking(basic())[0].starts_with("TLS: passwords"));
+        assert!(lacking(basic())[0].starts_with("TLS, so passwords"));
         assert_eq!(lacking(Settings { tls_cert: file(), tls_key: file(), ..basic() }), Vec::<&str>::new());
     }
 }

@@ -206,7 +206,7 @@ impl Running {
         self.view.set_ready(false);
         self.view.catalog().close();
         if let Some(Err(error)) = self.endpoints.map(GatewayHandle::shutdown) {
-            tracing::warn!("the endpoints did not close in order: {error}");
+            tracing::warn!("the client endpoints did not shut down cleanly: {error}");
         }
         if let Some(audit) = &self.following.audit {
             audit.local.flush();
@@ -216,7 +216,7 @@ impl Running {
             stop.stop();
         }
         for (_, thread) in self.shards {
-            thread.join().map_err(|_| Fatal::new(ExitCode::Panic, "a shard did not end in order"))?;
+            thread.join().map_err(|_| Fatal::new(ExitCode::Panic, "a shard thread panicked"))?;
         }
         self.topics.join();
         self.following.sinks.stop();
@@ -255,7 +255,7 @@ fn start_shard(
     let cpu = (plan.shard_count <= cpus.len()).then(|| cpus[(first + number) % cpus.len()]);
     let thread = spawn_pinned(&format!("shard-{number}"), cpu, move |pinned| {
         if let Err(error) = pinned {
-            tracing::warn!(shard = number, "not pinned to a core: {error}");
+            tracing::warn!(shard = number, "cannot pin the shard to a core: {error}");
         }
         let io = machine::open(&machine.io)?;
         let app = BrokerShard::new(Vec::new(), outbound, gateway_count, disk_space).awaiting(partitions);

@@ -45,7 +45,7 @@ pub(super) fn log_share(config: &Config, held_count: usize) -> u64 {
 /// Determines and stores the mode of the history.
 pub(super) fn history_mode(config: &Config, directory: &DataDirectory) -> Result<HistoryChoice, Fatal> {
     choose_mode(&config.data_dir, directory.is_new(), config.history.choice).map_err(|error| {
-        Fatal::new(ExitCode::DataDirectory, format!("cannot determine the mode of the history: {error}"))
+        Fatal::new(ExitCode::DataDirectory, format!("cannot determine the history mode: {error}"))
     })
 }
 
@@ -71,7 +71,7 @@ impl Following {
         });
         let share = log_share(config, held_count);
         let (io, _) = open_io(BackendChoice::Portable, 1)
-            .map_err(|error| Fatal::new(ExitCode::Machine, format!("cannot read files: {error}")))?;
+            .map_err(|error| Fatal::new(ExitCode::Machine, format!("cannot initialize file I/O: {error}")))?;
         let with_states = |history: &History| {
             let sink = Arc::new(history.clone());
             WithStates::new(sink, io.files(), &config.data_dir, directory.identity().cluster_id)
@@ -104,7 +104,7 @@ impl Following {
     pub(super) fn add(&self, journals: &[(u32, JournalHandle)]) {
         for (partition, journal) in journals {
             if let Err(error) = self.sinks.add_partition(*partition, journal.clone()) {
-                tracing::error!(partition, "no sink follows the partition: {error}");
+                tracing::error!(partition, "cannot start the sinks of the partition: {error}");
             }
         }
     }

@@ -23,7 +23,7 @@ impl Supervisor {
 
     fn tell(&self, states: &[NotifyState<'_>]) {
         if let Err(error) = sd_notify::notify(states) {
-            tracing::debug!("the service manager was not told: {error}");
+            tracing::debug!("cannot notify the service manager: {error}");
         }
     }
 
@@ -46,7 +46,7 @@ impl Supervisor {
 
     /// The process has begun to stop.
     pub fn stopping(&self) {
-        self.tell(&[NotifyState::Stopping, NotifyState::Status("handing over and stopping")]);
+        self.tell(&[NotifyState::Stopping, NotifyState::Status("transferring leadership and shutting down")]);
     }
 
     /// Waits for a signal to stop. Meanwhile the service manager hears of the process as long as every shard does its

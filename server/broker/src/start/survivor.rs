@@ -25,7 +25,7 @@ impl Survivor {
     /// The broker runs, or there is none.
     pub fn open(path: &Path) -> Result<Self, String> {
         if super::stored_partitions(path).is_none() {
-            return Err(format!("{} is no data directory of a broker", path.display()));
+            return Err(format!("{} is not a Tidemill data directory", path.display()));
         }
         let directory =
             DataDirectory::open(path, &Wanted::default(), 1, 0).map_err(|error| error.to_string())?;

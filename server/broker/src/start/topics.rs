@@ -45,7 +45,7 @@ impl ShardWay {
     /// # Errors
     /// It has ended.
     pub(crate) fn send(&self, order: ShardOrder) -> Result<(), String> {
-        let sent = self.orders.send(order).map_err(|_| "the shard is gone".to_owned());
+        let sent = self.orders.send(order).map_err(|_| "the shard has stopped".to_owned());
         self.waker.wake();
         sent
     }
@@ -102,7 +102,7 @@ impl TopicStarter {
     /// Waits for the end, after the catalog was closed.
     pub fn join(self) {
         if self.thread.join().is_err() {
-            tracing::warn!("the thread that brings topics up did not end in order");
+            tracing::warn!("the thread that starts topics panicked");
         }
     }
 }
@@ -114,7 +114,7 @@ impl Work {
             if placement != self.placement {
                 // Before topics that were created behind it.
                 if let Err(reason) = self.place(&placement) {
-                    tracing::error!("cannot follow a change of the cluster: {reason}; trying again");
+                    tracing::error!("cannot apply a cluster change: {reason}; retrying");
                     if view.catalog().pause(TRY_AGAIN) {
                         return;
                     }
@@ -125,11 +125,11 @@ impl Work {
                 Ok(()) => {
                     let topic = &topics[up];
                     tracing::info!(topic = %topic.name, first_partition = topic.first_partition,
-                        partitions = topic.partition_count, "topic is up");
+                        partitions = topic.partition_count, "topic started");
                     up += 1;
                 }
                 Err(reason) => {
-                    tracing::error!(topic = %topics[up].name, "cannot bring the topic up: {reason}; trying again");
+                    tracing::error!(topic = %topics[up].name, "cannot start the topic: {reason}; retrying");
                     if view.catalog().pause(TRY_AGAIN) {
                         return;
                     }
@@ -148,10 +148,7 @@ impl Work {
         let map = view.map();
         let is_member = |it: &ReplicaPlacement| it.brokers().contains(&(view.node() - 1));
         if is_member(&self.placement) != is_member(placement) {
-            tracing::info!(
-                is_member = is_member(placement),
-                "this broker is a member of the cluster, or no longer"
-            );
+            tracing::info!(is_member = is_member(placement), "this broker's cluster membership changed");
         }
         map.set_placement(placement.clone());
         view.topic_directory().set_broker_count(placement.brokers().len() as u32);
@@ -182,7 +179,7 @@ impl Work {
     fn use_level(&self, level: Level) -> Result<(), String> {
         self.plan.directory.raise_level(level).map_err(|error| error.to_string())?;
         self.plan.view.level().raise(level);
-        tracing::info!(release = %level, "the formats of the release are in use; earlier ones refuse this data");
+        tracing::info!(release = %level, "switched to the formats of this release; earlier releases can no longer open the data");
         Ok(())
     }
 
@@ -223,7 +220,8 @@ impl Work {
         if place >= SHARD_PARTITION_COUNT_MAX as usize {
             let most = SHARD_PARTITION_COUNT_MAX;
             return Err(format!(
-                "shard {shard} has had {most} partitions since its start; start the broker again, or with more --shards"
+                "shard {shard} has reached its limit of {most} partitions opened since startup; restart the broker, with \
+                 more --shards if necessary"
             ));
         }
         if known.is_none() {
@@ -252,13 +250,13 @@ impl Work {
                 }
                 Err(RecvTimeoutError::Timeout) => {
                     return Err(format!(
-                        "partition {partition} is not open after {} s",
+                        "partition {partition} did not open within {} s",
                         OPENING_TIME.as_secs()
                     ));
                 }
                 Err(RecvTimeoutError::Disconnected) => {
                     self.under_way.remove(0);
-                    return Err(format!("the shard of partition {partition} is gone"));
+                    return Err(format!("the shard of partition {partition} has stopped"));
                 }
             }
         }

@@ -159,7 +159,7 @@ impl Chunk {
         let mut plain = Vec::with_capacity(8 * stored.len());
         ZlibDecoder::new(stored)
             .read_to_end(&mut plain)
-            .map_err(|error| corruption(format!("an archived block: {error}")))?;
+            .map_err(|error| corruption(format!("cannot decompress an archived block: {error}")))?;
         Self::parse(table, &plain).ok_or_else(|| corruption("an archived block is malformed"))
     }
 

@@ -81,7 +81,7 @@ impl AuditLog {
         let job = move |file: Option<&mut File>| drop(done.try_send(file.map(job)));
         let result =
             self.order(Order::Run(Box::new(job))).then(|| result.recv_timeout(SEARCH_WAIT_MAX).ok())???;
-        result.inspect_err(|error| tracing::warn!("the audit log cannot be replicated: {error}")).ok()
+        result.inspect_err(|error| tracing::warn!("cannot replicate the audit log: {error}")).ok()
     }
 
     /// A consistent copy of the file, for a backup.
@@ -100,7 +100,7 @@ impl Drop for AuditLog {
         drop(self.orders.take());
         // Everything that was kept is written then.
         if self.writer.take().is_some_and(|writer| writer.join().is_err()) {
-            tracing::error!("the writer of the audit log did not end in order");
+            tracing::error!("the audit log writer thread panicked");
         }
     }
 }
@@ -116,7 +116,7 @@ impl AuditWriter for AuditLog {
 impl LocalAuditLog for AuditLog {
     fn find(&self, query: &Query) -> Result<Found, SearchError> {
         if !self.flush() {
-            tracing::debug!("the audit log is searched before its latest entries are written");
+            tracing::debug!("searching the audit log before its latest entries are written");
         }
         match Reader::open_alone(&self.path, &self.gate, &Limits::new(&self.clock, &Arc::default(), None))
             .and_then(|reader| find_in_file(query, &reader))

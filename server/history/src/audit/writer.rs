@@ -93,7 +93,10 @@ impl Writer {
     fn tell_lost(&self) {
         let count = self.lost.swap(0, Ordering::Relaxed);
         if count > 0 {
-            tracing::error!(count, "changes are missing in the searchable audit log; they stand in this log");
+            tracing::error!(
+                count,
+                "some changes could not be stored in the searchable audit log; they appear only in the broker's log"
+            );
         }
     }
 
@@ -101,14 +104,14 @@ impl Writer {
     fn write(&mut self) {
         let written = match self.try_write() {
             Err(error) if is_corruption(&error) => {
-                tracing::error!("the audit log is damaged, is put aside and begins anew: {error}");
+                tracing::error!("the audit log is corrupt; quarantining it and starting a new one: {error}");
                 self.put_aside().and_then(|()| self.try_write())
             }
             written => written,
         };
         match written {
-            Ok(()) if self.is_failing => tracing::info!("the audit log is written again"),
-            Err(ref error) if !self.is_failing => tracing::error!("the audit log cannot be written: {error}"),
+            Ok(()) if self.is_failing => tracing::info!("writes to the audit log have resumed"),
+            Err(ref error) if !self.is_failing => tracing::error!("cannot write the audit log: {error}"),
             _ => {}
         }
         self.is_failing = written.is_err();
@@ -141,7 +144,7 @@ impl Writer {
         self.gate.connections.close();
         self.file = None;
         database::quarantine(&self.path).map_err(|error| {
-            tracing::error!("a damaged audit log cannot be put aside: {error}");
+            tracing::error!("cannot quarantine the corrupt audit log: {error}");
             rusqlite::Error::InvalidPath(self.path.clone())
         })
     }
@@ -154,7 +157,7 @@ impl File {
         if form > FORM {
             // It stays as it is, for the version that can read it.
             return Err(rusqlite::Error::InvalidParameterName(format!(
-                "the file has form {form}, of a newer version"
+                "the file has format version {form}, from a later release"
             )));
         }
         Change::create(&connection)?;

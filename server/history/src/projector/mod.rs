@@ -97,7 +97,7 @@ impl Projector {
                 tracing::warn!(
                     partition = self.partition,
                     position = header.position,
-                    "the history skips a record: {error}"
+                    "the history skipped a malformed record: {error}"
                 );
             }
             Ok(()) => {}

@@ -63,7 +63,7 @@ impl Store {
                 Ok(()) => return true,
                 Err(error) => tracing::warn!(
                     partition = self.partition,
-                    "the history was not copied from {replica}: {error}"
+                    "cannot copy the history from {replica}: {error}"
                 ),
             }
         }

@@ -37,7 +37,7 @@ pub(super) fn quarantine(files: &Files, gate: &Gate, is_certain: bool) -> rusqli
     if has_lost_segments && corrupt.len() == numbers.len() && !gate.has_complete_log.load(Ordering::Acquire) {
         return drop_segments(files, gate, &numbers);
     }
-    tracing::error!(files = ?corrupt, "the history is rebuilt from the log because files are corrupt");
+    tracing::error!(files = ?corrupt, "history files are corrupt; rebuilding the history from the log");
     let before = database::open_existing(&files.running())
         .and_then(|running| Marks::read(&running))
         .unwrap_or_default();
@@ -69,7 +69,7 @@ pub(super) fn quarantine(files: &Files, gate: &Gate, is_certain: bool) -> rusqli
 
 /// Quarantines segments. The loss counts as a gap, so that searches report it and another replica can repair it.
 fn drop_segments(files: &Files, gate: &Gate, numbers: &[i64]) -> rusqlite::Result<()> {
-    tracing::error!(directory = %files.ended().display(), ?numbers, "segments of the history are corrupt and are quarantined");
+    tracing::error!(directory = %files.ended().display(), ?numbers, "quarantining corrupt segments of the history");
     let next = files.segments().map_err(io_error)?.into_iter().find(|number| Some(number) > numbers.last());
     let next = next.map(|number| Summary::read(number, &files.segment(number))).transpose()?;
     let mut running = database::open(&files.running())?;
@@ -92,6 +92,6 @@ impl Store {
         if is_corruption(error) {
             self.gate.suspect();
         }
-        Failure(format!("the history cannot be written: {error}"))
+        Failure(format!("cannot write the history: {error}"))
     }
 }

@@ -46,7 +46,7 @@ impl Store {
         tracing::info!(
             partition = self.partition,
             instances = count,
-            "the history has all running instances again"
+            "finished backfilling the history with all running instances"
         );
         Ok(())
     }

@@ -58,7 +58,7 @@ impl Store {
             if database::is_intact(&path)? {
                 self.migrate_day(&path, is_repeated)?;
             } else {
-                tracing::error!(partition = self.partition, file = %path.display(), "the file is corrupt and is quarantined");
+                tracing::error!(partition = self.partition, file = %path.display(), "quarantining a corrupt history file");
                 database::quarantine(&path).map_err(io_error)?;
             }
         }

@@ -90,7 +90,7 @@ impl Store {
             }
             opened => opened,
         }
-        .map_err(|error| Failure(format!("the history cannot be opened: {error}")))
+        .map_err(|error| Failure(format!("cannot open the history: {error}")))
     }
 
     fn try_open(partition: u32, history: &History, gate: &Arc<Gate>) -> rusqlite::Result<Self> {

@@ -46,7 +46,7 @@ pub(super) fn check_plain_name(name: &str) -> Result<(), String> {
     if (1..=IDENTITY_NAME_CHARS_MAX).contains(&name.chars().count()) && name.chars().all(is_plain) {
         return Ok(());
     }
-    Err(format!("1 to {IDENTITY_NAME_CHARS_MAX} letters, digits and -_@.+"))
+    Err(format!("1 to {IDENTITY_NAME_CHARS_MAX} characters, using only letters, digits and -_@.+"))
 }
 
 /// Checks a name that an identity provider or a certificate may have chosen, such as `auth0|123` or `Domain Users`.
@@ -55,7 +55,7 @@ pub(super) fn check_external_name(name: &str) -> Result<(), String> {
     if (1..=IDENTITY_NAME_CHARS_MAX).contains(&name.chars().count()) && is_printable {
         return Ok(());
     }
-    Err(format!("1 to {IDENTITY_NAME_CHARS_MAX} printable characters, without a space at either end"))
+    Err(format!("1 to {IDENTITY_NAME_CHARS_MAX} printable characters, with no leading or trailing space"))
 }
 
 impl Directory {
@@ -72,12 +72,14 @@ impl Directory {
         let counts =
             [file.users.len(), file.groups.len(), file.roles.len(), file.claims.len(), file.tenants.len()];
         if counts.iter().any(|count| *count > ACCESS_ENTRY_COUNT_MAX) {
-            return Err(format!("it has more than {ACCESS_ENTRY_COUNT_MAX} entries of a kind"));
+            return Err(format!(
+                "it has more than {ACCESS_ENTRY_COUNT_MAX} users, groups, roles, claims or tenants"
+            ));
         }
         let mut known = Self { file, ..Self::default() };
         for (name, role) in &known.file.roles {
             if built_in(name).is_some() {
-                return Err(format!("the role '{name}' is a built-in one; choose another name"));
+                return Err(format!("'{name}' is a built-in role; choose another name"));
             }
             let all = role.permissions.iter().map(|permission| Allowance::parse(permission));
             let all = all.reduce(|one, other| Ok(one?.and(&other?))).transpose();
@@ -100,7 +102,7 @@ impl Directory {
 
     fn user(&self, name: &str, entry: &UserEntry) -> Result<User, String> {
         let check_name = if entry.password.is_some() { check_plain_name } else { check_external_name };
-        check_name(name).map_err(|rule| format!("names have {rule}"))?;
+        check_name(name).map_err(|rule| format!("the name must have {rule}"))?;
         self.check_roles(&entry.roles)?;
         let password = entry.password.as_deref().map(PasswordHash::parse).transpose()?;
         let own = Grants::new(&entry.roles, &entry.tenants);
@@ -116,7 +118,7 @@ impl Directory {
 
     fn check_roles(&self, roles: &[String]) -> Result<(), String> {
         let unknown = roles.iter().find(|role| self.allowance_of(role).is_none());
-        unknown.map_or(Ok(()), |role| Err(format!("there is no role '{role}'")))
+        unknown.map_or(Ok(()), |role| Err(format!("role '{role}' does not exist")))
     }
 
     /// What a role allows.
@@ -279,14 +281,14 @@ mod tests {
     #[test]
     fn what_cannot_be_is_named() {
         for (text, expected) in [
-            ("[users.ann]\nroles = [\"boss\"]", "user 'ann': there is no role 'boss'"),
-            ("[users.\"a:b\"]\npassword = \"x\"", "user 'a:b': names have"),
-            ("[users.\" a\"]", "user ' a': names have"),
-            ("[users.ann]\npassword = \"secret\"", "user 'ann': the password is not a hash"),
-            ("[roles.admin]", "the role 'admin' is a built-in one"),
-            ("[roles.a]\npermissions = [\"fly\"]", "role 'a': there is no permission 'fly'"),
+            ("[users.ann]\nroles = [\"boss\"]", "user 'ann': role 'boss' does not exist"),
+            ("[users.\"a:b\"]\npassword = \"x\"", "user 'a:b': the name must have"),
+            ("[users.\" a\"]", "user ' a': the name must have"),
+            ("[users.ann]\npassword = \"secret\"", "user 'ann': the password is not an Argon2 hash"),
+            ("[roles.admin]", "'admin' is a built-in role"),
+            ("[roles.a]\npermissions = [\"fly\"]", "role 'a': unknown permission 'fly'"),
             ("[roles.a]\npermissions = [\"topic:read@x\"]", "role 'a': topic:read cannot be limited"),
-            ("[groups.a]\nroles = [\"b\"]", "group 'a': there is no role 'b'"),
+            ("[groups.a]\nroles = [\"b\"]", "group 'a': role 'b' does not exist"),
             ("\n[users.ann]\nrole = \"admin\"", "users.toml: line 3: unknown field"),
         ] {
             let error = read(text).expect_err(text);

@@ -73,7 +73,8 @@ impl AccessFile {
     /// There is none of that name, or the password or a role cannot be.
     pub fn change(&mut self, name: &str, change: &UserChange) -> Result<(), AccessError> {
         if change.password.is_some() {
-            let refused = |rule| AccessError::Refused(format!("with a password, a user's name has {rule}"));
+            let refused =
+                |rule| AccessError::Refused(format!("the name of a user with a password must have {rule}"));
             check_plain_name(name).map_err(refused)?;
         }
         let password = change.password.as_deref().map(hash).transpose().map_err(AccessError::Refused)?;
@@ -108,9 +109,9 @@ impl AccessFile {
             Entry::User(_) | Entry::Group(_) => check_external_name(name),
             Entry::Role(_) | Entry::Tenant(_) | Entry::Rule(_) => check_plain_name(name),
         };
-        checked.map_err(|rule| AccessError::Refused(format!("a {}'s name has {rule}", entry.kind())))?;
+        checked.map_err(|rule| AccessError::Refused(format!("a {} name must have {rule}", entry.kind())))?;
         if self.has(entry)? {
-            return Err(AccessError::Exists(format!("there is a {} '{name}' already", entry.kind())));
+            return Err(AccessError::Exists(format!("{} '{name}' already exists", entry.kind())));
         }
         if let Entry::Rule(id) = entry {
             let mut rule = Table::new();
@@ -141,7 +142,7 @@ impl AccessFile {
     /// There is no such entry, or the text is too long.
     pub fn set(&mut self, entry: Entry<'_>, field: &str, text: Option<&str>) -> Result<(), AccessError> {
         if text.is_some_and(|text| text.chars().count() > IDENTITY_TEXT_CHARS_MAX) {
-            let text = format!("the {field} has more than {IDENTITY_TEXT_CHARS_MAX} characters");
+            let text = format!("the {field} is longer than {IDENTITY_TEXT_CHARS_MAX} characters");
             return Err(AccessError::Refused(text));
         }
         let entry = self.entry(entry)?;
@@ -192,8 +193,11 @@ impl AccessFile {
         let count = ids.len();
         ids.retain(|item| item.as_str() != Some(id));
         if ids.len() == count && list == List::Tenants && ids.iter().any(|item| item.as_str() == Some("*")) {
-            let text =
-                format!("the {} '{}' has all tenants (*), not '{id}' alone", entry.kind(), entry.name());
+            let text = format!(
+                "the {} '{}' has access to all tenants (*), so '{id}' cannot be removed individually",
+                entry.kind(),
+                entry.name()
+            );
             return Err(AccessError::Refused(text));
         }
         Ok(ids.len() < count)
@@ -244,7 +248,7 @@ impl AccessFile {
             Item::Table(table)
         });
         all.as_table_mut()
-            .ok_or_else(|| content(&self.path, &format!("'{name}' is not written as [{name}.NAME]")))
+            .ok_or_else(|| content(&self.path, &format!("'{name}' must be written as [{name}.NAME]")))
     }
 
     fn rules(&mut self) -> Result<&mut ArrayOfTables, AccessError> {
@@ -254,15 +258,13 @@ impl AccessFile {
             *all = std::mem::take(all).into_array_of_tables().map_or_else(|other| other, Item::ArrayOfTables);
         }
         all.as_array_of_tables_mut()
-            .ok_or_else(|| content(&self.path, "'claims' is not written as [[claims]]"))
+            .ok_or_else(|| content(&self.path, "'claims' must be written as [[claims]]"))
     }
 
     fn entry(&mut self, entry: Entry<'_>) -> Result<&mut dyn TableLike, AccessError> {
         let (kind, name) = (entry.kind(), entry.name());
         if matches!(entry, Entry::Role(_)) && built_in(name).is_some() {
-            return Err(AccessError::Refused(format!(
-                "the role '{name}' is a built-in one and stays as it is"
-            )));
+            return Err(AccessError::Refused(format!("'{name}' is a built-in role and cannot be changed")));
         }
         let found = match entry {
             Entry::Rule(id) => {
@@ -271,7 +273,7 @@ impl AccessFile {
             }
             _ => self.section(entry.section())?.get_mut(name).and_then(Item::as_table_like_mut),
         };
-        found.ok_or_else(|| AccessError::Unknown(format!("there is no {kind} '{name}'")))
+        found.ok_or_else(|| AccessError::Unknown(format!("{kind} '{name}' does not exist")))
     }
 
     /// A list of an entry, to be changed.
@@ -281,7 +283,7 @@ impl AccessFile {
         let path = self.path.clone();
         let item = self.entry(entry)?.entry(list.name());
         let ids = item.or_insert_with(|| value(Array::from_iter(has_default.then_some(DEFAULT_TENANT))));
-        ids.as_array_mut().ok_or_else(|| content(&path, &format!("'{}' is no list", list.name())))
+        ids.as_array_mut().ok_or_else(|| content(&path, &format!("'{}' must be an array", list.name())))
     }
 
     /// Whether a user has the default tenant because nothing says otherwise.
@@ -347,7 +349,7 @@ fn folder(path: &Path) -> &Path {
 
 fn check(path: &Path, text: &str) -> Result<(), AccessError> {
     if text.len() as u64 > ACCESS_FILE_BYTES_MAX {
-        return Err(content(path, &format!("it would have more than {ACCESS_FILE_BYTES_MAX} bytes")));
+        return Err(content(path, &format!("it would be larger than {ACCESS_FILE_BYTES_MAX} bytes")));
     }
     Directory::of(Document::parse(path, text)?).map(drop).map_err(|message| content(path, &message))
 }

@@ -180,7 +180,7 @@ pub(crate) fn text_of(path: &Path) -> Result<String, AccessError> {
     let mut text = String::new();
     file.take(ACCESS_FILE_BYTES_MAX + 1).read_to_string(&mut text).map_err(failed)?;
     if text.len() as u64 > ACCESS_FILE_BYTES_MAX {
-        let message = format!("it has more than {ACCESS_FILE_BYTES_MAX} bytes");
+        let message = format!("it is larger than {ACCESS_FILE_BYTES_MAX} bytes");
         return Err(AccessError::Content { path: path.into(), message });
     }
     Ok(text)

@@ -117,7 +117,7 @@ impl HttpClient {
         let document: Value = serde_json::from_slice(&body).map_err(|error| format!("{url}: {error}"))?;
         match document["issuer"].as_str() {
             Some(name) if name.trim_end_matches('/') == base => Ok((name.to_owned(), document)),
-            _ => Err(format!("{url} names another issuer: {}", document["issuer"])),
+            _ => Err(format!("{url} reports a different issuer: {}", document["issuer"])),
         }
     }
 

@@ -91,7 +91,7 @@ impl CodeLogins {
         }
         let Err((name, reason)) = result else { return Ok(tokens) };
         let reason = match reason {
-            Rejected::UnknownKey => "its key is unknown",
+            Rejected::UnknownKey => "it is signed with an unknown key",
             Rejected::Expired => "it has expired",
             Rejected::Invalid(reason) => reason,
         };

@@ -36,11 +36,15 @@ struct KeySet {
 impl Keys {
     /// Reads a JSON Web Key Set. Keys of other kinds are left out: the provider may have them for others.
     pub(super) fn read(issuer: String, document: &[u8]) -> Result<Self, String> {
-        let set: KeySet =
-            serde_json::from_slice(document).map_err(|error| format!("it is no set of keys: {error}"))?;
+        let set: KeySet = serde_json::from_slice(document)
+            .map_err(|error| format!("it is not a JSON Web Key Set: {error}"))?;
         let all = set.keys.into_iter().take(PROVIDER_KEY_COUNT_MAX);
         let keys: Vec<Key> = all.filter_map(Key::read).collect();
-        if keys.is_empty() { Err("no key in it can check tokens".into()) } else { Ok(Self { issuer, keys }) }
+        if keys.is_empty() {
+            Err("it contains no key that can verify tokens".into())
+        } else {
+            Ok(Self { issuer, keys })
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -49,18 +53,18 @@ impl Keys {
 
     /// The kind and the claims of a valid token.
     pub(super) fn check(&self, token: &str, audience: &[String]) -> Result<(TokenKind, Value), Rejected> {
-        let header = decode_header(token).map_err(|_| Rejected::Invalid("it is no signed token"))?;
+        let header = decode_header(token).map_err(|_| Rejected::Invalid("it is not a signed JWT"))?;
         // Others of the same issuer say something else: that a login took place, that one is over.
         let kind = header.typ.as_deref().unwrap_or("JWT");
         let kind = kind.strip_prefix("application/").unwrap_or(kind);
         if !["JWT", "at+jwt"].iter().any(|known| kind.eq_ignore_ascii_case(known)) {
-            return Err(Rejected::Invalid("it is no access token"));
+            return Err(Rejected::Invalid("it is not an access token"));
         }
         let key = match &header.kid {
             Some(id) => self.keys.iter().find(|key| key.id.as_ref() == Some(id)),
             // Before the first fetch there is no key, and the caller waits for one.
             None if self.keys.len() <= 1 => self.keys.first(),
-            None => return Err(Rejected::Invalid("it does not name its key")),
+            None => return Err(Rejected::Invalid("it has no key id (kid)")),
         };
         let key = key.ok_or(Rejected::UnknownKey)?;
         let mut wanted = Validation::new_for_family(key.key.family());
@@ -80,13 +84,13 @@ impl Keys {
             checked.map(|token| (TokenKind::of(header.typ.as_deref(), &token.claims), token.claims));
         checked.map_err(|error| match error.kind() {
             ErrorKind::ExpiredSignature => Rejected::Expired,
-            ErrorKind::InvalidAudience => Rejected::Invalid("it is for another audience"),
-            ErrorKind::InvalidIssuer => Rejected::Invalid("it is of another issuer"),
+            ErrorKind::InvalidAudience => Rejected::Invalid("it was issued for a different audience"),
+            ErrorKind::InvalidIssuer => Rejected::Invalid("it comes from a different issuer"),
             // A provider with a single key need not name it, so this may be its next key.
             ErrorKind::InvalidSignature if header.kid.is_none() => Rejected::UnknownKey,
-            ErrorKind::InvalidSignature => Rejected::Invalid("its signature is wrong"),
-            ErrorKind::ImmatureSignature => Rejected::Invalid("its time has not come"),
-            _ => Rejected::Invalid("its algorithm or a claim is wrong or missing"),
+            ErrorKind::InvalidSignature => Rejected::Invalid("its signature is invalid"),
+            ErrorKind::ImmatureSignature => Rejected::Invalid("it is not valid yet"),
+            _ => Rejected::Invalid("its algorithm is not accepted, or a claim is invalid or missing"),
         })
     }
 }

@@ -77,7 +77,7 @@ impl Default for ConsoleClient {
 #[derive(Debug, Error)]
 pub enum OidcError {
     /// The address is none.
-    #[error("the issuer {0} is no http:// or https:// address")]
+    #[error("the issuer {0} is not an http:// or https:// URL")]
     Address(String),
     /// Its certificates or the console's secret cannot be used.
     #[error("{path}: {message}")]
@@ -88,7 +88,7 @@ pub enum OidcError {
         message: String,
     },
     /// The system gives no thread.
-    #[error("cannot start the thread that fetches keys: {0}")]
+    #[error("cannot start the thread that fetches signing keys: {0}")]
     Thread(#[from] std::io::Error),
 }
 
@@ -230,7 +230,7 @@ impl Provider {
             (TokenKind::Id, _) => {
                 return Err(Rejected::Invalid("it is an ID token (see --oidc-accept-id-tokens)"));
             }
-            (TokenKind::Other, _) => return Err(Rejected::Invalid("it is no access token")),
+            (TokenKind::Other, _) => return Err(Rejected::Invalid("it is not an access token")),
         };
         let text =
             |name: &String| claim(&claims, name).and_then(Value::as_str).filter(|text| !text.is_empty());
@@ -239,7 +239,7 @@ impl Provider {
         let (name, kind) = match (client, user) {
             (Some(name), _) => (name, CallerKind::TokenClient),
             (None, Some(name)) => (name, CallerKind::TokenUser),
-            (None, None) => return Err(Rejected::Invalid("it names nobody")),
+            (None, None) => return Err(Rejected::Invalid("it has no user or client claim")),
         };
         let groups = self.settings.groups_claim.as_ref().and_then(|name| claim(&claims, name));
         let groups = match groups {
@@ -302,7 +302,7 @@ fn refresh_keys(provider: &Weak<Provider>, http: &HttpClient, requests: &Receive
             Ok(keys) => *current.keys.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(keys),
             Err(error) => {
                 let has_old_ones = !current.has_no_keys();
-                tracing::warn!(%error, has_old_ones, "the keys for tokens cannot be fetched");
+                tracing::warn!(%error, has_old_ones, "cannot fetch the identity provider's signing keys");
             }
         }
         current.attempts.send_modify(|attempt| *attempt += 1);

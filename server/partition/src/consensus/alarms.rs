@@ -13,32 +13,31 @@ fn broker(id: NodeId) -> u64 {
 pub(crate) fn alarm_text(alarm: &Alarm) -> String {
     match *alarm {
         Alarm::BrokenAppend { from } => {
-            format!("entries from broker {} do not hold together; they were dropped", broker(from))
+            format!("dropped inconsistent entries from broker {}", broker(from))
         }
         Alarm::Diverged { from, index } => {
-            format!("committed entry {index} is another one here than on broker {}, which leads", broker(from))
+            format!("committed entry {index} differs between this replica and the leader, broker {}", broker(from))
         }
         Alarm::TailLost { last } => {
-            format!("entries at the end of the log are gone that had been acknowledged, up to {last}")
+            format!("acknowledged entries up to {last} are missing from the end of the log")
         }
         Alarm::PeerLostDisk { peer } => {
-            format!("broker {} lost its disk; it votes again once it has caught up", broker(peer))
+            format!("broker {} lost its disk; it will vote again once it has caught up", broker(peer))
         }
         Alarm::Superseded { term } => {
-            format!("an operator has let the group go on without this replica, since term {term}")
+            format!("a forced recovery in term {term} excluded this replica from the group")
         }
         Alarm::Outvoted { index } => format!(
-            "a majority of the group has committed another entry {index} than this replica, as after a restore from \
-             copies of different moments"
+            "a majority of the group committed a different entry {index} than this replica, which can happen when \
+             brokers are restored to different points in time"
         ),
         Alarm::DiskOutdated => {
-            "this disk is an old copy of one that the group knows to be lost: the replica does not vote before it has \
-             rejoined"
+            "this disk is an outdated copy of one that the group considers lost; the replica will not vote until it has rejoined"
                 .to_owned()
         }
         Alarm::SuspectTailDismissed { last } => format!(
-            "writes up to entry {last} were under way at the last stop and are not on the disk; if they were \
-             answered, the disk lost them"
+            "writes up to entry {last} were in progress at the last shutdown and are not on disk; if they were \
+             acknowledged, the disk lost them"
         ),
     }
 }
@@ -46,10 +45,10 @@ pub(crate) fn alarm_text(alarm: &Alarm) -> String {
 /// The steps of a change of the group as a part of a line.
 pub(crate) fn steps_text(steps: &[Change]) -> String {
     let told = steps.iter().map(|step| match *step {
-        Change::Voter(id) => format!("broker {} votes", broker(id)),
-        Change::Learner(id) => format!("broker {} learns", broker(id)),
-        Change::Remove(id) => format!("broker {} leaves", broker(id)),
-        Change::Update(id) => format!("broker {} is told anew", broker(id)),
+        Change::Voter(id) => format!("broker {} becomes a voter", broker(id)),
+        Change::Learner(id) => format!("broker {} becomes a learner", broker(id)),
+        Change::Remove(id) => format!("broker {} is removed", broker(id)),
+        Change::Update(id) => format!("broker {} is updated", broker(id)),
     });
     told.collect::<Vec<_>>().join(", ")
 }
@@ -62,8 +61,8 @@ mod tests {
     #[test]
     fn brokers_have_the_numbers_of_the_verbs() {
         let text = alarm_text(&Alarm::PeerLostDisk { peer: NodeId::new(3) });
-        assert_eq!(text, "broker 2 lost its disk; it votes again once it has caught up");
+        assert_eq!(text, "broker 2 lost its disk; it will vote again once it has caught up");
         let steps = [Change::Voter(NodeId::new(4)), Change::Remove(NodeId::new(1))];
-        assert_eq!(steps_text(&steps), "broker 3 votes, broker 0 leaves");
+        assert_eq!(steps_text(&steps), "broker 3 becomes a voter, broker 0 is removed");
     }
 }

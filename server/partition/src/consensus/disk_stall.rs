@@ -107,7 +107,7 @@ impl Consensus {
         let is_slow = self.disk_stall.is_slow;
         if is_slow != was_slow {
             if is_slow {
-                tracing::warn!(partition, leads, "the disk is slow: something has waited for it for 2 s");
+                tracing::warn!(partition, leads, "the disk is slow: a write has been pending for 2 s");
             } else {
                 tracing::info!(partition, leads, "the disk is no longer slow");
             }
@@ -116,7 +116,7 @@ impl Consensus {
         let Some(behind) = self.disk_stall.handed_over_behind(self.tick_ns).filter(|_| leads) else { return };
         if self.raft.transfer_to_follower_with(Index::new(behind.min(log.0))) {
             self.disk_stall.stay_ticks = RETRY_NS / self.tick_ns;
-            tracing::warn!(partition, "leadership is handed over to a replica whose disk keeps up");
+            tracing::warn!(partition, "the disk is slow: transferring leadership to another replica");
         }
     }
 

@@ -47,13 +47,16 @@ impl ReceivedEntries {
         while at < payload.len() {
             let header = EntryHeader::decode(&payload[at..]).filter(|header| header.identity == identity);
             let Some(header) = header else {
-                tracing::warn!(partition, "a damaged or foreign entry came in");
+                tracing::warn!(
+                    partition,
+                    "received an entry that is corrupt or belongs to another cluster or partition"
+                );
                 return false;
             };
             let meta = meta_of(&header);
             let body = &payload[at + ENTRY_HEADER_BYTES..at + header.length as usize];
             if meta.kind == EntryKind::Configuration && ConfigurationChange::decode(body).is_none() {
-                tracing::warn!(partition, "an entry changes the group in no known way");
+                tracing::warn!(partition, "received an entry with an unknown configuration change");
                 return false;
             }
             self.metas.push(meta);
@@ -105,7 +108,11 @@ impl Consensus {
             }
             Ok(_) => None,
             Err(error) => {
-                tracing::warn!(partition = self.partition, "a message of broker {}: {error}", from.get() - 1);
+                tracing::warn!(
+                    partition = self.partition,
+                    "received an invalid message from broker {}: {error}",
+                    from.get() - 1
+                );
                 None
             }
         }
@@ -241,7 +248,7 @@ impl Consensus {
             Err(unreadable) => unreadable,
         };
         let partition = self.partition;
-        tracing::warn!(partition, index, "an entry for another replica: {error}");
+        tracing::warn!(partition, index, "cannot read an entry to send to another replica: {error}");
         if index > log.committed() {
             // No snapshot can stand for it: the next start has it repaired.
             let reason = format!("partition {partition}: entry {index}: {error}");

@@ -143,7 +143,7 @@ impl Consensus {
             let (partition, entries) = (self.partition, self.raft.damages());
             tracing::warn!(
                 partition,
-                "nobody has entries that are damaged here and not committed: {entries:?}"
+                "no replica has an intact copy of these corrupt, uncommitted entries: {entries:?}"
             );
             self.raft.discard_damaged_tail();
         }

@@ -49,7 +49,7 @@ impl LagMetrics {
     }
 
     fn gauge(&self, follower: NodeId) -> Gauge {
-        let help = "Entries of a partition's log that a replica has not acknowledged, as its leader knows.";
+        let help = "Log entries that a replica has not acknowledged, as reported by the partition's leader.";
         self.with_labels(follower, |labels| self.registry.gauge(METRIC, help, labels))
     }
 
@@ -162,12 +162,12 @@ impl ReplicaLag {
 fn remedy(partition: u32, replica: LaggingReplica) -> String {
     if replica.is_reachable {
         format!(
-            "the log of that broker may tell the reason; if the replica stays behind, stop the broker, remove the \
-             folder partitions/{partition} from its data directory and start it again: it gets everything anew"
+            "check that broker's log for the cause; if the replica does not catch up, stop the broker, remove \
+             partitions/{partition} from its data directory and restart it to copy the partition again"
         )
     } else {
-        "start that broker, or check whether its peer port can be reached; if it is lost for good, start a broker with \
-         the same --node-id and an empty data directory"
+        "start that broker, or check that its peer port is reachable; if it is permanently lost, start a broker with the \
+         same --node-id and an empty data directory"
             .to_owned()
     }
 }
@@ -232,7 +232,7 @@ impl Consensus {
             tracing::error!(
                 partition = self.partition,
                 committed,
-                "no majority of the replicas stores new entries: nothing can be committed"
+                "cannot commit: a majority of the replicas is not storing new entries"
             );
         }
         lag.is_commit_stalled = is_stalled;
@@ -254,7 +254,7 @@ impl Consensus {
     pub(crate) fn on_lag_notice(&mut self, from: NodeId, body: &[u8], lacks_space: bool, now_ns: u64) {
         let (partition, broker) = (self.partition, from.get() - 1);
         let Ok(missing_entries) = body.try_into().map(u64::from_le_bytes) else {
-            return tracing::warn!(partition, broker, "a notice of lag that cannot be read");
+            return tracing::warn!(partition, broker, "cannot decode a lag notice from the leader");
         };
         if self.is_leader || from != self.raft.leadership().leader {
             return;
@@ -265,7 +265,7 @@ impl Consensus {
                 partition,
                 broker,
                 missing_entries,
-                "this replica does not follow its leader{reason}"
+                "this replica is not replicating from its leader{reason}"
             );
         }
     }
@@ -274,11 +274,11 @@ impl Consensus {
     fn lag_reason(&self, lacks_space: bool) -> String {
         match self.raft.diverged_at() {
             Some(index) => format!(
-                ": the leader has another entry {index} than the one committed here, and no majority has decided \
-                 between them; start the other brokers, or if they are lost for good, let one go on alone (tidemill \
-                 cluster force)"
+                ": the leader's entry {index} differs from the one committed here, and no majority has decided between \
+                 them; start the other brokers or, if they are permanently lost, run `tidemill cluster force` on one \
+                 broker"
             ),
-            None if lacks_space => ": its disk has no space".to_owned(),
+            None if lacks_space => ": its disk is full".to_owned(),
             None => String::new(),
         }
     }
@@ -287,14 +287,14 @@ impl Consensus {
 fn report(partition: u32, node: NodeId, follower: &Follower, last: Index) {
     let (broker, missing_entries) = (node.get() - 1, follower.missing_entries(last));
     if !follower.lags {
-        return tracing::info!(partition, broker, "the replica follows again");
+        return tracing::info!(partition, broker, "the replica is replicating again");
     }
     let replica = LaggingReplica { node, missing_entries, is_reachable: follower.is_reachable };
     tracing::error!(
         partition,
         broker,
         missing_entries,
-        "a replica does not follow, and the loss of another one may stop the partition: {}",
+        "a replica is not replicating, and losing another one may make the partition unavailable: {}",
         remedy(partition, replica)
     );
 }

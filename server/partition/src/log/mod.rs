@@ -289,7 +289,7 @@ impl ReplicaLog {
         if let Err(error) = &done {
             tracing::error!(
                 partition = self.partition,
-                "a damaged segment cannot be written anew: {error}; its entries stay in memory until the next start"
+                "cannot rewrite a corrupt segment: {error}; its entries stay in memory until the next restart"
             );
         }
         self.journal.on_rebuilt(done.ok());

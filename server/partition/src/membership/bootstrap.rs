@@ -174,7 +174,7 @@ impl Bootstrap {
         self.ticks += 1;
         self.led_ticks += u32::from(std::mem::take(&mut self.hears_leader));
         if self.led_ticks > LED_TICKS {
-            return BootstrapStep::Amnesiac("somebody leads the group");
+            return BootstrapStep::Amnesiac("the group already has a leader");
         }
         match self.judge() {
             BootstrapStep::Wait if (self.ticks - 1).is_multiple_of(ASK_TICKS) => BootstrapStep::Ask,
@@ -243,7 +243,7 @@ impl Bootstrap {
         let of_core = |(id, status): &(NodeId, ReplicaStatus)| self.core.contains(*id).then_some(*status);
         let denies = |status: &ReplicaStatus| status.state != ReplicaState::Fresh && !self.names_me(status);
         if self.answers.iter().filter_map(of_core).any(|status| denies(&status)) {
-            return BootstrapStep::Amnesiac("the group was founded without this disk");
+            return BootstrapStep::Amnesiac("the group was bootstrapped without this disk");
         }
         if !self.is_complete() {
             return BootstrapStep::Wait;
@@ -255,7 +255,9 @@ impl Bootstrap {
         let has_log =
             |status: &ReplicaStatus| matches!(status.state, ReplicaState::Member | ReplicaState::Forced);
         if founds && self.answers.iter().any(|(_, status)| has_log(status)) {
-            return BootstrapStep::Amnesiac("the group was founded and a majority of its disks is empty");
+            return BootstrapStep::Amnesiac(
+                "the group was already bootstrapped, but a majority of its disks are empty",
+            );
         }
         let any_fresh =
             self.answers.iter().filter_map(of_core).any(|answer| answer.state == ReplicaState::Fresh);

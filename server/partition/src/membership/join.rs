@@ -74,7 +74,7 @@ impl JoinState {
     fn give_up_seed(&mut self, hard_state: &mut HardStateFile) {
         tracing::warn!(
             partition = self.partition,
-            "the restored cluster has already run: this replica discards its restored data and gets the current data \
+            "the restored cluster has already run; this replica discards its restored data and copies the current data \
              from the other brokers"
         );
         self.enter(ReplicaState::Superseded, hard_state);
@@ -104,7 +104,7 @@ impl JoinState {
             tracing::warn!(
                 partition = self.partition,
                 ?brokers,
-                "before these brokers are heard the partition cannot be founded, nor known to have been founded"
+                "waiting for these brokers, which are needed to bootstrap the partition or to confirm that it already exists"
             );
         }
         let step = bootstrap.tick();
@@ -127,7 +127,7 @@ impl JoinState {
             BootstrapStep::Amnesiac(why) => {
                 tracing::warn!(
                     partition = self.partition,
-                    "{why}: this replica waits until the leader has taken it in as a learner and given it the log"
+                    "{why}; this replica waits for the leader to add it as a learner and send it the log"
                 );
                 ReplicaStatus::new(ReplicaState::Amnesiac, incarnation)
             }
@@ -181,11 +181,7 @@ impl JoinState {
         match BootstrapMessage::decode(body) {
             None => {
                 let broker = from.get() - 1;
-                tracing::warn!(
-                    partition = self.partition,
-                    broker,
-                    "a message of the bootstrap that cannot be read"
-                );
+                tracing::warn!(partition = self.partition, broker, "cannot decode a bootstrap message");
             }
             // A status that is not durable yet is not told.
             Some(_) if self.undurable.is_some() => {}

@@ -124,7 +124,7 @@ impl Membership {
                 }
                 Err(error) => {
                     let partition = self.partition;
-                    tracing::warn!(partition, "the change in entry {index} changes nothing: {error}");
+                    tracing::warn!(partition, "ignoring the configuration change in entry {index}: {error}");
                 }
             }
             raft.applied(Index::new(index));

@@ -52,8 +52,8 @@ impl SeedCheck {
             tracing::warn!(
                 partition,
                 ?brokers,
-                "the restored partition waits for these brokers; start them, restored to the same state and copy, or \
-                 use `tidemill cluster force` if they are lost"
+                "the restored partition is waiting for these brokers; restore them from the same backup with the same \
+                 --copy and start them, or use `tidemill cluster force` if they are lost"
             );
         }
         if self.ticks % QUERY_INTERVAL_TICKS != 1 {

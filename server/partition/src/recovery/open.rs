@@ -30,7 +30,7 @@ impl Partition {
         let mut has_dropped_checkpoint = false;
         match Self::try_open(io, settings.clone(), &mut has_dropped_checkpoint) {
             Err(fatal) if has_dropped_checkpoint => {
-                tracing::warn!("{fatal}; the snapshot is loaded instead of the checkpoint");
+                tracing::warn!("{fatal}; falling back from the checkpoint to the snapshot");
                 Self::try_open(io, settings, &mut has_dropped_checkpoint)
             }
             opened => opened,
@@ -64,10 +64,7 @@ impl Partition {
         journal.ignore_damage(applied);
         let damages = damages_behind(&report, applied, id);
         if report.buffered {
-            tracing::warn!(
-                partition = id,
-                "the filesystem refuses O_DIRECT: writes go through the page cache"
-            );
+            tracing::warn!(partition = id, "the filesystem does not support O_DIRECT; using buffered writes");
         }
         let (hard_state, known, status) = open_hard_state(io, &reader, &report, &journal, applied)?;
         let is_forced = status.state == ReplicaState::Forced;

@@ -40,12 +40,12 @@ impl DirectoryReader<'_> {
         let partition = self.engine.partition_id;
         tracing::error!(
             partition,
-            "{fatal}; the files are set aside, and the other replicas are asked for all of it"
+            "{fatal}; quarantining the files and copying the partition from the other replicas"
         );
         self.set_aside(&*io.files()).map_err(|error| {
             Fatal::new(
                 ExitCode::IoFailure,
-                format!("partition {partition}: cannot set damaged files aside: {error}"),
+                format!("partition {partition}: cannot quarantine the corrupt files: {error}"),
             )
         })?;
         self.try_restore(io)
@@ -63,13 +63,13 @@ impl DirectoryReader<'_> {
             if !matches!(found, Found::State(vote) if vote.status.state == ReplicaState::Superseded) {
                 return Ok(());
             }
-            tracing::warn!(partition, "what the group has given up is set aside");
+            tracing::warn!(partition, "quarantining this replica's superseded data");
             self.move_files(files, "superseded")?;
             let status = ReplicaStatus::new(ReplicaState::Amnesiac, self.consensus.disk_number());
             vote.replace(files, StoredState { status, ..StoredState::default() })
         });
         dropped.map_err(|error| {
-            let reason = format!("partition {partition}: cannot set aside what was given up: {error}");
+            let reason = format!("partition {partition}: cannot quarantine the superseded data: {error}");
             Fatal::new(ExitCode::IoFailure, reason)
         })
     }

@@ -57,7 +57,7 @@ impl ReplayStart {
             return Ok(Self { base: origin, snapshot: origin, configuration: founders });
         };
         let configuration = take_configuration(&loaded.configuration)
-            .ok_or("the snapshot's configuration of the group is of no known form")?;
+            .ok_or("the snapshot's Raft configuration has an unknown format")?;
         let snapshot = entry_id(loaded.log_position());
         let first = journal.first_index().get();
         let older = snapshots.covered().map_or(origin, entry_id);
@@ -72,9 +72,12 @@ pub(super) fn damages_behind(report: &RecoveryReport, applied: u64, partition: u
     for range in &report.damaged {
         let first = range.first_index.max(applied + 1);
         let is_needed = first <= range.last_index;
-        let what =
-            if is_needed { "to be repaired by the other replicas" } else { "a snapshot stands for it" };
-        tracing::error!(partition, "the journal is damaged: {range}; {what}");
+        let what = if is_needed {
+            "it will be repaired from the other replicas"
+        } else {
+            "a snapshot covers these entries"
+        };
+        tracing::error!(partition, "the journal is corrupt: {range}; {what}");
         if is_needed {
             damages.push((first, range.last_index));
         }
@@ -102,7 +105,7 @@ pub(super) fn replay(
     (committed, settled): (u64, u64),
     damages: &[(u64, u64)],
 ) -> Result<Replayed, Fatal> {
-    let reason = |what: String| format!("partition {partition}: cannot replay: {what}");
+    let reason = |what: String| format!("partition {partition}: cannot replay the log: {what}");
     let failed = |what: String| Fatal::new(ExitCode::Replay, reason(what));
     let unreadable = |error: ReadError| Fatal::new(error.exit_code(), reason(error.to_string()));
     let loaded = start.snapshot.index.get();
@@ -132,7 +135,7 @@ pub(super) fn replay(
             Ok(None) => break,
             Err(error) if at <= loaded => {
                 // The snapshot covers this entry. Only other replicas could need it.
-                tracing::error!(partition, "{error}; the log is used from entry {loaded} on");
+                tracing::error!(partition, "{error}; using the log from entry {loaded} onward");
                 reader.seek_index(loaded + 1).map_err(unreadable)?;
                 replayed.log = Log::new(start.snapshot, RECENT_ENTRY_COUNT);
                 continue;
@@ -154,8 +157,8 @@ pub(super) fn replay(
         replayed.bytes += u64::from(meta.length);
         if meta.kind == EntryKind::Configuration {
             let change = ConfigurationChange::decode(entry.payload());
-            let change =
-                change.ok_or_else(|| failed(format!("entry {index} changes the group in no known way")))?;
+            let change = change
+                .ok_or_else(|| failed(format!("entry {index} contains an unknown configuration change")))?;
             if index <= committed {
                 replayed.configuration = changed(replayed.configuration, &change);
             } else {

@@ -89,7 +89,7 @@ impl StoppedReplica<'_> {
     /// The disk cannot be read.
     pub fn survey(&self) -> Result<ReplicaSurvey, String> {
         let vote = read_vote(&*self.files, self.directory, self.identity);
-        let vote = vote.map_err(|error| self.told("its vote")(&error))?;
+        let vote = vote.map_err(|error| self.told("cannot read the Raft state")(&error))?;
         let is_seed = matches!(vote, Found::State(vote) if vote.status.is_seed());
         let (state, known) = match vote {
             Found::State(vote) => (vote.status.state, vote.committed.get()),
@@ -97,13 +97,13 @@ impl StoppedReplica<'_> {
             Found::Absent | Found::Nothing => (ReplicaState::Fresh, 0),
         };
         let snapshot = newest_on_disk(&*self.files, &self.directory.join("snapshots"), self.identity);
-        let snapshot = snapshot.map_err(|error| self.told("its snapshots")(&error))?;
+        let snapshot = snapshot.map_err(|error| self.told("cannot read the snapshots")(&error))?;
         let mut survey =
             ReplicaSurvey { partition: self.identity.partition, state, is_seed, ..ReplicaSurvey::default() };
         let mut configuration = self.founders;
         if let Some(meta) = &snapshot {
-            configuration =
-                take_configuration(&meta.configuration).ok_or("a configuration of no known form")?;
+            configuration = take_configuration(&meta.configuration)
+                .ok_or("the snapshot's Raft configuration has an unknown format")?;
             (survey.last_term, survey.last_index) = (meta.term, meta.index);
             survey.written_ms = Some(meta.time_ms).filter(|ms| *ms > 0);
         }
@@ -116,7 +116,7 @@ impl StoppedReplica<'_> {
             }
             None => Journal::recover(&*self.files, &log_directory, &options),
         };
-        let recovered = recovered.map_err(|error| self.told("its log")(&error))?;
+        let recovered = recovered.map_err(|error| self.told("cannot read the log")(&error))?;
         let start = survey.last_index;
         survey.damage = recovered.report.damaged.iter().map(ToString::to_string).collect();
         survey.committed = known.max(start);
@@ -141,7 +141,7 @@ impl StoppedReplica<'_> {
         mut configuration: Configuration,
         survey: &mut ReplicaSurvey,
     ) -> Result<(), String> {
-        let unreadable = self.told("its log");
+        let unreadable = self.told("cannot read the log");
         reader.seek_index(survey.last_index + 1).map_err(|error| unreadable(&error))?;
         let mut is_noted = false;
         while let Some(entry) = reader.next().map_err(|error| unreadable(&error))? {
@@ -150,8 +150,10 @@ impl StoppedReplica<'_> {
             }
             if meta_of(&entry.header).kind == EntryKind::Configuration {
                 let change = ConfigurationChange::decode(entry.payload());
-                configuration =
-                    changed(configuration, &change.ok_or("a change of the group of no known form")?);
+                configuration = changed(
+                    configuration,
+                    &change.ok_or("the log contains an unknown configuration change")?,
+                );
                 if is_noted {
                     survey.note_configuration(&configuration);
                 }
@@ -173,7 +175,7 @@ impl StoppedReplica<'_> {
     /// The disk cannot be read.
     pub fn has_term(&self) -> Result<bool, String> {
         let vote = read_vote(&*self.files, self.directory, self.identity);
-        Ok(match vote.map_err(|error| self.told("its vote")(&error))? {
+        Ok(match vote.map_err(|error| self.told("cannot read the Raft state")(&error))? {
             Found::State(vote) => vote.state.term > Term::ZERO,
             Found::Lost => true,
             Found::Absent | Found::Nothing => false,
@@ -199,14 +201,14 @@ impl StoppedReplica<'_> {
         let (mut file, found) = self.open_vote()?;
         assert!(!matches!(found, Found::State(_)), "a replica that has promised nothing");
         let status = ReplicaStatus::new(ReplicaState::Amnesiac, 0);
-        file.establish(&*self.files, status).map_err(|error| self.told("its vote")(&error))
+        file.establish(&*self.files, status).map_err(|error| self.told("cannot write the Raft state")(&error))
     }
 
     fn open_vote(&self) -> Result<(HardStateFile, Found), String> {
         let token = Token::new(0, 1 << Options::TOKEN_BITS);
         let method = DurableMethod::WriteThenSync;
         let opened = HardStateFile::open(&*self.files, self.directory, self.identity, method, token);
-        opened.map_err(|error| self.told("its vote")(&error))
+        opened.map_err(|error| self.told("cannot open the Raft state")(&error))
     }
 
     /// Orders the replica to go on alone with its log. A second order changes nothing.
@@ -238,6 +240,6 @@ impl StoppedReplica<'_> {
             status,
             ..known
         };
-        file.replace(&*self.files, vote).map_err(|error| self.told("its vote")(&error))
+        file.replace(&*self.files, vote).map_err(|error| self.told("cannot write the Raft state")(&error))
     }
 }

@@ -87,7 +87,7 @@ impl SnapshotSettings {
         match checkpoint::load(files, self, index, reads_ahead) {
             Ok(loaded) => Some(loaded),
             Err(error) => {
-                tracing::warn!(partition = self.identity.partition, "{error}; the snapshot is loaded");
+                tracing::warn!(partition = self.identity.partition, "{error}; falling back to the snapshot");
                 None
             }
         }

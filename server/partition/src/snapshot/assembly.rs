@@ -141,7 +141,10 @@ impl Assembly {
         match next {
             Ok(stage) => self.stage = stage,
             Err(Trouble::Base(reason)) => {
-                tracing::error!(partition = self.identity.partition, "{reason}; a new file takes its place");
+                tracing::error!(
+                    partition = self.identity.partition,
+                    "{reason}; writing a new snapshot file instead"
+                );
                 assert!(self.order.base.take().is_some(), "there is a base to do without");
                 self.discard();
             }
@@ -244,7 +247,7 @@ impl Assembly {
         let blocks = Blocks::open(&*self.files, path, self.identity, meta.index, self.direct);
         match blocks.map_err(Trouble::base)? {
             blocks if blocks.layer.is_some() => Ok(Some(blocks)),
-            _ => Err(Trouble::Base(format!("the snapshot {} is damaged: it has no layers", path.display()))),
+            _ => Err(Trouble::Base(format!("the snapshot {} is corrupt: it has no layers", path.display()))),
         }
     }
 

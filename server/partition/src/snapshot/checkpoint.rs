@@ -177,19 +177,19 @@ pub(super) fn load(
     let blocks = Blocks::open(files, &path, settings.identity, index, direct)?;
     let mut read = |blocks| read_all(files, blocks, &mut loading);
     let meta = if reads_ahead { blocks.with_reader(files, read) } else { read(blocks) }?;
-    let loader = loading.loader.ok_or_else(|| not_used("it has no sums"))?;
+    let loader = loading.loader.ok_or_else(|| not_used("it has no checksums"))?;
     if !meta.has_comparable_digests() {
-        return Err(not_used("its digests are of another version"));
+        return Err(not_used("its checksums were computed by another version"));
     }
     let rows = directory.join(format!("{:016x}{ROWS_SUFFIX}", loading.rows));
     let file = open_rows(files, &rows, OpenOptions { write: true, direct, ..OpenOptions::default() })?;
     let (end, used_bytes) = loader.file_use();
     let length = files.length(&file)?;
     if length < end {
-        return Err(not_used("the file of rows is too short"));
+        return Err(not_used("the spill file is too short"));
     }
     if length > SMALL_FILE_BYTES && used_bytes < length / USED_PART_MIN {
-        return Err(not_used("most of the file of rows is not needed"));
+        return Err(not_used("most of the spill file is unused"));
     }
     let state = loader.finish().map_err(|error| SnapshotError::Load { path: path.clone(), error })?;
     let sums: Vec<_> = state.table_digests().collect();

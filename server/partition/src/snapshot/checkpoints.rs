@@ -139,7 +139,7 @@ impl Snapshots {
             Ended::Failed(None) => self.checkpoints.is_wanted = true,
             Ended::Failed(Some(reason)) | Ended::Wrong(reason) | Ended::Unreadable(reason) => {
                 self.checkpoints.not_before_ns = now_ns + RETRY_NS;
-                tracing::warn!(partition, index, "checkpoint given up: {reason}");
+                tracing::warn!(partition, index, "checkpoint failed: {reason}");
             }
         }
     }
@@ -177,7 +177,10 @@ impl Snapshots {
         let Some(checkpoint) = self.checkpoints.kept.take() else { return };
         let removed = files.unlink(&checkpoint.path);
         if let Err(error) = removed.and_then(|()| files.sync_directory(&self.settings.directory)) {
-            tracing::error!("{} should not be used again: {error}", checkpoint.path.display());
+            tracing::error!(
+                "cannot remove the checkpoint {}, which must not be used again: {error}",
+                checkpoint.path.display()
+            );
         }
     }
 }

@@ -107,7 +107,7 @@ impl SegmentReader {
         segment.rows(&self.buffer).collect::<Result<_, _>>().map_err(|_| SnapshotError::Damaged {
             path: self.file.path().to_owned(),
             offset: start,
-            what: "the rows of a segment do not have their hash",
+            what: "the rows of a segment do not match their hash",
         })
     }
 

@@ -279,8 +279,8 @@ impl Snapshots {
     ) -> Result<(), String> {
         let is_suspect = |kept: &Kept| kept.origin == Origin::Taken && kept.meta.index > agreed;
         if !log_is_whole && self.store.kept.iter().all(is_suspect) {
-            return Err("the snapshots here may differ as well, and the log does without none: when it ends like this \
-                        again, replace the replica's data"
+            return Err("the local snapshots may have diverged too, and the state cannot be rebuilt from the log alone; \
+                if this happens again, replace the replica's data"
                 .to_owned());
         }
         self.drop_checkpoint(files);
@@ -288,7 +288,7 @@ impl Snapshots {
         self.assembling.iter_mut().for_each(Assembling::cancel);
         let suspects = self.store.kept.extract_if(.., |kept| is_suspect(kept));
         for kept in suspects {
-            files.unlink(&kept.path).map_err(|error| format!("a snapshot cannot be removed: {error}"))?;
+            files.unlink(&kept.path).map_err(|error| format!("cannot remove a snapshot: {error}"))?;
         }
         Ok(())
     }
@@ -469,14 +469,14 @@ impl Snapshots {
         // Without a reason its entry was taken back: the next one may begin at once.
         self.not_before_ns = now_ns + if reason.is_some() { RETRY_NS } else { 0 };
         if let Some(reason) = reason {
-            tracing::error!(partition, index, "snapshot given up: {reason}");
+            tracing::error!(partition, index, "snapshot failed: {reason}");
         }
         false
     }
 
     fn on_proven(&mut self, meta: SnapshotMeta, path: PathBuf, now_ns: u64) -> bool {
         let partition = self.settings.identity.partition;
-        tracing::debug!(partition, index = meta.index, bytes = meta.bytes, "snapshot proven");
+        tracing::debug!(partition, index = meta.index, bytes = meta.bytes, "snapshot verified");
         self.pace.end(now_ns);
         if meta.index <= self.status.newest_index {
             // One that came from a leader meanwhile goes further.
@@ -523,7 +523,7 @@ impl Snapshots {
                 assert!(std::mem::take(&mut self.is_removing), "a removal was under way");
                 if let Err(error) = completion.result {
                     // The next start removes what is older than two.
-                    tracing::warn!("an old snapshot stays for now: {error}");
+                    tracing::warn!("cannot remove an old snapshot: {error}");
                 }
             }
             sending if sending >= SENDING => self.on_sent(sending - SENDING, completion),

@@ -26,7 +26,7 @@ pub enum SnapshotError {
     #[error("cannot read the snapshot: {0}")]
     Io(#[from] IoError),
     /// The bytes are not those that were written.
-    #[error("the snapshot {} is damaged at byte {offset}: {what}", path.display())]
+    #[error("the snapshot {} is corrupt at byte {offset}: {what}", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
@@ -46,7 +46,7 @@ pub enum SnapshotError {
         partition: u32,
     },
     /// Intact bytes that are no rows of this version.
-    #[error("the snapshot {} cannot be loaded: {error}", path.display())]
+    #[error("cannot load the snapshot {}: {error}", path.display())]
     Load {
         /// The file.
         path: PathBuf,
@@ -54,7 +54,7 @@ pub enum SnapshotError {
         error: LoadError,
     },
     /// A checkpoint whose file of rows cannot be used, or is not worth it.
-    #[error("{} is not used: {what}", path.display())]
+    #[error("ignoring {}: {what}", path.display())]
     NotUsed {
         /// The file.
         path: PathBuf,
@@ -62,7 +62,7 @@ pub enum SnapshotError {
         what: &'static str,
     },
     /// Intact rows that are not the state they should be.
-    #[error("the snapshot {} does not hold what table {table} held", path.display())]
+    #[error("the snapshot {} does not match the checksum of table {table}", path.display())]
     Digest {
         /// The file.
         path: PathBuf,
@@ -175,7 +175,7 @@ impl Blocks {
             Some((Kind::Layer, body)) => Layer::take(body).filter(|layer| layer.checkpoint.end <= length),
             _ => None,
         };
-        let layer = layer.ok_or_else(|| self.damaged("its layer is not complete"))?;
+        let layer = layer.ok_or_else(|| self.damaged("a layer is incomplete"))?;
         (self.offset, self.length) = (layer.checkpoint.start, layer.checkpoint.end);
         (self.number, self.before, self.layer) = (0, 0, Some(layer));
         Ok(())
@@ -219,7 +219,11 @@ impl Blocks {
             self.ahead = None;
         }
         let read = files.read_at(&self.file, self.offset + from as u64, part)?;
-        if read == length - from { Ok(()) } else { Err(self.damaged("the file ends within a block")) }
+        if read == length - from {
+            Ok(())
+        } else {
+            Err(self.damaged("the file ends in the middle of a block"))
+        }
     }
 
     /// The next block's kind and body; `None` at the end of the file.
@@ -229,14 +233,14 @@ impl Blocks {
             return Ok(None);
         }
         if !left.is_multiple_of(BLOCK_BYTES as u64) {
-            return Err(self.damaged("the file's length is no multiple of a page"));
+            return Err(self.damaged("the file length is not a multiple of the page size"));
         }
         // Most blocks have about this size. Those that are there already are taken to their ends.
         let usual = if self.ahead.is_some() { BLOCK_BYTES } else { SNAPSHOT_SLICE_BYTES };
         let first = left.min(usual as u64) as usize;
         self.fill(files, 0, first)?;
         let Some(header) = BlockHeader::decode(&self.buffer) else {
-            return Err(self.damaged("no block starts here"));
+            return Err(self.damaged("the block header is invalid"));
         };
         if header.identity != self.identity {
             let Identity { cluster, partition } = header.identity;
@@ -244,7 +248,7 @@ impl Blocks {
         }
         let padded = header.padded_bytes();
         if padded as u64 > left {
-            return Err(self.damaged("a block is longer than the file"));
+            return Err(self.damaged("a block extends past the end of the file"));
         }
         if padded > first {
             self.fill(files, first, padded)?;
@@ -254,7 +258,7 @@ impl Blocks {
             return Err(self.damaged("the checksum does not match"));
         }
         if header.number != self.number || header.before != self.before || header.index != self.index {
-            return Err(self.damaged("the block belongs elsewhere"));
+            return Err(self.damaged("the block is out of sequence or belongs to another snapshot"));
         }
         self.before = sum;
         self.number += 1;
@@ -269,7 +273,7 @@ impl Blocks {
             Some((Kind::Head, body)) => SnapshotMeta::take(index, body),
             _ => None,
         };
-        let mut meta = found.ok_or_else(|| self.damaged("the head is missing"))?;
+        let mut meta = found.ok_or_else(|| self.damaged("the header is missing"))?;
         (meta.bytes, meta.state_bytes, meta.changed_bytes) = (self.length, self.length, self.length);
         if let Some(layer) = &self.layer {
             (meta.state_bytes, meta.changed_bytes) = (layer.state_bytes, layer.changed_bytes);
@@ -355,7 +359,7 @@ impl Reading {
                 meta.block_count = found.block_count;
                 return Ok(false);
             }
-            Some((Kind::Head | Kind::Layer, _)) => return Err(blocks.damaged("a second head")),
+            Some((Kind::Head | Kind::Layer, _)) => return Err(blocks.damaged("the header appears twice")),
             None => return Err(blocks.damaged("the trailer is missing")),
         };
         taken.map(|()| true).map_err(|error| SnapshotError::Load { path: blocks.path.clone(), error })

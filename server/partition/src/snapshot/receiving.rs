@@ -146,7 +146,7 @@ impl Snapshots {
             return Receipt::Wanted(receiving.received);
         }
         if receiving.waiting.len() + bytes.len() > WAITING_BYTES_MAX {
-            receiving.step = Step::Failed("the disk does not keep up with the sender".to_owned());
+            receiving.step = Step::Failed("the disk cannot keep up with the sender".to_owned());
             return Receipt::Failed;
         }
         receiving.waiting.extend(bytes);
@@ -232,12 +232,12 @@ impl Snapshots {
                     let Arriving { index, term, chain, .. } = receiving.what;
                     let (found, own) = (meta.term, meta.chain);
                     Step::Failed(format!(
-                        "the snapshot of entry {index} is of term {found} and chain value {own:016x}, not of \
-                         {term} and {chain:016x}"
+                        "the snapshot at entry {index} has term {found} and chain value {own:016x}, but term {term} and \
+                         chain value {chain:016x} were expected"
                     ))
                 }
                 Ok((meta, _)) if take_configuration(&meta.configuration).is_none() => {
-                    Step::Failed("the snapshot's configuration of the group is of no known form".to_owned())
+                    Step::Failed("the snapshot's Raft configuration has an unknown format".to_owned())
                 }
                 Ok(loaded) => {
                     receiving.loaded = Some(loaded);

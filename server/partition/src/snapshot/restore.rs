@@ -99,7 +99,7 @@ pub fn restore(
                 sound = Some(loaded);
             }
             Err(problem) => {
-                tracing::error!(partition = id, "{problem}; going back to what was before it");
+                tracing::error!(partition = id, "{problem}; falling back to an earlier snapshot or the log");
                 last_problem = problem;
                 unusable.push(candidate.path);
             }
@@ -168,19 +168,23 @@ impl Start<'_> {
         let name = found.path.display();
         match (self.relation(&meta, &recovered)?, found.origin) {
             (Relation::GoesOn, _) => {}
-            (Relation::Hole, _) => return Ok(Err(format!("the log starts behind the snapshot {name}"))),
+            (Relation::Hole, _) => {
+                return Ok(Err(format!(
+                    "there is a gap between the snapshot {name} and the start of the log"
+                )));
+            }
             (Relation::Differs, Origin::Taken) => {
-                return Ok(Err(format!("the snapshot {name} does not belong to the log")));
+                return Ok(Err(format!("the snapshot {name} does not match the log")));
             }
             (Relation::EndsBefore, Origin::Taken) if self.options.flush == FlushPolicy::EveryBatch => {
                 return Err(self.damage(&format!(
-                    "the journal ends at entry {last}, but the snapshot {name} was taken of it at entry {}: \
-                     acknowledged entries are lost",
+                    "the journal ends at entry {last}, but the snapshot {name} was taken at entry {}: acknowledged \
+                     entries are lost",
                     meta.index
                 )));
             }
             (Relation::EndsBefore | Relation::Differs, _) => {
-                tracing::warn!(partition = self.id, last, "the log starts anew behind the snapshot {name}");
+                tracing::warn!(partition = self.id, last, "starting a new log after the snapshot {name}");
                 recovered.restart_at(&self.journal, meta.log_position());
             }
         }
@@ -199,7 +203,7 @@ impl Start<'_> {
             Journal::recover_after_snapshot(&*self.files, &self.journal, self.options, meta.log_position());
         let recovered = recovered.map_err(|error| self.log_failed(&error))?;
         if !matches!(self.relation(&meta, &recovered)?, Relation::GoesOn) {
-            tracing::warn!(partition = self.id, index, "the checkpoint does not belong to the log");
+            tracing::warn!(partition = self.id, index, "ignoring a checkpoint that does not match the log");
             return Ok(None);
         }
         Ok(Some(self.sound(meta, loaded, recovered)))
@@ -239,7 +243,8 @@ impl Start<'_> {
             Ok(None) => panic!("entry {} of {} is not to be read", index + 1, last.index),
             Err(ReadError::Compacted { .. }) => Ok(Relation::Hole),
             Err(error) => {
-                let reason = format!("partition {}: the journal behind the snapshot: {error}", self.id);
+                let reason =
+                    format!("partition {}: cannot read the journal after the snapshot: {error}", self.id);
                 Err(Fatal::new(error.exit_code(), reason))
             }
         }
@@ -251,7 +256,7 @@ impl Start<'_> {
         match read_meta(&*self.files, &path, self.settings.identity, index) {
             Ok(meta) => Some(Kept { meta, origin, path }),
             Err(error) => {
-                tracing::error!(partition = self.id, "{error}; the newer one is used");
+                tracing::error!(partition = self.id, "{error}; keeping only the newer snapshot");
                 None
             }
         }
@@ -265,8 +270,8 @@ impl Start<'_> {
         if first > 1 {
             let problem = if problem.is_empty() { "there is no snapshot" } else { problem };
             return Err(self.damage(&format!(
-                "{problem}; the journal starts at entry {first}, so that the state cannot be rebuilt from it; \
-                 restore a backup of the snapshots directory"
+                "{problem}; the state cannot be rebuilt from the journal, because it starts at entry {first}; restore \
+                 the snapshots directory from a backup"
             )));
         }
         Ok(recovered)

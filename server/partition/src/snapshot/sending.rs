@@ -230,7 +230,11 @@ impl Snapshots {
             Ok(Some(offer)) => return sendings.offers.push_back(offer),
             Err(problem) => problem,
         };
-        tracing::error!(partition, broker = to.get() - 1, "the snapshot for another replica: {problem}");
+        tracing::error!(
+            partition,
+            broker = to.get() - 1,
+            "cannot read the snapshot to send to another replica: {problem}"
+        );
         self.suspect_sent(to);
         self.stop_sending(to);
         self.sendings.offers.push_back(Offer::Failed { to });
@@ -252,7 +256,7 @@ impl Snapshots {
         (self.sendings.proof, self.sendings.suspect) = (None, None);
         if let Err(error) = found {
             let partition = identity.partition;
-            tracing::error!(partition, "{error}; it is not sent to anybody, and another one is taken");
+            tracing::error!(partition, "{error}; discarding it and taking a new snapshot");
             self.removals.push_back(self.store.kept.remove(at).path);
             let newest = self.store.newest();
             (self.status.newest_index, self.status.newest_bytes) =
@@ -288,7 +292,7 @@ impl Sending {
                 let (message, chunk) = self.asked.pop_front().expect("it was asked for");
                 if read as u64 != chunk.length {
                     return Err(format!(
-                        "{} ends at byte {}",
+                        "{} is truncated at byte {}",
                         self.path.display(),
                         chunk.offset + read as u64
                     ));

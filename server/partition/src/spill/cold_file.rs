@@ -139,7 +139,7 @@ impl<'a> BlockingSpill<'a> {
     }
 
     fn fail(&mut self, error: &IoError) {
-        tracing::warn!("rows stay in memory for now: {error}");
+        tracing::warn!("cannot write the spill file, so rows stay in memory for now: {error}");
         self.has_failed = true;
     }
 

@@ -299,7 +299,10 @@ impl Spill {
     /// Rows stay in memory for a while.
     fn rest(&mut self, error: &dyn std::fmt::Display, now_ns: u64) {
         self.not_before_ns = now_ns + RETRY_NS;
-        tracing::warn!(partition = self.partition, "rows stay in memory for now: {error}");
+        tracing::warn!(
+            partition = self.partition,
+            "cannot evict rows, so they stay in memory for now: {error}"
+        );
     }
 
     /// Takes a completion that it [`Self::owns`].
@@ -330,7 +333,10 @@ impl Spill {
                 Ok(())
             }
             Err(error) if read.attempt_count < READ_ATTEMPTS => {
-                tracing::warn!(partition = self.partition, "rows are read again: {error}");
+                tracing::warn!(
+                    partition = self.partition,
+                    "cannot read from the spill file: {error}; retrying"
+                );
                 read.attempt_count += 1;
                 self.reads.again(read);
                 Ok(())
@@ -338,8 +344,8 @@ impl Spill {
             Err(error) => Err(Fatal::new(
                 ExitCode::IoFailure,
                 format!(
-                    "partition {}: rows that were not in memory cannot be read: {error}; the next start has them \
-                     from snapshot and log",
+                    "partition {}: cannot read from the spill file: {error}; the next start rebuilds these rows from the \
+                     snapshot and the log",
                     self.partition
                 ),
             )),
@@ -381,7 +387,7 @@ fn row_use(spilling: &Spilling<'_>) -> RowUse {
 fn read_bytes(completion: &Completion, length: usize) -> Result<&[u8], String> {
     match (&completion.result, &completion.buffer) {
         (Ok(Outcome::Bytes(count)), Some(buffer)) if *count == length => Ok(&buffer[..length]),
-        (Ok(_), _) => Err("the file is shorter than it was".to_owned()),
+        (Ok(_), _) => Err("the file is truncated".to_owned()),
         (Err(error), _) => Err(error.to_string()),
     }
 }

@@ -88,11 +88,10 @@ pub struct Refusal {
 impl Refusal {
     /// A command came from another broker, and the leader has no room for it.
     pub const LEADER_BUSY: Self =
-        Self::transient("the broker that leads the partition is overloaded; slow down and try again");
+        Self::transient("the partition's leader is overloaded; slow down and try again");
     /// A command cannot be sent to the leader, because too many frames wait for that broker.
-    pub const LINK_BUSY: Self = Self::transient(
-        "too much waits to be sent to the broker that leads the partition; slow down and try again",
-    );
+    pub const LINK_BUSY: Self =
+        Self::transient("the send queue to the partition's leader is full; slow down and try again");
 
     const fn transient(message: &'static str) -> Self {
         Self { message, transient: true }
@@ -112,9 +111,9 @@ pub fn refusal(value_type: ValueType, intent: Intent, bytes: usize, pressure: &P
     if lacks_memory(value_type, bytes, pressure) {
         return Some(Refusal::lasting(match value_type {
             ValueType::Deployment => {
-                "the memory for deployments is used up; delete unused versions, or raise --memory"
+                "the memory for deployments is exhausted; delete unused versions, or raise --memory"
             }
-            _ => "the memory for running instances is used up; complete or cancel some",
+            _ => "the memory for running instances is exhausted; complete or cancel some instances",
         }));
     }
     if !is_new_work(value_type, intent) {
@@ -127,19 +126,23 @@ pub fn refusal(value_type: ValueType, intent: Intent, bytes: usize, pressure: &P
     // The cause is named before its consequences.
     if pressure.stalled_ns >= STALL_NS_MAX {
         return Some(Refusal::transient(match pressure.waits_for_others {
-            true => "the partition's other replicas do not keep up, or too few of them are there; try again",
+            true => "the partition's other replicas are lagging, or too few of them are reachable; try again",
             false => "the disk is slow at the moment; try again",
         }));
     }
     if pressure.leftover_commands >= PENDING_COMMANDS_MAX {
-        let message = "running instances have too many steps left to do; let them go on and try again";
+        let message = "running instances have too many pending steps; try again later";
         return Some(Refusal::transient(message));
     }
     if pressure.uncommitted_entries >= limits::UNCOMMITTED_ENTRY_COUNT_MAX as u64 / 2 {
-        return Some(Refusal::transient("too many commands wait to be committed; slow down and try again"));
+        return Some(Refusal::transient(
+            "too many commands are waiting to be committed; slow down and try again",
+        ));
     }
     if pressure.held_bytes >= limits::HELD_OUTPUT_BYTES_MAX / 2 {
-        return Some(Refusal::transient("too many answers wait to be taken; slow down and try again"));
+        return Some(Refusal::transient(
+            "too many responses are waiting to be delivered; slow down and try again",
+        ));
     }
     None
 }
@@ -237,11 +240,11 @@ mod tests {
     fn new_work_is_refused_under_pressure_with_the_cause_and_endings_never() {
         let (none, stalled_ns) = (Pressure::default(), STALL_NS_MAX);
         check(none, None);
-        check(Pressure { uncommitted_entries: 2048, ..none }, Some(("wait to be committed", true)));
-        check(Pressure { held_bytes: 16 << 20, ..none }, Some(("answers wait", true)));
+        check(Pressure { uncommitted_entries: 2048, ..none }, Some(("waiting to be committed", true)));
+        check(Pressure { held_bytes: 16 << 20, ..none }, Some(("responses are waiting", true)));
         check(Pressure { stalled_ns, uncommitted_entries: 2048, ..none }, Some(("disk is slow", true)));
         check(Pressure { stalled_ns, waits_for_others: true, ..none }, Some(("other replicas", true)));
-        check(Pressure { leftover_commands: PENDING_COMMANDS_MAX, ..none }, Some(("steps left", true)));
+        check(Pressure { leftover_commands: PENDING_COMMANDS_MAX, ..none }, Some(("pending steps", true)));
         check(Pressure { sinks_behind: true, ..none }, Some(("another sink", false)));
         check(Pressure { state_bytes: 2 << 30, ..none }, Some(("memory", false)));
         check(Pressure { disk_full: true, ..none }, Some(("nearly full", false)));

@@ -46,7 +46,7 @@ const LARGE_ENTRY_BYTES: usize = 32 << 10;
 /// gRPC's ABORTED: gateways do not try the command again, because its outcome is not known.
 const ABORTED: i32 = 10;
 const OUTCOME_UNKNOWN: &str =
-    "The leader of the partition changed before the command was committed: its outcome is unknown";
+    "The partition's leader changed before the command was committed, so its outcome is unknown";
 
 /// The status code for a command that was handed over and whose outcome is unknown.
 #[cfg(not(feature = "sabotage"))]

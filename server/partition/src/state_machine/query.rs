@@ -26,7 +26,7 @@ pub struct QueryMetrics {
 impl QueryMetrics {
     /// A counter that the registry shows as `tidemill_queries_failed_total`.
     pub fn register(registry: &Registry, labels: Labels<'_>) -> Self {
-        let help = "Questions about a partition's state that failed by a fault of the broker; its log has the cause.";
+        let help = "Queries of a partition's state that failed with an internal error. The broker's log has the cause.";
         Self { failed: registry.counter("tidemill_queries_failed_total", help, labels) }
     }
 }
@@ -95,7 +95,7 @@ impl StateMachine {
 
     /// This replica does not lead any more.
     pub(crate) fn refuse_query(&mut self, query: &PendingQuery, committed: u64) {
-        let message = "the leader of the partition changed before the question was answered";
+        let message = "the leader of the partition changed before the query completed";
         let index = self.pending.last_index().unwrap_or(0).max(committed);
         self.refuse(query, index, UNAVAILABLE, message);
     }

@@ -247,7 +247,7 @@ fn rows_of_a_checkpoint_that_are_damaged_are_restored() {
         world.calm_round();
     }
     let (_, fatal) = world.ended.pop().expect("the process has ended");
-    assert!(fatal.to_string().contains("the next start has them"), "{fatal}");
+    assert!(fatal.to_string().contains("the next start rebuilds these rows"), "{fatal}");
     restart(&mut world, 1);
     assert!(!has_loaded_checkpoint(&world, 0));
     complete_all(&mut world);

@@ -70,7 +70,7 @@ fn check(seed: u64, plants_leader: bool) {
     let [(ended, fatal)] = &world.ended[..] else { panic!("one ends: {:?}", world.describe()) };
     assert_eq!(*ended, node);
     assert!(
-        fatal.reason.contains("partition 1: the tables differ") && fatal.reason.contains("in table"),
+        fatal.reason.contains("partition 1: the state differs") && fatal.reason.contains("in table"),
         "{fatal}"
     );
     assert!(world.leader().is_some_and(|leader| leader != node), "another one leads: {:?}", world.describe());

@@ -149,7 +149,7 @@ fn damage_in_an_early_layer_ends_with_a_new_file() {
     let content = world.replicas[0].disk.content(&older).unwrap();
     let note = content.windows(200).position(|bytes| bytes == [b'c'; 200]).expect("it waits");
     world.replicas[0].disk.corrupt(&older, note, 1);
-    assert!(read_all(&world, 0).unwrap_err().contains("do not have their hash"));
+    assert!(read_all(&world, 0).unwrap_err().contains("do not match their hash"));
     // Every other snapshot is a layer of this file.
     for _ in 0..2 * 16 {
         if read_all(&world, 0).is_err() {

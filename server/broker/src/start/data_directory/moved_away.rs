@@ -12,7 +12,10 @@ impl DataDirectory {
         for partition in map.partitions().filter(gone) {
             let folder = self.partition_path(partition);
             match fs::remove_dir_all(&folder) {
-                Ok(()) => tracing::info!(partition, "removed the copy of a partition that has moved away"),
+                Ok(()) => tracing::info!(
+                    partition,
+                    "removed the replica of a partition that has moved to another broker"
+                ),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => tracing::warn!(partition, "cannot remove {}: {error}", folder.display()),
             }

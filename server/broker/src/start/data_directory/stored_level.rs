@@ -28,10 +28,11 @@ pub fn serialize<S: Serializer>(level: &Level, serializer: S) -> Result<S::Ok, S
 pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Level, D::Error> {
     let text = match Stored::deserialize(deserializer)? {
         Stored::Number(FIRST) => return Ok(Level::RELEASE_0_1),
-        Stored::Number(other) => return Err(Error::custom(format!("format {other} is unknown"))),
+        Stored::Number(other) => return Err(Error::custom(format!("unknown format {other}"))),
         Stored::Text(text) => text,
     };
     let release = text.strip_prefix(NEEDS).and_then(|text| text.strip_suffix(OR_LATER));
     let level = release.map(Level::of_release).filter(|level| Some(level.release()) == release);
-    level.ok_or_else(|| Error::custom(format!("it {text}, this is {}", env!("CARGO_PKG_VERSION"))))
+    level
+        .ok_or_else(|| Error::custom(format!("it {text}, but this is version {}", env!("CARGO_PKG_VERSION"))))
 }

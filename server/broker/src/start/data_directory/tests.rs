@@ -39,7 +39,7 @@ fn the_partition_count_of_the_first_start_stays() {
     assert_eq!(first.identity(), &identity(7, 2));
     drop(first);
     let error = open(&path, Some(3), 1, 8).unwrap_err();
-    assert!(error.to_string().contains("made with --partitions 2"), "{error}");
+    assert!(error.to_string().contains("created with --partitions 2"), "{error}");
     let again = open(&path, Some(2), 1, 8).unwrap();
     assert_eq!(again.identity().cluster_id, 7);
     fs::remove_dir_all(&path).unwrap();
@@ -86,8 +86,8 @@ fn a_broker_joins_with_a_number_that_the_founders_do_not_have() {
     let path = folder("joins");
     let joining = |size| Wanted { joins: true, ..of_cluster(3, size, 1, "a") };
     let text = |wanted: Wanted| DataDirectory::open(&path, &wanted, 1, 7).unwrap_err().to_string();
-    assert!(text(of_cluster(3, 3, 1, "a")).contains("starts with --join"));
-    assert!(text(joining(1)).contains("which is 2 or more"));
+    assert!(text(of_cluster(3, 3, 1, "a")).contains("start it with --join"));
+    assert!(text(joining(1)).contains("which must be at least 2"));
     let joined = DataDirectory::open(&path, &joining(3), 1, 7).unwrap();
     assert!(joined.identity().joined && joined.hosted().is_empty());
     let roster =
@@ -127,10 +127,10 @@ fn a_brokers_place_in_the_cluster_stays() {
         let error = DataDirectory::open(&path, &wanted, 1, 7).unwrap_err().to_string();
         assert!(error.contains(flag), "{error}");
     };
-    check(of_cluster(1, 3, 2, "blue"), "made with --node-id 2, but --node-id says 1");
-    check(of_cluster(2, 4, 2, "blue"), "made with --cluster-size 3");
-    check(of_cluster(2, 3, 3, "blue"), "made with --replication-factor 2");
-    check(of_cluster(2, 3, 2, "green"), "made with --cluster-name blue");
+    check(of_cluster(1, 3, 2, "blue"), "created with --node-id 2, but --node-id is now 1");
+    check(of_cluster(2, 4, 2, "blue"), "created with --cluster-size 3");
+    check(of_cluster(2, 3, 3, "blue"), "created with --replication-factor 2");
+    check(of_cluster(2, 3, 2, "green"), "created with --cluster-name blue");
     // What is not said is what it was.
     let again = DataDirectory::open(&path, &Wanted::default(), 1, 9).unwrap();
     assert_eq!(again.identity(), &fixed);
@@ -146,8 +146,8 @@ fn places_that_cannot_be_are_refused_before_anything_is_written() {
         assert!(!path.join("tidemill.toml").exists());
         fs::remove_dir_all(&path).unwrap();
     };
-    check(of_cluster(3, 3, 1, "a"), "--node-id is 3, but the 3 brokers are numbered from 0");
-    check(of_cluster(0, 3, 4, "a"), "3 broker(s) hold between 1 and 3 copies");
+    check(of_cluster(3, 3, 1, "a"), "--node-id is 3, but it must be less than the cluster size of 3");
+    check(of_cluster(0, 3, 4, "a"), "the replication factor must be between 1 and 3");
     check(Wanted { partitions: None, ..of_cluster(0, 3, 1, "a") }, "--partitions");
 }
 
@@ -176,7 +176,7 @@ fn a_directory_names_the_release_that_it_needs() {
     drop(again);
     fs::write(&notes, text.replace("0.3.0", "9.0.0")).unwrap();
     let error = open(&path, None, 1, 8).unwrap_err().to_string();
-    assert!(error.contains("it needs Tidemill 9.0.0 or later, this is"), "{error}");
+    assert!(error.contains("it needs Tidemill 9.0.0 or later, but this is version"), "{error}");
     fs::remove_dir_all(&path).unwrap();
 }
 

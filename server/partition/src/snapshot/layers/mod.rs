@@ -95,7 +95,7 @@ impl Layer {
         self.places.get(number).copied().ok_or_else(|| SnapshotError::Damaged {
             path: file.path().to_owned(),
             offset: self.checkpoint.start,
-            what: "a segment has no place",
+            what: "a segment has no offset",
         })
     }
 }

@@ -42,7 +42,7 @@ impl Proof {
     ) -> Result<Self, Trouble> {
         assert_eq!(start > 0, base.is_some(), "only the first layer has none before it");
         if written.layer.as_ref() != Some(&layer) {
-            return Err(Trouble::target("the first block of the layer is not what was written"));
+            return Err(Trouble::target("the first block of the layer differs from what was written"));
         }
         let segments = SegmentReader::new(written.file.clone());
         let former = base.as_ref().and_then(|base| base.layer.as_ref());
@@ -80,7 +80,7 @@ impl Proof {
         let stayed = rest(&self.former_sums, self.superfluous.sums());
         match rest(&rest(&self.layer.sums, self.added.sums()), &stayed).first() {
             Some(TableDigest { table, .. }) => {
-                Err(Trouble::Wrong(format!("it does not hold what table {table} held")))
+                Err(Trouble::Wrong(format!("it does not match the checksum of table {table}")))
             }
             None => Ok(meta.clone()),
         }

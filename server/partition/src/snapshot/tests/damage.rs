@@ -128,7 +128,7 @@ fn both_damaged_is_told_unless_the_log_is_whole() {
             Err(fatal) => {
                 assert!(is_compacted, "{fatal}");
                 assert_eq!(fatal.code, ExitCode::Damage);
-                assert!(fatal.reason.contains("the journal starts at entry"), "{fatal}");
+                assert!(fatal.reason.contains("because it starts at entry"), "{fatal}");
                 assert_eq!(snapshots(&disk).len(), 2, "nothing was removed");
             }
         }

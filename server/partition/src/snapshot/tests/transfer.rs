@@ -169,7 +169,7 @@ fn a_snapshot_damaged_on_its_way_is_refused() {
     let mut life = Life::open(&disk, &setup, &course).expect("an empty disk");
     let refused = transfer(&mut life, &mut random, &bytes, &meta);
     let reason = refused.expect_err("it is damaged");
-    assert!(reason.contains("is damaged at byte"), "{reason}");
+    assert!(reason.contains("is corrupt at byte"), "{reason}");
     assert!(life.run_until(&mut random, course.len()), "the replica goes on");
     assert_eq!(life.snapshots.store().newest(), None);
 }
