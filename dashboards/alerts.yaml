@@ -1,5 +1,6 @@
-# Alerts for Prometheus, whose scrape job is called `tidemill`. `page` wakes somebody, `ticket` waits for the morning.
-# The runbook is a page of the manual: docs/operate/runbook.md.
+# Prometheus alerting rules for Tidemill. The scrape job must be named `tidemill`.
+# Severity `page` needs immediate attention; `ticket` can wait until working hours.
+# Each alert has a section in docs/operate/runbook.md.
 #
 # Several clusters may share one Prometheus if they differ in one of the labels cluster, namespace or service. Every
 # aggregation keeps these labels, so that a healthy cluster cannot hide a failing one.
@@ -11,7 +12,7 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: The broker {{ $labels.instance }} does not answer
+          summary: Broker {{ $labels.instance }} is unreachable
           runbook: docs/operate/runbook.md#brokerdown
       # Service discovery drops the targets of deleted pods, so their `up` series disappears instead of becoming 0.
       - alert: ClusterGone
@@ -28,7 +29,7 @@ groups:
         for: 1h
         labels: {severity: ticket}
         annotations:
-          summary: Prometheus has no targets in the job tidemill
+          summary: Prometheus has no targets for the tidemill job
           runbook: docs/operate/runbook.md#nothingmonitored
       # The second half finds a partition whose replicas have all disappeared while other brokers still report.
       - alert: PartitionWithoutLeader
@@ -40,14 +41,14 @@ groups:
         for: 30s
         labels: {severity: page}
         annotations:
-          summary: Partition {{ $labels.partition }} has no leader and does no work
+          summary: Partition {{ $labels.partition }} has no leader and is unavailable
           runbook: docs/operate/runbook.md#partitionwithoutleader
       - alert: PartitionUnhealthy
         expr: min by (cluster, namespace, service, job, partition) (zeebe_health) < 1
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: A copy of partition {{ $labels.partition }} does not follow; the next failure may stop it
+          summary: Partition {{ $labels.partition }} has an unhealthy replica; one more failure may make it unavailable
           runbook: docs/operate/runbook.md#partitionunhealthy
       - alert: IncidentStorm
         expr: >-
@@ -56,21 +57,21 @@ groups:
           > 0.05 * sum by (cluster, namespace, service, job) (increase(zeebe_job_events_total{action="created"}[5m]))
         labels: {severity: page}
         annotations:
-          summary: "{{ $value | humanize }} incidents in 5 minutes"
+          summary: "{{ $value | humanize }} incidents were raised in the last 5 minutes"
           runbook: docs/operate/runbook.md#incidentstorm
       - alert: IncidentsForgotten
         expr: sum by (cluster, namespace, service, job) (zeebe_pending_incidents_total) > 0
         for: 4h
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $value }} incidents wait for a person"
+          summary: There have been unresolved incidents for 4 hours ({{ $value }} now open)
           runbook: docs/operate/runbook.md#incidentsforgotten
       - alert: NobodyWorksOnType
         expr: max by (cluster, namespace, service, job, type) (tidemill_waiting_jobs_seconds) > 600
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: A job of type {{ $labels.type }} has waited for {{ $value | humanizeDuration }}
+          summary: A job of type {{ $labels.type }} has been waiting for a worker for {{ $value | humanizeDuration }}
           runbook: docs/operate/runbook.md#nobodyworksontype
       - alert: WorkersTooSlow
         expr: >-
@@ -79,7 +80,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: More than one in 20 jobs of type {{ $labels.type }} times out
+          summary: More than 5% of jobs of type {{ $labels.type }} are timing out
           runbook: docs/operate/runbook.md#workerstooslow
       - alert: WorkRefused
         expr: >-
@@ -88,7 +89,7 @@ groups:
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: More than one in 100 commands is refused
+          summary: More than 1% of commands are being refused
           runbook: docs/operate/runbook.md#workrefused
       - alert: CommandsSlow
         expr: >-
@@ -97,14 +98,14 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: One in 100 commands takes {{ $value | humanizeDuration }} or longer
+          summary: The 99th percentile of command latency is {{ $value | humanizeDuration }}
           runbook: docs/operate/runbook.md#commandsslow
       - alert: DiskFullSoon
         expr: predict_linear(tidemill_disk_free_bytes[2h], 6 * 3600) < 0
         for: 15m
         labels: {severity: page}
         annotations:
-          summary: The disk of {{ $labels.instance }} is full in less than 6 hours
+          summary: The disk on {{ $labels.instance }} is predicted to fill up within 6 hours
           runbook: docs/operate/runbook.md#diskfullsoon
       - alert: DiskNearlyFull
         expr: >-
@@ -112,52 +113,52 @@ groups:
           or max by (cluster, namespace, service, job, instance) (tidemill_journal_lacks_space) == 1
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} refuses new work: its disk is nearly full"
+          summary: "{{ $labels.instance }} is refusing new work because its disk is nearly full"
           runbook: docs/operate/runbook.md#disknearlyfull
       - alert: LogDamaged
         expr: increase(tidemill_journal_damage_met_total[1h]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: The disk of {{ $labels.instance }} gave back other data than was written
+          summary: Log corruption was detected on {{ $labels.instance }}
           runbook: docs/operate/runbook.md#logdamaged
       - alert: CopiesDiffer
         expr: increase(tidemill_state_comparisons_total{result="different"}[1h]) > 0
         labels: {severity: page}
         annotations:
-          summary: Copies of partition {{ $labels.partition }} differ
+          summary: The replicas of partition {{ $labels.partition }} have diverged
           runbook: docs/operate/runbook.md#copiesdiffer
       - alert: LeadersUnsteady
         expr: max by (cluster, namespace, service, job, partition) (changes(atomix_role[15m])) > 4
         labels: {severity: ticket}
         annotations:
-          summary: Partition {{ $labels.partition }} changes its leader again and again
+          summary: Partition {{ $labels.partition }} is changing leaders frequently
           runbook: docs/operate/runbook.md#leadersunsteady
       - alert: SinkBehind
         expr: max by (cluster, namespace, service, job, sink, partition) (tidemill_sink_lag_seconds) > 60
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.sink }} is {{ $value | humanizeDuration }} behind partition {{ $labels.partition }}"
+          summary: Sink {{ $labels.sink }} is lagging by {{ $value | humanizeDuration }} on partition {{ $labels.partition }}
           runbook: docs/operate/runbook.md#sinkbehind
       - alert: SinkStopped
         expr: max by (cluster, namespace, service, job, sink, partition) (tidemill_sink_stopped) > 0
         for: 30s
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.sink }} is paused or failing on partition {{ $labels.partition }}"
+          summary: Sink {{ $labels.sink }} is paused or failing on partition {{ $labels.partition }}
           runbook: docs/operate/runbook.md#sinkstopped
       - alert: SinkBackpressure
         expr: >-
           max by (cluster, namespace, service, job, sink, partition) (avg_over_time(tidemill_sink_backpressure[5m])) > 0.5
         labels: {severity: page}
         annotations:
-          summary: "Partition {{ $labels.partition }} refuses new instances because {{ $labels.sink }} lags"
+          summary: Partition {{ $labels.partition }} is refusing new instances because sink {{ $labels.sink }} is lagging
           runbook: docs/operate/runbook.md#sinkbackpressure
       - alert: SinkSkips
         expr: increase(tidemill_sink_skipped_records_total[10m]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.sink }} has missed records of partition {{ $labels.partition }}"
+          summary: Sink {{ $labels.sink }} skipped records on partition {{ $labels.partition }}
           runbook: docs/operate/runbook.md#sinkskips
       - alert: InstanceBanned
         expr: >-
@@ -165,12 +166,12 @@ groups:
           > max by (cluster, namespace, service, job, partition) (zeebe_banned_instances_total offset 1h)
         labels: {severity: ticket}
         annotations:
-          summary: An instance of partition {{ $labels.partition }} was set aside because of a fault of the engine
+          summary: A process instance on partition {{ $labels.partition }} was banned after an internal engine error
           runbook: docs/operate/runbook.md#instancebanned
       - alert: QuestionsFail
         expr: >-
           increase(tidemill_queries_failed_total[1h]) > 0 or increase(tidemill_gateway_http_failures_total[1h]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} could not answer a question by a fault of its own"
+          summary: A request on {{ $labels.instance }} failed with an internal error
           runbook: docs/operate/runbook.md#questionsfail

@@ -1,10 +1,10 @@
 apiVersion: v2
 name: tidemill
-description: A cluster of Tidemill brokers, which run BPMN processes durably
+description: A cluster of Tidemill, a durable BPMN workflow broker compatible with Camunda 8 clients
 type: application
-# ./package writes the version of the release.
+# ./package replaces these with the release version.
 version: 0.0.0
 appVersion: "0.0.0"
-# Pods know their number from then on.
+# Node IDs come from the pod index label, which was added in Kubernetes 1.28.
 kubeVersion: ">=1.28.0-0"
 keywords: [bpmn, workflow, zeebe]

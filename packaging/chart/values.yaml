@@ -1,16 +1,16 @@
 image:
-  # Where the image of the release was pushed to; its version is that of the chart.
+  # The repository to which you pushed the Tidemill image. The tag defaults to the chart's version.
   repository: tidemill
   tag: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# All three are fixed when the cluster is founded. Later brokers join: see the manual on clusters.
+# These three values cannot be changed after the cluster has started. To add brokers later, see docs/operate/cluster.md.
 brokers: 3
 replicationFactor: 3
 partitions: 3
 
-# Any other setting of `tidemill start`, named as in its configuration file.
+# Additional broker settings, using the keys of the broker's configuration file.
 settings: {}
 #  history-days: 90
 #  time-zone: Europe/Berlin
@@ -21,54 +21,56 @@ resources:
 
 volume:
   size: 20Gi
-  # A class with disks of the machine or fast block storage: each command waits for it.
+  # Use local disks or fast block storage, because every command waits for a disk write.
   storageClass: ""
 
 service:
   type: ClusterIP
-  # Each broker keeps its own console logins. ClientIP sends all connections of a client to the same broker; behind an
-  # ingress, use the ingress controller's cookie affinity instead.
+  # A console session is valid only on the broker that created it. Set this to ClientIP to route each client to the same
+  # broker. Behind an ingress, use the ingress controller's cookie affinity instead.
   sessionAffinity: None
   annotations: {}
 
-# The service account of the brokers. Annotate it to grant a cloud role for the backup bucket, for example with
+# The brokers' service account. To grant access to a backup bucket, annotate it with a cloud role, for example
 # eks.amazonaws.com/role-arn.
 serviceAccount:
   create: false
-  # With `create`, this defaults to the name of the service; otherwise to the namespace's default account.
+  # Defaults to the name of the service if `create` is true, and to the namespace's default account otherwise.
   name: ""
   annotations: {}
 
-# More volumes for the brokers, such as a shared backup directory, a backup key or CA certificates.
+# Additional volumes for the brokers, such as a shared backup directory, a backup key or CA certificates.
 extraVolumes: []
 #  - {name: backups, persistentVolumeClaim: {claimName: backups}}
 extraVolumeMounts: []
 #  - {name: backups, mountPath: /mnt/backups}
 
-# TLS for clients: a secret of type kubernetes.io/tls. Its certificate must cover the name by which clients reach the
-# service, and *.NAME-brokers.NAMESPACE.svc, where NAME is the name of the service: the health check before a stop connects
-# to that name. With a private CA, set TIDEMILL_CA in `env`, for example to /etc/tidemill/tls/ca.crt.
+# TLS for clients: the name of a secret of type kubernetes.io/tls. The certificate must cover the host name that clients
+# use. It must also cover *.NAME-brokers.NAMESPACE.svc, where NAME is the name of the service, because the preStop hook
+# connects to that name. With a private CA, set TIDEMILL_CA in `env`, for example to /etc/tidemill/tls/ca.crt.
 tls:
   secret: ""
 
-# TLS between brokers: a secret with tls.crt, tls.key and ca.crt, whose certificate names *.peers.tidemill.
+# TLS between brokers: the name of a secret with the keys tls.crt, tls.key and ca.crt. The certificate must cover
+# *.peers.tidemill.
 peerTls:
   secret: ""
 
-# Logins: a secret whose key users.toml is the file that `tidemill user add` makes. If `settings` has an
-# oidc-issuer, users log in there and the file assigns their roles.
+# Authentication: the name of a secret whose users.toml key contains a users file (see `tidemill user add`). This enables
+# password authentication. If `settings` has an oidc-issuer, users authenticate there and the file only assigns roles.
 users:
   secret: ""
 
-# More variables of the brokers, such as TIDEMILL_TOKEN, with which a broker asks for the cluster's health before it
-# stops. Needed where there are logins.
+# Additional environment variables for the brokers. If authentication is enabled, the preStop hook needs credentials to
+# check the cluster's health: set either TIDEMILL_USER and TIDEMILL_PASSWORD, or TIDEMILL_TOKEN.
 env: []
 
-# Before a broker stops it waits for so long until all others follow, so that an upgrade never takes a majority away.
+# How long the preStop hook waits for all replicas to be healthy before a broker stops. This keeps a rolling upgrade
+# from costing a partition its quorum.
 upgradePatienceSeconds: 300
 
 metrics:
-  # For the Prometheus operator: how to scrape, and the alerts of the release.
+  # For the Prometheus Operator: create a ServiceMonitor, and a PrometheusRule with Tidemill's alerts.
   serviceMonitor: false
   alerts: false
   labels: {}

@@ -38,7 +38,7 @@ def licence_texts(package: dict) -> list[str]:
     folder = pathlib.Path(package["manifest_path"]).parent
     files = sorted(file for file in folder.iterdir() if file.is_file() and LICENCE_FILE.match(file.name))
     texts = [file.read_text(errors="replace").strip() for file in files if file.stat().st_size < LICENCE_BYTES_MAX]
-    return texts or [f"(The packages have no text of their own. Their licence is {package['license']}.)"]
+    return texts or [f"(These packages do not include a license file. Their license is {package['license']}.)"]
 
 
 def grouped(linked: list[dict]) -> str:
@@ -56,9 +56,9 @@ def write(release: Release) -> list[pathlib.Path]:
     """Writes both files and gives them back."""
     linked = crates(release)
     console = sorted((release.root / "server" / "console" / "dist").glob("licences-*.txt"))
-    parts = [f"{RULE}\nPackages of the web console\n{RULE}\n\n{file.read_text()}" for file in console]
+    parts = [f"{RULE}\nPackages used by the web console\n{RULE}\n\n{file.read_text()}" for file in console]
     texts = release.work / "THIRD-PARTY-LICENCES.txt"
-    texts.write_text("\n".join(["Tidemill contains these works of others.\n", grouped(linked), *parts]))
+    texts.write_text("\n".join(["Tidemill includes the following third-party software.\n", grouped(linked), *parts]))
 
     lock = tomllib.loads((release.root / "Cargo.lock").read_text())["package"]
     checksums = {(package["name"], package["version"]): package.get("checksum") for package in lock}

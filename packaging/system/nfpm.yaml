@@ -1,4 +1,4 @@
-# The .deb and the .rpm, for nfpm. ./package fills the variables in; TREE has the files that it has made.
+# nfpm configuration for the .deb and .rpm packages. ./package sets the variables; TREE is the staged file tree.
 name: tidemill
 arch: ${ARCH}
 platform: linux
@@ -9,8 +9,9 @@ priority: optional
 maintainer: The Tidemill authors <tidemill@localhost>
 description: |
   Workflow broker for BPMN processes
-  Runs BPMN processes durably. One binary, one data directory, no other service.
-  Clients of Zeebe and Camunda 8 talk to it unchanged, by gRPC or REST.
+  Tidemill executes BPMN processes durably. It is a single binary that needs no
+  database or other service. Zeebe and Camunda 8 clients connect to it without
+  changes, over gRPC or REST.
 license: Apache-2.0
 contents:
   - {src: "${TREE}/", dst: /, type: tree, expand: true}

@@ -1,4 +1,4 @@
-# Made by render_chart of 429aa4c1faa9cdf6ee5d1b4e98a05ff9758a711b2f44c6f31b9a10ce9609f58b
+# Made by render_chart of 45370dd1a5fd1032bbd7e9bafa1459eba030004537af21584b7248a2c2bd21cb
 ---
 # Source: tidemill/templates/brokers.yaml
 apiVersion: policy/v1
@@ -39,7 +39,7 @@ data:
 
 ---
 # Source: tidemill/templates/services.yaml
-# For clients: any broker that is ready takes their requests.
+# The service for clients. Any ready broker can handle any request.
 apiVersion: v1
 kind: Service
 metadata:
@@ -62,7 +62,7 @@ spec:
     - {name: rest, port: 8080, targetPort: rest}
 ---
 # Source: tidemill/templates/services.yaml
-# For the brokers among themselves: a name for each, also before it is ready.
+# The headless service for traffic between brokers. It gives each pod a DNS name, even before the pod is ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -98,7 +98,7 @@ metadata:
 spec:
   serviceName: tidemill-brokers
   replicas: 3
-  # A partition needs a majority of its brokers to start; one after the other they would wait for ever.
+  # A broker is not ready until a quorum is running, so starting the pods in order would deadlock.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
@@ -115,7 +115,7 @@ spec:
       annotations:
         checksum/settings: b5ad918d99dd2889dd0a7e6c8ff1a81679110f231bda67621f88cd8f7a34e138
     spec:
-      # The wait before a stop, and the stop itself.
+      # Covers the preStop hook and the shutdown itself.
       terminationGracePeriodSeconds: 390
       securityContext:
         runAsNonRoot: true
@@ -123,7 +123,7 @@ spec:
         runAsGroup: 10001
         fsGroup: 10001
         fsGroupChangePolicy: OnRootMismatch
-        # The usual profile of container runtimes denies io_uring; the broker then takes its portable way to the disk.
+        # Most runtimes' default profiles block io_uring, in which case the broker falls back to portable I/O.
         seccompProfile: {type: RuntimeDefault}
       affinity:
         podAntiAffinity:
@@ -153,7 +153,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_INDEX
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
-            # For the health check before a stop.
+            # Used by the preStop hook.
             - {name: TIDEMILL_ADDRESS, value: "http://$(POD_NAME).tidemill-brokers.default.svc:26500"}
           ports:
             - {name: grpc, containerPort: 26500}
@@ -161,7 +161,7 @@ spec:
             - {name: rest, containerPort: 8080}
             - {name: peer, containerPort: 26502}
             - {name: metrics, containerPort: 9601}
-          # The broker answers when it has read its log, however long that takes.
+          # The broker responds only after it has replayed its log, which can take a long time.
           startupProbe:
             httpGet: {path: /health, port: metrics}
             periodSeconds: 2

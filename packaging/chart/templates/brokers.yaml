@@ -9,7 +9,7 @@ metadata:
 spec:
   serviceName: {{ $name }}-brokers
   replicas: {{ .Values.brokers }}
-  # A partition needs a majority of its brokers to start; one after the other they would wait for ever.
+  # A broker is not ready until a quorum is running, so starting the pods in order would deadlock.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {{- include "tidemill.selector" . | nindent 6 }}
@@ -19,7 +19,7 @@ spec:
       annotations:
         checksum/settings: {{ include (print $.Template.BasePath "/settings.yaml") . | sha256sum }}
     spec:
-      # The wait before a stop, and the stop itself.
+      # Covers the preStop hook and the shutdown itself.
       terminationGracePeriodSeconds: {{ add (int .Values.upgradePatienceSeconds) 90 }}
       {{- with include "tidemill.serviceAccount" . }}
       serviceAccountName: {{ quote . }}
@@ -30,7 +30,7 @@ spec:
         runAsGroup: 10001
         fsGroup: 10001
         fsGroupChangePolicy: OnRootMismatch
-        # The usual profile of container runtimes denies io_uring; the broker then takes its portable way to the disk.
+        # Most runtimes' default profiles block io_uring, in which case the broker falls back to portable I/O.
         seccompProfile: {type: RuntimeDefault}
       {{- with .Values.image.pullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
@@ -67,7 +67,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_INDEX
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
-            # For the health check before a stop.
+            # Used by the preStop hook.
             - {name: TIDEMILL_ADDRESS, value: "{{ $scheme }}://{{ $host }}:26500"}
             {{- if .Values.tls.secret }}
             - {name: TIDEMILL_HTTP_ADDRESS, value: "https://{{ $host }}:9600"}
@@ -81,7 +81,7 @@ spec:
             - {name: rest, containerPort: 8080}
             - {name: peer, containerPort: 26502}
             - {name: metrics, containerPort: 9601}
-          # The broker answers when it has read its log, however long that takes.
+          # The broker responds only after it has replayed its log, which can take a long time.
           startupProbe:
             httpGet: {path: /health, port: metrics}
             periodSeconds: 2

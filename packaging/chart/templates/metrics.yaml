@@ -8,7 +8,7 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
-  # The alerts and dashboards of the release select job="tidemill".
+  # The bundled alerting rules select job="tidemill".
   jobLabel: app.kubernetes.io/name
   selector:
     matchLabels: {{- include "tidemill.selector" . | nindent 6 }}

@@ -1,4 +1,4 @@
-# For clients: any broker that is ready takes their requests.
+# The service for clients. Any ready broker can handle any request.
 apiVersion: v1
 kind: Service
 metadata:
@@ -16,7 +16,7 @@ spec:
     - {name: http, port: 9600, targetPort: http}
     - {name: rest, port: 8080, targetPort: rest}
 ---
-# For the brokers among themselves: a name for each, also before it is ready.
+# The headless service for traffic between brokers. It gives each pod a DNS name, even before the pod is ready.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,4 +1,4 @@
-{{- /* All settings go through one dictionary, because TOML does not allow a key twice. Those in .Values.settings win. */ -}}
+{{- /* All settings go through one dictionary, because TOML does not allow a key twice. .Values.settings takes precedence. */ -}}
 {{- $all := dict "cluster-name" (include "tidemill.name" .) }}
 {{- if .Values.tls.secret }}
 {{- $_ := set $all "tls-cert" "/etc/tidemill/tls/tls.crt" }}

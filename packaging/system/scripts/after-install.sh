@@ -1,5 +1,6 @@
 #!/bin/sh
-# After an installation or an upgrade. The service is not started by itself the first time: `partitions` is fixed then.
+# Runs after an installation or upgrade. A new installation does not start the service, because `partitions` cannot be
+# changed after the first start.
 set -e
 if ! getent passwd tidemill >/dev/null; then
   if command -v systemd-sysusers >/dev/null; then
@@ -11,6 +12,6 @@ fi
 install -d -o tidemill -g tidemill -m 750 /var/lib/tidemill
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload
-  # A broker that runs goes on with the new version. One that was stopped stays so.
+  # Restart a running broker with the new version. A stopped broker stays stopped.
   systemctl try-restart tidemill.service
 fi

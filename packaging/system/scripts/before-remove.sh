@@ -1,5 +1,5 @@
 #!/bin/sh
-# Before a removal; $1 says whether it is one: `remove` for dpkg, 0 for rpm.
+# Runs before a removal or upgrade. For a removal, $1 is `remove` (dpkg) or 0 (rpm).
 set -e
 if [ "$1" = remove ] || [ "$1" = 0 ]; then
   if [ -d /run/systemd/system ]; then
