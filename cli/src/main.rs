@@ -11,6 +11,7 @@ mod completions;
 mod connection;
 mod create;
 mod deploy;
+mod dev;
 mod dmn;
 mod doctor;
 mod ended_instance;
@@ -61,6 +62,8 @@ struct Cli {
 
 #[derive(Subcommand, Debug)]
 enum Verb {
+    /// Run a broker for local development, with purge and the controllable clock enabled
+    Dev(Box<dev::Arguments>),
     /// Run a broker until SIGTERM or Ctrl-C
     #[command(after_help = start::exit_codes())]
     Start(Box<start::Arguments>),
@@ -137,7 +140,7 @@ enum Verb {
 
 fn main() -> ExitCode {
     // The profile is for clients only. A broker starts even if it is invalid.
-    let is_client = std::env::args_os().nth(1).is_none_or(|verb| verb != "start");
+    let is_client = std::env::args_os().nth(1).is_none_or(|verb| verb != "start" && verb != "dev");
     let profile = match is_client.then(profile::read).transpose() {
         Ok(profile) => profile.unwrap_or_default(),
         Err(error) => return output::complain(&error),
@@ -146,11 +149,12 @@ fn main() -> ExitCode {
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let verb = matches.subcommand_name().expect("there is always a verb");
     // A broker writes the warnings to its log instead.
-    if verb != "start" {
+    if verb != "start" && verb != "dev" {
         let misspelt = environment::unread(verb).into_iter().filter(environment::Unread::is_misspelt);
         misspelt.for_each(|unread| output::note(&output::escaped(&unread.to_string())));
     }
     let done = match cli.verb {
+        Verb::Dev(arguments) => return dev::run(*arguments),
         Verb::Start(arguments) => return start::run(*arguments),
         Verb::Init(arguments) => init::run(&arguments),
         Verb::Status(arguments) => status::run(&arguments),

@@ -36,5 +36,5 @@ pub fn run(arguments: Arguments) -> ExitCode {
             let _ = kill_process(getpid(), Signal::TERM);
         });
     }
-    tidemill_broker::start::run(arguments.settings, &unread)
+    tidemill_broker::start::run(arguments.settings, &unread, drop)
 }

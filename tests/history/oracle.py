@@ -32,7 +32,7 @@ from networks import Loopback
 from queries import Queries, wire
 
 PARTITIONS = 2
-FLAGS = ["--history", "full", "--history-days", "36500", "--controlled-clock"]
+FLAGS = ["--history", "full", "--history-days", "36500", "--controlled-clock", "--allow-purge"]
 DAY_MS = 86_400_000
 # For each entity: the SDK's prefix of its models, and the field by which one item is fetched.
 SCHEMAS = {
@@ -51,6 +51,13 @@ SCHEMAS = {
 
 class Unsettled(Exception):
     """A history still lags."""
+
+
+class Discard:
+    """A model that ignores all records."""
+
+    def take(self, _):
+        pass
 
 
 class Run:
@@ -154,6 +161,19 @@ class Run:
         self.leaders = cluster.until_led()
         cluster.brokers[0].run("status", "--wait", PATIENCE_SECONDS)
 
+    def purge(self):
+        """Afterwards, the cluster must look as if it had only the records after the purge."""
+        status, text = self.send("POST", "/actuator/cluster/purge")
+        assert status == 202, text
+        for broker in self.cluster.brokers:
+            topology = json.loads(self.send("GET", "/v2/topology", broker=broker)[1])
+            assert topology["lastCompletedChangeId"] == str(json.loads(text)["changeId"]), topology
+        self.model, self.process_ids = Discard(), []
+        self.read_records()
+        self.model = Model()
+        self.disturb()
+        self.deploy("price.dmn", processes.DECISION)
+
     def operate(self):
         rng, pick, command = self.rng, self.pick, self.command
 
@@ -196,6 +216,8 @@ class Run:
 
     def seed(self, seed):
         self.rng = rng = random.Random(seed)
+        if seed % 8 == 5:
+            self.purge()
         callable_ids = []
         # A process only calls those with a lower number, so calls end.
         for number in sorted(rng.sample(range(6), rng.randint(1, 3))):

@@ -37,8 +37,8 @@ def create_stores(directory):
     (directory / "backups").mkdir()
 
 
-def start_instances(broker, instances, prefix):
-    for topic in TOPICS:
+def start_instances(broker, instances, prefix, topics=TOPICS):
+    for topic in topics:
         for number in range(2):
             order = f"{prefix}-{topic}-{number}"
             created = broker.json("create", "waits", "--variables", json.dumps(variables_of(order)), "--topic", topic)
@@ -59,14 +59,29 @@ def force_snapshots(broker):
     raise AssertionError("no snapshots were taken")
 
 
+def delete_data(broker):
+    """Writes a purge and the deletion of a definition's history. The second topic has no snapshot, so it replays them."""
+    model = str(HERE.parent / "processes" / "straight.bpmn")
+    broker.run("deploy", str(HERE / "waits.bpmn"), "--topic", TOPICS[1])
+    start_instances(broker, {topic: {} for topic in TOPICS}, "purged", TOPICS[1:])
+    broker.request("/actuator/cluster/purge", {})
+    (process,) = broker.json("deploy", model, "--topic", TOPICS[1])["processes"]
+    broker.run("create", "straight", "--result", "--topic", TOPICS[1])
+    broker.request(f"/v2/resources/{process['processDefinitionKey']}/deletion", {"deleteHistory": True})
+
+
 def record(directory, version):
     flags = ["--snapshot-log-bytes", str(1 << 20)]
     if version != "0.1":
         create_stores(directory)
         flags += backup_flags(directory)
+    has_deletions = version not in ("0.1", "0.2")
+    flags += ["--allow-purge"] * has_deletions
     expected = {"instances": {topic: {} for topic in TOPICS}}
     with ArchivedBroker(directory, flags=flags) as broker:
         broker.run("topic", "create", TOPICS[1], "--partitions", "1")
+        if has_deletions:
+            delete_data(broker)
         for topic in TOPICS:
             broker.run("deploy", str(HERE / "waits.bpmn"), "--topic", topic)
         broker.run("create", "shipping", "--variables", json.dumps(variables_of("completed")))

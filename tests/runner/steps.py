@@ -116,7 +116,7 @@ def broker_suites() -> Iterator[Step]:
     yield suite("history/durability", "history/durability.py")
     yield history_oracle("history/oracle", "--seeds", "0..16", "--per-cluster", "8")
     yield suite("parallel", "broker/parallel.py", cores=0.6)
-    for name in ("verbs", "dashboards", "batches", "selection", "search_filters", "isolation", "memory"):
+    for name in ("verbs", "dev", "dashboards", "batches", "selection", "search_filters", "isolation", "memory"):
         yield suite(name, f"broker/{name}.py")
     yield suite("cluster/health", "cluster/health.py", needs=["root"])
     yield suite("cluster/slow-links", "cluster/slow_links.py", needs=["curl", "openssl", "ip", "unshare"])

@@ -330,6 +330,10 @@ pub struct Settings {
     /// counts [default: false]
     #[arg(long, env = "TIDEMILL_CONTROLLED_CLOCK", num_args = 0..=1, default_missing_value = "true")]
     pub controlled_clock: Option<bool>,
+    /// Allow clients to delete all process data with `POST /actuator/cluster/purge`. Use it only for tests
+    /// [default: false]
+    #[arg(long, env = "TIDEMILL_ALLOW_PURGE", num_args = 0..=1, default_missing_value = "true")]
+    pub allow_purge: Option<bool>,
     /// How log lines look [default: text]
     #[arg(long, env = "TIDEMILL_LOG_FORMAT", value_enum)]
     pub log_format: Option<LogFormat>,
@@ -390,6 +394,8 @@ pub struct Config {
     pub time_zone: TimeZone,
     /// Clients may stop the engine's clock.
     pub is_clock_controlled: bool,
+    /// Whether clients may delete all process data.
+    pub allows_purge: bool,
     /// How log lines look.
     pub log_format: LogFormat,
     /// What is logged.
@@ -612,6 +618,7 @@ impl Settings {
             backup,
             sends_log,
             time_zone: TimeZone::resolve(self.time_zone.or(file.time_zone).as_deref())?,
+            allows_purge: self.allow_purge.or(file.allow_purge).unwrap_or(false),
             is_clock_controlled: self.controlled_clock.or(file.controlled_clock).unwrap_or(false),
             log_format: self.log_format.or(file.log_format).unwrap_or(LogFormat::Text),
             log,

@@ -90,6 +90,8 @@ pub struct GatewayConfig {
     pub drain_ms: u64,
     /// Clients may stop the engine's clock.
     pub is_clock_controlled: bool,
+    /// Whether clients may delete all process data.
+    pub allows_purge: bool,
     /// The time zone of expressions.
     pub zone: Zone,
     /// The broker's memory budget.
@@ -125,6 +127,7 @@ impl GatewayConfig {
             probe_ms: PROBE_MS_DEFAULT,
             drain_ms: DRAIN_MS_DEFAULT,
             is_clock_controlled: false,
+            allows_purge: false,
             zone: Zone::UTC,
             memory_bytes: u64::MAX,
             security: Security::default(),
@@ -264,6 +267,7 @@ fn http_listeners(
         console_hosts: config.console_hosts.clone(),
         trusted_proxies: config.trusted_proxies.clone(),
         is_clock_controlled: config.is_clock_controlled,
+        allows_purge: config.allows_purge,
         zone: config.zone,
         clock: config.clock.clone(),
         memory_bytes: config.memory_bytes,

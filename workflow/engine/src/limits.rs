@@ -133,6 +133,10 @@ pub const SCOPES_WANTED_BY_QUERY_MAX: usize = 2_000;
 pub const RANGES_WANTED_SOFT: usize = 256;
 /// The size of cold rows after which no more are prefetched, bytes.
 pub const BYTES_WANTED_SOFT: usize = 4 << 20;
+/// The most rows that a purge deletes from a partition. The shard does nothing else meanwhile.
+pub const PURGED_ROWS_MAX: usize = 500_000;
+/// The largest total size of these rows, in bytes. They must fit into memory twice.
+pub const PURGED_BYTES_MAX: usize = 64 << 20;
 /// The maximal number of cached input collections.
 pub const COLLECTIONS_RETAINED: usize = 16;
 /// The maximal size of cached input collections, bytes. A single larger one is still cached.

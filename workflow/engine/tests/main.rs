@@ -30,6 +30,7 @@ mod multi_instance_costs;
 mod partitions;
 mod permitted_jobs;
 mod properties;
+mod purge;
 mod queries;
 mod release_0_1;
 mod signals;

@@ -207,6 +207,9 @@ intents! {
     HistoryDeletionIntent of HistoryDeletion {
         Delete = 0 "DELETE", Deleted = 1 "DELETED",
     }
+    PurgeIntent of Purge {
+        Purge = 0 "PURGE", Purged = 1 "PURGED",
+    }
     BatchOperationCreationIntent of BatchOperationCreation {
         Create = 0 "CREATE", Created = 1 "CREATED",
     }

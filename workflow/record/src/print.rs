@@ -67,6 +67,10 @@ macro_rules! with_value {
                 type $view<'v> = value::ClockValue<'v>;
                 $use
             }
+            ValueType::Purge => {
+                type $view<'v> = value::PurgeValue<'v>;
+                $use
+            }
             ValueType::HistoryDeletion => {
                 type $view<'v> = value::HistoryDeletionValue<'v>;
                 $use

@@ -70,6 +70,8 @@ pub enum ValueType {
     Expression = 66,
     JobMetricsBatch = 67,
     GlobalListener = 68,
+    /// Not part of Zeebe's protocol: the deletion of all process data, between tests.
+    Purge = 248,
     /// Not part of Zeebe's protocol: one item of a long list changed.
     VariableItem = 249,
     /// Not part of Zeebe's protocol: the catalog of topics.
@@ -143,6 +145,7 @@ const TABLE: &[(ValueType, &str)] = &[
     (ValueType::Expression, "EXPRESSION"),
     (ValueType::JobMetricsBatch, "JOB_METRICS_BATCH"),
     (ValueType::GlobalListener, "GLOBAL_LISTENER"),
+    (ValueType::Purge, "PURGE"),
     (ValueType::VariableItem, "VARIABLE_ITEM"),
     (ValueType::Topic, "TOPIC"),
     (ValueType::Cluster, "CLUSTER"),
@@ -177,7 +180,7 @@ impl ValueType {
             | Self::Clock
             | Self::MessageCorrelation
             | Self::VariableItem => Level::RELEASE_0_2,
-            Self::HistoryDeletion => Level::RELEASE_0_3,
+            Self::HistoryDeletion | Self::Purge => Level::RELEASE_0_3,
             _ => Level::RELEASE_0_1,
         }
     }

@@ -11,6 +11,8 @@ pub enum Route {
     Deployment,
     /// The cluster's first partition, which stores cluster-wide state.
     Catalog,
+    /// The partition with this id.
+    Partition(u32),
     /// Any partition. A refused command moves to the next one.
     Anywhere,
 }

@@ -61,6 +61,8 @@ pub struct RestConfig {
     pub trusted_proxies: TrustedProxies,
     /// Whether clients may change the engine's clock.
     pub is_clock_controlled: bool,
+    /// Whether clients may delete all process data.
+    pub allows_purge: bool,
     /// The time zone of expressions.
     pub zone: Zone,
     /// The broker's clock.

@@ -10,6 +10,7 @@ mod advertised_address;
 mod bench_client;
 mod clustering;
 mod data_directory;
+mod endpoints;
 mod inspect;
 mod listeners;
 pub(crate) mod loading;
@@ -30,6 +31,7 @@ mod wiring;
 pub use bench_client::BenchClient;
 pub(crate) use data_directory::DataDirectory;
 pub use data_directory::stored_partitions;
+pub use endpoints::Endpoints;
 pub use inspect::inspect_journal;
 pub(crate) use logging::levels as log_levels;
 pub(crate) use restore::kept_topic;
@@ -53,8 +55,8 @@ use crate::config::{Config, Settings, core_count};
 use data_directory::Wanted;
 use supervisor::Supervisor;
 
-/// Runs a broker until a signal asks it to stop. `in_vain`: what was said without an effect, for the log.
-pub fn run(settings: Settings, in_vain: &[String]) -> ProcessCode {
+/// Runs a broker until a signal stops it. It logs `warnings` first, and calls `on_ready` when it serves clients.
+pub fn run(settings: Settings, warnings: &[String], on_ready: impl FnOnce(Endpoints)) -> ProcessCode {
     let mut config = match settings.resolve() {
         Ok(config) => config,
         Err(error) => return complain(&Fatal::new(ExitCode::Configuration, error)),
@@ -70,8 +72,8 @@ pub fn run(settings: Settings, in_vain: &[String]) -> ProcessCode {
             return complain(&Fatal::new(ExitCode::Port, reason));
         }
     };
-    in_vain.iter().for_each(|text| tracing::warn!("{text}"));
-    match start_and_wait(&config) {
+    warnings.iter().for_each(|text| tracing::warn!("{text}"));
+    match start_and_wait(&config, on_ready) {
         Ok(()) => ProcessCode::SUCCESS,
         Err(fatal) => complain(&fatal),
     }
@@ -103,7 +105,7 @@ fn warn_of_unknown_zone(config: &Config) {
     }
 }
 
-fn start_and_wait(config: &Config) -> Result<(), Fatal> {
+fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(), Fatal> {
     let supervisor = Supervisor::from_environment();
     let signals = StopSignals::install().map_err(|error| Fatal::new(ExitCode::Machine, error))?;
     check_descriptors()?;
@@ -141,6 +143,9 @@ fn start_and_wait(config: &Config) -> Result<(), Fatal> {
         "ready"
     );
     supervisor.ready(&format!("serving clients at {}", config.grpc_addr));
+    let endpoints = Endpoints::new(config, running.rest_address());
+    tracing::info!("the console is at {}/", endpoints.url(endpoints.http));
+    on_ready(endpoints);
     if is_undecided && let Some(cluster_id) = adoption::wait_for_cluster(&running, &signals, &supervisor) {
         running.stop()?;
         running = running::Running::start(config, &adoption::adopt(&directory, cluster_id)?, &machine)?;

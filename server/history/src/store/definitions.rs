@@ -62,3 +62,12 @@ pub fn erase(connection: &mut Connection, keys: &[i64]) -> rusqlite::Result<()> 
     }
     transaction.commit()
 }
+
+/// Deletes all resources.
+pub fn clear(connection: &mut Connection) -> rusqlite::Result<()> {
+    let transaction = connection.transaction()?;
+    for table in TABLES.into_iter().chain(["element_name"]) {
+        transaction.execute(&format!("DELETE FROM main.{table}"), [])?;
+    }
+    transaction.commit()
+}

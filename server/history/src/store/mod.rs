@@ -17,12 +17,14 @@ mod erasure;
 mod filling;
 pub(crate) mod marks;
 mod migration;
+mod purge;
 mod retention;
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, LazyLock};
 
 use rusqlite::Connection;
+use tidemill_record::ValueType;
 use tidemill_sinks::{Batch, Failure, Gap, Place, Present, Sink};
 
 use crate::archive::Archive;
@@ -252,6 +254,9 @@ impl Store {
                 self.marks.known_since = Some(time_ms);
             }
             self.marks.last_ms = time_ms;
+            if record.header.value_type == ValueType::Purge {
+                self.purge()?;
+            }
             self.projector
                 .take(&record, &Stored { connection: &self.running, key_max: self.marks.key_max })?;
         }

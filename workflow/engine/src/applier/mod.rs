@@ -50,6 +50,7 @@ mod process_deleted;
 mod process_event;
 mod process_instance_modified;
 mod process_message_subscription;
+mod purged;
 mod retained_messages;
 mod sequence_flow_deleted;
 mod sequence_flow_taken;
@@ -72,7 +73,7 @@ use tidemill_record::{
     JobIntent, MessageCorrelationIntent, MessageIntent, MessageStartEventSubscriptionIntent,
     MessageSubscriptionIntent, ProcessEventIntent, ProcessInstanceCreationIntent,
     ProcessInstanceIntent as Element, ProcessInstanceMigrationIntent, ProcessInstanceModificationIntent,
-    ProcessInstanceResultIntent, ProcessIntent, ProcessMessageSubscriptionIntent, RecordView,
+    ProcessInstanceResultIntent, ProcessIntent, ProcessMessageSubscriptionIntent, PurgeIntent, RecordView,
     ResourceDeletionIntent, SignalIntent, SignalSubscriptionIntent, TimerIntent, TopicIntent, UserTaskIntent,
     ValueType, VariableDocumentIntent, VariableIntent, VariableItemIntent,
 };
@@ -234,6 +235,7 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
         (ValueType::ResourceDeletion, 1) if intent != ResourceDeletionIntent::Delete.into() => Some(none),
         (ValueType::HistoryDeletion, 1) if intent == HistoryDeletionIntent::Deleted.into() => Some(none),
         (ValueType::Signal, 2) if intent == SignalIntent::Broadcasted.into() => Some(signal::apply_received),
+        (ValueType::Purge, 1) if intent == PurgeIntent::Purged.into() => Some(purged::apply),
         (ValueType::Clock, 1) => clock::applier(ClockIntent::from_intent(intent)?),
         (ValueType::Signal, 1) if intent == SignalIntent::Broadcasted.into() => Some(none),
         (ValueType::Escalation, 1) => Some(none),

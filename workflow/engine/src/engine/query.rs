@@ -20,7 +20,7 @@ use tidemill_record::{List, message_pack_to_json};
 
 use super::Engine;
 use super::batch::panic_message;
-use crate::state::{ShownTime, VariableCollector};
+use crate::state::{Counter, ShownTime, VariableCollector};
 use crate::table::{MissingRows, WantedRows};
 
 pub use present::{InstanceEvents, instance_of_row};
@@ -84,6 +84,7 @@ impl Engine {
     ///   awaited      the instance whose result the request `key` waits for
     ///   variables    what the element instance `key` sees, by name
     ///   clock        what the clock shows: {"pinned":MS}, {"offset":MS} or {}
+    ///   purge        the key of the last purge, or 0
     /// ```
     ///
     /// The result of an unknown query is "not found", because newer gateways may send queries that this version does
@@ -125,6 +126,7 @@ impl Engine {
                 ShownTime::Ahead(offset_ms) => format!("{{\"offset\":{offset_ms}}}"),
                 ShownTime::Pinned(time_ms) => format!("{{\"pinned\":{time_ms}}}"),
             }),
+            "purge" => QueryResult::complete(self.state.counter(Counter::Purge).to_string()),
             // A test hook for queries that panic.
             pattern if self.config.failing_on.is_some_and(|bytes| bytes == pattern.as_bytes()) => {
                 panic!("told to fail")

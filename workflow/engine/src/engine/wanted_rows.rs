@@ -17,7 +17,7 @@ use crate::limits::{
     JOBS_IN_ACTIVATION_MAX, RANGES_WANTED_SOFT, SCOPE_WALK_MAX, SCOPES_WANTED_MAX, SIGNALLED_PER_COMMAND_MAX,
 };
 use crate::state::{ElementRow, JobRow, State, texts_hash};
-use crate::table::{KeyRange, WantedRows, text_hash_wide};
+use crate::table::{KeyRange, Registry, WantedRows, text_hash_wide};
 
 /// Cold rows that are wanted together.
 pub(super) struct Wanted<'s> {
@@ -158,6 +158,7 @@ impl<'s> Wanted<'s> {
                     self.add_element(value.element_instance_key);
                 }
             }
+            ValueType::Purge => self.add_all(),
             ValueType::Signal => {
                 if let Ok(value) = SignalValue::take(body) {
                     self.add_signal(&value);
@@ -173,6 +174,18 @@ impl<'s> Wanted<'s> {
                 let command = Command::from_record(record);
                 command.subject().into_iter().for_each(|key| self.add_element(key));
             }
+        }
+    }
+
+    /// Adds any cold rows, up to the limit.
+    fn add_all(&mut self) {
+        let state = self.state;
+        let tables = State::TABLES.iter().filter_map(|(id, _)| state.store(*id));
+        for range in tables.flat_map(|table| table.cold_ranges().iter()) {
+            if self.is_full() {
+                return;
+            }
+            self.add_range(range);
         }
     }
 

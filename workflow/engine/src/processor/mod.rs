@@ -36,6 +36,7 @@ mod process_instance_creation;
 mod process_instance_migrate;
 mod process_instance_modify;
 mod process_message_subscription;
+mod purge;
 mod resource_delete;
 mod signal_broadcast;
 mod start_instructions;
@@ -55,8 +56,8 @@ use tidemill_record::{
     HistoryDeletionIntent, IncidentIntent, JobBatchIntent, JobIntent, Malformed, MessageCorrelationIntent,
     MessageIntent, MessageSubscriptionIntent, ProcessInstanceBatchIntent, ProcessInstanceCreationIntent,
     ProcessInstanceIntent as Element, ProcessInstanceMigrationIntent, ProcessInstanceModificationIntent,
-    ProcessMessageSubscriptionIntent, RejectionType, ResourceDeletionIntent, SignalIntent, TimerIntent,
-    TopicIntent, UserTaskIntent, ValueType, VariableDocumentIntent,
+    ProcessMessageSubscriptionIntent, PurgeIntent, RejectionType, ResourceDeletionIntent, SignalIntent,
+    TimerIntent, TopicIntent, UserTaskIntent, ValueType, VariableDocumentIntent,
 };
 
 pub use batch_operation::remove as remove_batch_operation;
@@ -231,6 +232,7 @@ fn processor(context: &Context<'_, '_, '_>) -> Option<Processor> {
         ValueType::HistoryDeletion if intent == HistoryDeletionIntent::Delete.into() => {
             Some(history_delete::process)
         }
+        ValueType::Purge if intent == PurgeIntent::Purge.into() => Some(purge::process),
         ValueType::Topic if intent == TopicIntent::Create.into() => Some(topic_create::process),
         ValueType::Clock if [ClockIntent::Pin.into(), ClockIntent::Reset.into()].contains(&intent) => {
             Some(clock_set::process)

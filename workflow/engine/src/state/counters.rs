@@ -16,6 +16,8 @@ pub enum Counter {
     Cluster = 4,
     /// The key of the last change of the clock.
     Clock = 5,
+    /// The key of the last purge.
+    Purge = 8,
 }
 
 /// The row of the time at which the clock is pinned. It is missing while the clock runs.

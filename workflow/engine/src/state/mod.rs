@@ -14,6 +14,7 @@ mod jobs;
 mod list_items;
 mod messages;
 mod processes;
+mod purge;
 mod rows;
 mod signals;
 mod states;

@@ -53,6 +53,9 @@ pub trait AnyTable: SpillingTable {
     /// logged.
     fn restore(&mut self, undo: &mut Undo, key: &[u8], row: Option<&[u8]>);
 
+    /// Removes all rows. The changes are logged for undo, and cold rows must be loaded first, as for a single row.
+    fn clear(&mut self, undo: &mut Undo);
+
     /// The digest.
     fn digest(&self) -> &Digest;
 

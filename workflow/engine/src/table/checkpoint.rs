@@ -30,7 +30,7 @@ pub(super) fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
 #[derive(Clone, Debug)]
 pub struct TableSums {
     /// The rows, and the bytes of them and their keys.
-    pub(super) rows: ColdUse,
+    pub(crate) rows: ColdUse,
     pub(super) digest: Digest,
 }
 

@@ -376,6 +376,16 @@ impl<K: Key> AnyTable for Table<K> {
         }
     }
 
+    fn clear(&mut self, undo: &mut Undo) {
+        self.cold.check_none();
+        for number in 0..self.slots.end() {
+            let Slot { key, location, .. } = *self.slots.get(number);
+            if location.is_some() {
+                self.remove(undo, &key);
+            }
+        }
+    }
+
     fn digest(&self) -> &Digest {
         &self.digest
     }

@@ -132,6 +132,15 @@ impl RangeSet {
     pub(super) fn is_empty(&self) -> bool {
         self.last.is_none()
     }
+
+    /// The ranges in ascending order.
+    pub fn iter(&self) -> impl Iterator<Item = KeyRange> + '_ {
+        self.words.iter().flat_map(|(number, word)| {
+            let ranges =
+                (0..i64::from(u64::BITS)).map(move |bit| KeyRange((number << u64::BITS.ilog2()) + bit));
+            ranges.filter(move |range| word & range.bit() != 0)
+        })
+    }
 }
 
 /// Looks for many ranges that are near each other.
@@ -210,6 +219,17 @@ impl ColdRanges {
     pub fn check_absent_key<K: Key>(&self, key: &K) {
         if !self.ranges.is_empty() {
             self.check_absent(KeyBytes::of(key).as_slice());
+        }
+    }
+
+    pub fn ranges(&self) -> &RangeSet {
+        &self.ranges
+    }
+
+    /// Unwinds with [`MissingRows`] if any row is on the disk.
+    pub fn check_none(&self) {
+        if let Some(range) = self.ranges.iter().next() {
+            self.look(range);
         }
     }
 
@@ -296,6 +316,7 @@ mod tests {
         };
         assert!(numbers.into_iter().all(&mut has));
         assert!(![-128, 128, 256, 4_160, 8_192, 1 << 49, i64::MAX].into_iter().any(has));
+        assert!(set.iter().eq(numbers.map(KeyRange::of)));
         assert!(!RangeLookup::new(None).has_key(&0i64));
     }
 }

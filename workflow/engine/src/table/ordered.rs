@@ -252,6 +252,10 @@ impl<K: Key> SpillingTable for Ordered<K> {
         self.cold.rows()
     }
 
+    fn cold_ranges(&self) -> &RangeSet {
+        self.cold.ranges()
+    }
+
     fn slot_count(&self) -> u32 {
         0
     }
@@ -317,6 +321,13 @@ impl<K: Key> AnyTable for Ordered<K> {
         let key = K::read(key);
         let is_changed = if row.is_some() { self.set(key) } else { self.unset(undo, key) };
         assert!(is_changed, "table {}: {key:?} was changed once", self.id.0);
+    }
+
+    fn clear(&mut self, undo: &mut Undo) {
+        self.cold.check_none();
+        while let Some(key) = self.tree.first() {
+            self.remove(undo, key);
+        }
     }
 
     fn digest(&self) -> &Digest {

@@ -29,6 +29,9 @@ pub trait SpillingTable {
     /// What it has on the disk.
     fn cold_use(&self) -> ColdUse;
 
+    /// The ranges that have rows on the disk.
+    fn cold_ranges(&self) -> &RangeSet;
+
     /// The number of places of rows, in use or not. The rows of a table without places leave with those of other tables.
     fn slot_count(&self) -> u32;
 

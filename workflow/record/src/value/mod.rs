@@ -20,6 +20,7 @@ mod message;
 mod process_instance;
 mod process_instance_migration;
 mod process_instance_modification;
+mod purge;
 mod resource_deletion;
 mod signal;
 mod timer;
@@ -58,6 +59,7 @@ pub use process_instance_modification::{
     ActivateInstruction, MoveInstruction, ProcessInstanceModificationValue, TerminateInstruction,
     VariableInstruction,
 };
+pub use purge::PurgeValue;
 pub use resource_deletion::{HistoryDeletionValue, ResourceDeletionValue};
 pub use signal::{SignalSubscriptionValue, SignalValue};
 pub use timer::TimerValue;

@@ -1,8 +1,8 @@
-//! Commands for topics and the engine's clock.
+//! Commands for topics, the engine's clock and purges.
 
 use tidemill_cluster::{Policy, Topic};
-use tidemill_record::value::{ClockValue, TopicValue};
-use tidemill_record::{ClockIntent, TopicIntent, ValueType};
+use tidemill_record::value::{ClockValue, PurgeValue, TopicValue};
+use tidemill_record::{ClockIntent, DEFAULT_TENANT, PurgeIntent, TopicIntent, ValueType};
 
 use super::{Command, Header, Scratch, check_name, put_value};
 use crate::ApiError;
@@ -50,5 +50,21 @@ impl Command for SetClock {
         };
         put_value(&ClockValue { time, added, ..ClockValue::default() }, &mut scratch.value);
         Ok(Header::without_key(ValueType::Clock, intent, Route::Deployment))
+    }
+}
+
+/// Deletes all process data of one partition.
+#[derive(Debug)]
+pub struct Purge {
+    pub partition_id: u32,
+    /// The tenant of the partition's topic; empty if it has none.
+    pub tenant: String,
+}
+
+impl Command for Purge {
+    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
+        let tenant_id = if self.tenant.is_empty() { DEFAULT_TENANT } else { &self.tenant };
+        put_value(&PurgeValue { tenant_id }, &mut scratch.value);
+        Ok(Header::without_key(ValueType::Purge, PurgeIntent::Purge, Route::Partition(self.partition_id)))
     }
 }

@@ -105,6 +105,7 @@ impl PendingRequests {
             }
             Route::Deployment => i64::from(first),
             Route::Catalog => i64::from(CATALOG_PARTITION),
+            Route::Partition(id) => i64::from(id),
             Route::Correlation(hash) => {
                 i64::from(first - 1 + partition_of_hash(hash, known.topic.partition_count))
             }

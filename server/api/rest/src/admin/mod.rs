@@ -2,6 +2,7 @@
 
 mod called_instances;
 mod probes;
+pub(crate) mod purge;
 pub(crate) mod records;
 mod state;
 mod topics;
@@ -19,6 +20,7 @@ use crate::{HttpResponse, Routes, visibility};
 
 pub(crate) fn routes(routes: &mut Routes) {
     probes::routes(routes);
+    purge::routes(routes);
     records::routes(routes);
     state::routes(routes);
     topics::routes(routes);

@@ -34,8 +34,6 @@ pub(super) fn routes(routes: &mut Routes) {
         .audit(AuditKind::admin(Update));
     routes.add_undocumented("POST /actuator/clock/pin", Full(SystemChange), stop, "Pin the clock")
         .audit(AuditKind::admin(Update));
-    routes.add_undocumented("POST /actuator/cluster/purge", Full(SystemChange), purge, "Not implemented")
-        .audit(AuditKind::admin(Update));
 }
 
 fn check(state: &RestState) -> ApiResult<()> {
@@ -156,11 +154,4 @@ async fn release(State(state): AppState, Context(context): Context) -> ApiResult
     check(&state)?;
     call(SetClock::Reset, &context).await?;
     current_time(&state, &context).await
-}
-
-/// Test suites purge the cluster between tests. This is not supported.
-async fn purge() -> Problem {
-    let detail = "This broker cannot be purged: start one with a data directory of its own for each test, or tell the \
-                  tests to keep data";
-    Problem::new(501, "NOT_IMPLEMENTED", detail)
 }

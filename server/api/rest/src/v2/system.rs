@@ -97,7 +97,11 @@ async fn topology(State(state): AppState, Context(context): Context) -> ApiResul
         partitions_count: topology.partition_count as i32,
         replication_factor: topology.replication_factor as i32,
         gateway_version: COMPATIBLE_VERSION.to_owned(),
-        last_completed_change_id: "0".to_owned(),
+        // The topology is most useful while partitions are unavailable, so that must not make it fail.
+        last_completed_change_id: crate::admin::purge::last_change_id(&state, &context)
+            .await
+            .unwrap_or(0)
+            .to_string(),
     }))
 }
 

@@ -30,6 +30,10 @@ impl<K: Key> SpillingTable for Table<K> {
         self.cold.rows()
     }
 
+    fn cold_ranges(&self) -> &RangeSet {
+        self.cold.ranges()
+    }
+
     fn slot_count(&self) -> u32 {
         self.slots.end()
     }

@@ -1,0 +1,82 @@
+//! `/actuator/cluster/purge`: deletes all process data. Camunda Process Test calls it between tests. Disabled by default.
+
+use axum::Json;
+use axum::extract::State;
+use http::StatusCode;
+use serde::Serialize;
+use tidemill_auth::declare::*;
+use tidemill_dispatch::commands::Purge;
+use tidemill_dispatch::{RequestContext, call, query, topics};
+use tidemill_record::frame::QueryFrame;
+
+use crate::Routes;
+use crate::extract::{Context, QueryParams};
+use crate::problem::{ApiResult, Problem};
+use crate::state::{AppState, RestState};
+
+/// Until a partition is purged, it can send commands, such as new message subscriptions, to those that already are. The
+/// second round deletes what these have created.
+const ROUND_COUNT: usize = 2;
+
+pub(super) fn routes(routes: &mut Routes) {
+    routes
+        .add_undocumented(
+            "POST /actuator/cluster/purge",
+            Full(SystemChange),
+            purge,
+            "Delete all process data",
+        )
+        .audit(AuditKind::admin(Delete));
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct PurgeResponse {
+    change_id: i64,
+}
+
+/// Purges all partitions of all topics, and responds when that is committed.
+async fn purge(
+    State(state): AppState,
+    Context(context): Context,
+    parameters: QueryParams,
+) -> ApiResult<(StatusCode, Json<PurgeResponse>)> {
+    if !state.config.allows_purge {
+        let detail =
+            "Purging is disabled. For tests, run `tidemill dev`, or start the broker with --allow-purge";
+        return Err(Problem::new(403, "FORBIDDEN", detail));
+    }
+    let topics = topics::all();
+    if !topics.iter().all(|topic| context.principal.may_act_for(&topic.tenant)) {
+        return Err(Problem::new(
+            403,
+            "FORBIDDEN",
+            "A purge deletes the data of all tenants and requires access to all of them",
+        ));
+    }
+    // A misspelled dry run must not delete anything.
+    let round_count = match (parameters.text("dryRun"), parameters.names().all(|name| name == "dryRun")) {
+        (None | Some("false"), true) => ROUND_COUNT,
+        (Some("true"), true) => 0,
+        _ => {
+            return Err(Problem::invalid(
+                "The only parameter of a purge is dryRun, which must be true or false".to_owned(),
+            ));
+        }
+    };
+    for topic in std::iter::repeat_n(&topics, round_count).flatten() {
+        for partition_id in topic.first_partition..topic.first_partition + topic.partition_count {
+            call(Purge { partition_id, tenant: topic.tenant.clone() }, &context).await?;
+        }
+    }
+    Ok((StatusCode::ACCEPTED, Json(PurgeResponse { change_id: last_change_id(&state, &context).await? })))
+}
+
+/// The id of the last purge, or 0. It is the key of the purge's record on the first partition, so all brokers agree on it.
+pub(crate) async fn last_change_id(state: &RestState, context: &RequestContext) -> ApiResult<i64> {
+    let topics = if state.config.allows_purge { topics::all() } else { Vec::new() };
+    let Some(default_topic) = topics.first() else { return Ok(0) };
+    let frame = QueryFrame { question: "purge", ..QueryFrame::default() };
+    let reply = query(&context.principal, default_topic.first(), frame).await?;
+    Ok(reply.json.parse().unwrap_or(0))
+}

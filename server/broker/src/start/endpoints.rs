@@ -1,0 +1,35 @@
+//! The addresses that a started broker reports.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use crate::config::Config;
+
+/// The addresses of a broker that has started, as a client on the same machine reaches them.
+#[derive(Clone, Debug)]
+pub struct Endpoints {
+    /// The gRPC API.
+    pub grpc: SocketAddr,
+    /// The console, the admin routes and the REST API.
+    pub http: SocketAddr,
+    /// The REST API's own address, if it has one.
+    pub rest: Option<SocketAddr>,
+    /// Whether they use TLS.
+    pub has_tls: bool,
+}
+
+impl Endpoints {
+    pub(super) fn new(config: &Config, rest: Option<SocketAddr>) -> Self {
+        let local = |address: SocketAddr| match address.ip() {
+            IpAddr::V4(ip) if ip.is_unspecified() => SocketAddr::from((Ipv4Addr::LOCALHOST, address.port())),
+            IpAddr::V6(ip) if ip.is_unspecified() => SocketAddr::from((Ipv6Addr::LOCALHOST, address.port())),
+            _ => address,
+        };
+        let has_tls = config.security.tls.is_some();
+        Self { grpc: local(config.grpc_addr), http: local(config.http_addr), rest: rest.map(local), has_tls }
+    }
+
+    /// The URL of one of these addresses.
+    pub fn url(&self, address: SocketAddr) -> String {
+        format!("{}://{address}", if self.has_tls { "https" } else { "http" })
+    }
+}
