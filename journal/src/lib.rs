@@ -1,10 +1,16 @@
-//! The append-only log of one partition: segments, flush, recovery, readers.
+//! The append-only, on-disk log of one partition.
+//!
+//! A [`Journal`] is the writer. It runs on the partition's shard, collects entries into blocks, and makes each block
+//! durable with one write. Other threads use a [`JournalHandle`] to access the log, a [`Reader`] to read its entries,
+//! and a [`LogHold`] to protect entries from compaction. `tidemill-partition` stores the Raft log in a journal.
+//! `docs/internals/journal.md` explains the design.
 //!
 //! # Fault model
 //!
-//! A crash keeps any subset of the 512-byte sectors of writes in flight, and may lose any unflushed write or rename.
-//! The disk may return changed bits, write to the wrong location, or acknowledge a write without storing it. After a
-//! failed write or flush the state of the file's pages is unknown, so the process ends ([`JournalFatal`]).
+//! A crash may persist any subset of the 512-byte sectors of the writes in flight, and it may lose any write or rename
+//! that has not been flushed. The disk may return corrupt data, write to the wrong location, or acknowledge a write
+//! without storing it. After a failed write or flush, the state of the file's pages is unknown, so the process exits
+//! ([`JournalFatal`]).
 //!
 //! # Layout
 //!
@@ -39,22 +45,23 @@
 //!   4 length u32    36 record count u32              40 term u64           48 index u64      56 first position i64
 //! ```
 //!
-//! All numbers are little-endian. The checksum is XXH3-64. An entry has the same checksum in both forms: fields that
-//! the packed header omits are hashed as well.
+//! All numbers are little-endian, and all checksums are XXH3-64. An entry has the same checksum in both forms, because
+//! the checksum also covers the fields that the packed header omits.
 //!
-//! An entry's *chain value* is its checksum. It covers the previous chain value, and so the whole log up to the entry.
-//! Each byte of content is hashed once: the block's checksum covers only its header, which contains the chain value of
-//! the last entry.
+//! An entry's checksum is also called its *chain value*. It covers the previous chain value and therefore the entire
+//! log up to that entry. Each byte of content is hashed only once: a block's checksum covers just the block header,
+//! which contains the chain value of the block's last entry.
 //!
 //! # Invariants
 //!
-//! 1. A written block is never overwritten: it is padded, and the next block follows it. After a start or a truncation
-//!    the journal continues in a new segment, whose header contains the index and the chain value that it follows.
-//! 2. The **watermark** of a block is the last index that was known to be durable when the write was started. A missing
-//!    or broken entry at or below a later watermark is damage, which is reported and never dropped. Above all watermarks
-//!    it is the torn tail of a crash.
-//! 3. A segment is zero-filled, renamed and its directory synced before the first write. No block in the file has its
-//!    generation. A mapped segment is never recycled. Segments are removed one by one, the oldest first.
+//! 1. A block is never overwritten. It is padded, and the next block follows it. After a restart or a truncation, the
+//!    journal continues in a new segment whose header contains the preceding index and chain value.
+//! 2. The *watermark* of a block is the last index that was known to be durable when the block's write started. A
+//!    missing or invalid entry at or below a later block's watermark is corruption, which is reported and never
+//!    silently dropped. An invalid entry above all watermarks is the torn tail of a crash.
+//! 3. Before the first write to a segment, the file is filled with zeros or recycled, it is renamed, and its directory
+//!    is synced. No block that is already in the file has the segment's generation. A segment is never recycled while
+//!    it is memory-mapped. Segments are removed one at a time, oldest first.
 //! 4. The journal does not interpret records.
 
 mod backlog;

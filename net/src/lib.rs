@@ -1,5 +1,8 @@
-//! Communication between brokers: membership by [`gossip`], and frames through one [`PeerHub`] per shard and the
-//! [`PeerListener`] of the peer port.
+//! Communication between brokers: peer connections and gossip-based membership.
+//!
+//! Each shard has a [`PeerHub`] that sends and receives frames. One [`PeerListener`] per broker accepts connections on
+//! the peer port and passes them to the hubs, and [`PeerTls`] optionally secures them. The [`gossip`] module tracks
+//! which brokers are alive. Raft messages and forwarded client requests both travel over these connections.
 //!
 //! ```text
 //!   shard of broker 1                                        broker 2
@@ -9,16 +12,17 @@
 //!   └──────────────────┘                                     one thread            the owning shard
 //! ```
 //!
-//! A sender does not know which shard of a broker owns a partition. It names the partition in the hello. The listener
-//! hands the socket to the owning shard, and the welcome contains the shard's number. Brokers with different numbers of
-//! shards thus work together, and each pair of shards shares one stream.
+//! A sender does not know which shard of the remote broker owns a partition, so it names the partition in its
+//! [`Hello`]. The listener passes the socket to the owning shard, and the [`Welcome`] identifies that shard. As a
+//! result, brokers can have different numbers of shards, and each pair of shards shares one stream.
 //!
-//! Invariants:
-//! - everything is bounded: queues, frames, connections, hellos and the rate of retries;
-//! - nothing allocates per frame after warm-up;
-//! - a stream that violates the protocol is closed and counted, and others continue;
-//! - a lost connection drops its queued frames; the sender has to repeat them;
-//! - frames of one sender to one partition arrive in order during a connection, and never twice.
+//! # Invariants
+//!
+//! - Queues, frame sizes, connections, pending handshakes and the retry rate are all bounded.
+//! - After warm-up, sending or receiving a frame does not allocate memory.
+//! - A stream that violates the protocol is closed and counted. Other streams are not affected.
+//! - When a connection is lost, its queued frames are dropped, and the sender is responsible for retrying.
+//! - Within one connection, the frames from a sender to a partition arrive in order and at most once.
 
 pub mod counters;
 pub mod discovery;

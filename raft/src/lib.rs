@@ -1,9 +1,13 @@
-//! Consensus of one partition: a plain state machine after etcd/raft. Input goes in through methods of
-//! [`Raft`], what has to be done comes out in its [`Output`]. It knows no disks, sockets, threads, clocks or
-//! chance (the driver gives a seed), and it never sees the bytes of an entry: an entry is its index, term,
-//! chain value and length.
+//! A sans-I/O implementation of Raft, modeled on etcd's Raft library and extended to recover from disk faults.
 //!
-//! # Driving it
+//! [`Raft`] is the state machine of one replica. The caller passes input to its methods and performs the actions that
+//! appear in its [`Output`]. `tidemill-partition` drives one instance per replica.
+//!
+//! This crate does not use disks, sockets, threads or clocks, and its randomness comes from a seed that the caller
+//! provides. It never sees the contents of an entry, only its index, term, chain value and length ([`EntryMeta`]).
+//! `docs/internals/consensus.md` explains the design.
+//!
+//! # Driving the state machine
 //!
 //! ```text
 //! step(message, entries)  tick()  propose(entry)  log_durable(index, epoch)  hard_state_durable(version)
@@ -14,30 +18,35 @@
 //! wanted(): an entry that the leader has to append for consensus itself
 //! ```
 //!
-//! After each input: do the log operations in order, with the bytes of the message that was stepped;
-//! fill the messages from the journal and send them; start writing the hard state; append what is
-//! [`Raft::wanted`]. Messages may leave at once: those that promise something were held back until it was
-//! durable. Durability is reported when it is reached, in any later turn.
+//! After each input, the caller must:
+//!
+//! 1. Perform the log operations in order, using the entry data of the message that it passed to `step`.
+//! 2. Fill the outgoing messages with entries from the journal and send them.
+//! 3. Start writing the hard state.
+//! 4. Append the entry that [`Raft::wanted`] returns, if there is one.
+//!
+//! Messages can be sent immediately, because a message that depends on durable state is held back until that state is
+//! durable. The caller reports durability whenever the write completes.
 //!
 //! # Fault model
 //!
-//! Messages get lost, repeated, reordered and delayed; a corrupted one is found by its checksum
-//! ([`message::codec`]). Replicas stop and start again with what was durable. A disk may lose acknowledged
-//! entries at the end of the log ([`SuspectTail`]), in its middle ([`Damage`]), or everything (amnesia); see
-//! [`Boot`]. Replicas do not lie.
+//! Messages can be lost, duplicated, reordered and delayed. A corrupt message is detected by its checksum
+//! ([`message::codec`]). Replicas can crash and restart with their durable state. A disk can lose acknowledged entries
+//! at the end of the log ([`SuspectTail`]) or in the middle ([`Damage`]), or it can lose everything, which is called
+//! *amnesia* (see [`Boot`]). Byzantine faults are not tolerated.
 //!
 //! # Invariants
 //!
-//! 1. One leader a term: votes are sent when they are durable, and no replica votes twice in a term, nor with
-//!    amnesia.
-//! 2. What a replica acknowledges is durable there, and the same as in the leader's log.
-//! 3. What is committed never changes: truncation below the commit index is asserted against.
-//! 4. A leader commits only entries of its own term, which commit those before.
-//! 5. Entries that agree in index and term agree in chain value, hence in all before them; where they do not,
-//!    it is reported, and what is committed is given up only when a majority has committed something else.
+//! 1. Each term has at most one leader. A vote is sent only after it is durable, no replica votes twice in a term, and
+//!    a replica with amnesia does not vote.
+//! 2. An entry that a replica acknowledges is durable on that replica and identical to the leader's entry.
+//! 3. Committed entries never change. An assertion prevents truncation below the commit index.
+//! 4. A leader directly commits only entries of its own term. Earlier entries are committed along with them.
+//! 5. Entries with the same index and term have the same chain value, and so do all entries before them. A violation is
+//!    reported, and committed entries are discarded only if a majority has committed different ones.
 //! 6. A replica enters a later generation ([`generation_of`]) only with an empty log and amnesia.
-//! 7. Nothing allocates in steady state: windows, queues and the output keep their room. Changes of the
-//!    configuration do.
+//! 7. Windows, queues and the output reuse their buffers, so the steady state does not allocate memory. Configuration
+//!    changes do allocate.
 
 mod confchange;
 mod configuration;

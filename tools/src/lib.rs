@@ -1,4 +1,8 @@
-//! Tools that access a broker from outside, and checks of the project itself.
+//! Tools that test a broker from the outside.
+//!
+//! The [`load`] module is the load generator behind `tidemill load`. The [`linear`] module is a linearizability checker
+//! for the results that clients observe, which the simulator also uses. The tests of this crate enforce the project's
+//! style rules for source files and documentation.
 
 pub mod linear;
 pub mod load;

@@ -1,5 +1,7 @@
-//! `tidemill bench journal` with other libraries for the same work: `journal-peers DIRECTORY ROUNDS ROUND_MS JSON_FILE`.
-//! Each is used in its most suitable way: a single committer takes all waiting records and commits them together.
+//! Runs the `tidemill bench journal` workload against the journal and against other log and I/O libraries.
+//!
+//! Usage: `journal-peers DIRECTORY ROUNDS ROUND_MS JSON_FILE`. Each library is used with group commit, which suits it
+//! best: a single committer collects all waiting records and commits them together.
 #![allow(clippy::print_stdout, clippy::print_stderr)]
 
 mod compio_file;

@@ -1,1 +1,2 @@
-//! Nothing here: see `tests/oracle.rs`.
+//! Differential tests that compare `tidemill-raft` with raft-rs. This library is empty; the tests are in
+//! `tests/oracle.rs`.

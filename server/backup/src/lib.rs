@@ -1,20 +1,28 @@
-//! Backups: where they are kept, what a partition puts there, and how it comes back.
+//! The backup store, log archiving, and the upload and restore of partitions.
+//!
+//! A [`Store`] is a directory or an S3 bucket, optionally encrypted with a [`Key`]. A [`Creation`] represents a backup
+//! in progress, [`upload()`] writes one partition to it, and [`LogStream`] archives the log. A [`Moment`] is the state
+//! that a restore returns to, and [`verify()`] checks a backup with a dry run of the restore.
+//!
+//! `tidemill-broker` coordinates backups across the cluster. `docs/internals/backup.md` explains the design.
+//!
+//! # Store layout
 //!
 //! ```text
-//! store/   tidemill-backups          format of the store, and what its key is known by
-//!          lock                      who changes the store at the moment
-//!          backups/ID/begun          the cluster, and since when
-//!          backups/ID/partition-P    a partition: its snapshot and the log behind it, as lists of chunks
-//!          backups/ID/failed         why it will never be complete
-//!          backups/ID/complete       written last, with checksums of all the others
-//!          backups/ID/restored-...   which brokers were restored from it (copies.rs)
-//!          chunks/AB/AB12...         rows of snapshots and entries of logs, under the hash of their content
-//!          log/...                   the log behind backups (archive/mod.rs)
+//! store/   tidemill-backups          the store's format and the identifier of its encryption key
+//!          lock                      the process that is currently modifying the store
+//!          backups/ID/begun          the cluster and the start time
+//!          backups/ID/partition-P    one partition: its snapshot and the log after it, as lists of chunks
+//!          backups/ID/failed         the reason why the backup failed
+//!          backups/ID/complete       written last, with the checksums of all other objects
+//!          backups/ID/restored-...   the brokers that were restored from this backup (copies.rs)
+//!          chunks/AB/AB12...         snapshot rows and log entries, named by the hash of their content
+//!          log/...                   the archived log (archive/mod.rs)
 //! ```
 //!
-//! A backup counts once `complete` is there. Chunks are shared by all backups, so that only what is new is sent.
+//! A backup is valid once its `complete` object exists. All backups share the chunks, so only new data is uploaded.
 //!
-//! Everything here blocks: it is for helper threads and tools, never for a shard.
+//! The operations in this crate block. Call them from helper threads and tools, never from a shard.
 
 mod archive;
 mod chunk;

@@ -1,8 +1,11 @@
-//! Members, placement and leaders: what the brokers of a cluster must agree on, and what each one knows of the others.
+//! The cluster as one broker sees it: members, replica placement, leaders and topics.
 //!
-//! The threads of a broker share this state. Shards write the roles of their replicas, gossip writes the status of
-//! other brokers, and the gateway reads both. This crate knows nothing about the contents of partitions, clients or
-//! threads.
+//! [`Distribution`] computes the initial placement of partitions, and the [`Catalog`] records topics and later
+//! placement changes. [`ClusterView`] holds the status of all brokers, and [`Leaders`] holds the current leader of each
+//! partition. The [`peer_rpc`] module sends typed requests to other brokers.
+//!
+//! All threads of a broker share this state. Shards publish the roles of their replicas, gossip updates the status of
+//! other brokers, and the gateway reads both. This crate does not depend on the contents of partitions or on clients.
 
 mod broker_id;
 mod catalog;

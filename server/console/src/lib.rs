@@ -1,13 +1,17 @@
-//! The web console: files in, answers out.
+//! The web console's static files, compressed and embedded in the binary.
+//!
+//! [`answer`] maps a [`Request`] to an [`Answer`] that contains the file and its caching and security headers.
+//! `tidemill-rest` serves the result.
 //!
 //! ```text
-//!   web/      the sources: TypeScript and CSS
-//!   dist/     what `npm run build` makes of them, committed, so that Cargo needs no Node
+//!   web/      the TypeScript and CSS sources
+//!   dist/     the output of `npm run build`, committed so that Cargo does not need Node.js
 //!   build.rs  compresses dist/ and embeds it
 //! ```
 //!
-//! `/` is the page, and `/console/NAME` are its files. Their names hold a hash of their content, so browsers keep them
-//! for good. The page itself asks the public REST API and nothing else; this crate knows no broker.
+//! The page is served at `/` and its assets at `/console/NAME`. Asset names contain a hash of their content, so
+//! browsers can cache them indefinitely. The console uses only the public HTTP API, so this crate does not depend on
+//! the broker.
 
 mod file;
 

@@ -1,20 +1,23 @@
-//! Stores running and ended instances, projected from the committed log, and evaluates search queries.
+//! The searchable history of running and finished instances, which is projected from the committed log.
+//!
+//! The broker uses [`History`] through two interfaces. It writes through [`tidemill_sinks::OpenSink`], and it reads
+//! with the typed queries of `tidemill-search` ([`History::part`] and [`History::lookup`]). [`Export`] and [`Import`]
+//! copy a history to another replica or a backup. This crate does not depend on HTTP or on the engine's tables.
+//! `docs/internals/history.md` explains the design.
 //!
 //! ```text
 //! log ─▶ sinks ─▶ Projector ─▶ Draft ─▶ Store ─┬▶ open.db: running instances, as rows     ─┬▶ SQL ◀─ Query
 //!                                              └▶ archive: ended ones, in compressed blocks ─┘
 //! ```
 //!
-//! Invariants
-//! 1. The rows and their position in the log become durable together. A crash neither loses nor duplicates anything, and
-//!    the same log gives the same rows.
-//! 2. Whatever is left out or removed moves the time from which searches report the history as complete.
-//! 3. Retention removes whole segments, the oldest first.
-//! 4. The [`audit`] log is not derived from the log, so it has a separate file and is never rebuilt.
-//! 5. A client's values reach SQL as bound parameters, never as text.
+//! # Invariants
 //!
-//! A broker uses the history through two interfaces: [`tidemill_sinks::OpenSink`] to write, and typed queries to read
-//! ([`History::part`], [`History::lookup`]). This crate knows nothing about HTTP or the engine's tables.
+//! 1. Rows become durable together with their log position, so a crash neither loses nor duplicates data. The same log
+//!    always produces the same rows.
+//! 2. Whenever data is skipped or removed, the time from which searches report the history as complete moves forward.
+//! 3. Retention removes entire segments, oldest first.
+//! 4. The [`audit`] log cannot be derived from the partition logs, so it has its own file and is never rebuilt.
+//! 5. Values from clients are passed to SQL only as bound parameters.
 
 mod archive;
 pub mod audit;

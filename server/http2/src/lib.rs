@@ -1,20 +1,26 @@
-//! HTTP/2 (RFC 9113) for servers whose requests are many and small, and for their clients. There is no socket, no task and
-//! no time in here: the owner hands over the bytes that came, gets events, and writes what lies in the output.
+//! A sans-I/O implementation of HTTP/2 (RFC 9113), optimized for many small requests.
+//!
+//! [`Connection`] is the server side, which `tidemill-grpc` uses, and [`ClientConnection`] is the client side, which
+//! the load generator uses. Neither uses sockets, tasks or clocks. The caller passes in the received bytes, handles the
+//! resulting [`Event`]s, and writes the output buffer to the socket.
 //!
 //! ```text
 //!   socket ─▶ Connection::receive ─▶ events ─▶ the work
 //!   socket ◀─ Connection::output ◀─ respond, send, finish ◀─┘
 //! ```
 //!
-//! What makes it cheap
-//! - Frames are read where they lie.
-//! - Clients repeat their headers. A block that was seen since their table last changed is not decoded again, and what the
-//!   owner made of it is there still.
-//! - All answers of a turn lie in one buffer and take one write.
+//! # Performance
 //!
-//! Invariants
-//! - Whatever a client sends, memory is bounded: by [`Limits`], and because the owner reads no more while the output is full.
-//! - A passenger (see [`OnWritten`]) arrives when the socket has taken its data, or is dropped.
+//! - Frames are parsed in place.
+//! - Clients send the same headers repeatedly. A header block is not decoded again if it has been seen since the HPACK
+//!   table last changed, and the caller's parsed form of it is cached as well.
+//! - All pending responses share one buffer, so they can be sent with a single write.
+//!
+//! # Invariants
+//!
+//! - Memory use is bounded regardless of what a client sends. [`Limits`] restricts the input, and the caller stops
+//!   reading while the output buffer is full.
+//! - An [`OnWritten`] callback is either invoked after the socket has accepted its data or dropped.
 
 mod client;
 mod connection;

@@ -1,23 +1,27 @@
-//! Who calls, and what they may do.
+//! Identifies callers and determines their permissions.
+//!
+//! [`Identity`] verifies credentials and returns a [`Caller`], which is then checked against the [`Requirement`] of an
+//! operation. `tidemill-auth` applies these checks to API requests. This crate does not depend on the gateway: it takes
+//! headers, addresses and paths, and it returns a caller or a [`Refusal`].
 //!
 //! ```text
-//!   Authorization header ─┐                     ┌─ known already: no hash, no signature, no lock held for long
+//!   Authorization header ─┐                     ┌─ cache hit: no hashing, no signature check, no long-held lock
 //!   client certificate  ──┴─▶ Identity::look ───┤
-//!                                               └─ Identity::verify: argon2 or a token's signature, on threads of its own
+//!                                               └─ Identity::verify: Argon2 or a token signature, on separate threads
 //!   the operation's Requirement ─▶ Caller::check
 //! ```
 //!
-//! - [`access`]: the file with users, groups, roles and rules for claims, and how verbs change it.
-//! - [`identity`]: logins by password, token and certificate; what was verified is remembered for a while.
-//! - [`oidc`]: tokens of an OpenID Connect provider.
-//! - [`tls`]: certificates of the endpoints for clients, read anew when their files change.
-//! - [`audit`]: who changed what: a line in the log, and an entry for what keeps them.
+//! - [`access`]: the file that stores users, groups, roles and claim mapping rules, and the commands that modify it.
+//! - [`identity`]: authentication by password, token or certificate, with a cache of verified credentials.
+//! - [`oidc`]: validation of tokens from an OpenID Connect provider.
+//! - [`tls`]: the certificates of the client endpoints, which are reloaded when their files change.
+//! - [`audit`]: audit entries, which are logged and passed on for storage.
 //!
-//! This crate knows no gateway: it gets headers, addresses and paths, and gives callers and refusals.
+//! # Fault model
 //!
-//! Fault model: clients are anybody. Guesses are slowed down for each name and each address, hashing has threads of its
-//! own and a bounded queue, and every table that clients can fill has its bound in [`limits`]. Files and the provider of
-//! tokens may fail at any time; what was read last stays in force then.
+//! Clients are untrusted. Failed login attempts are rate-limited per user name and per address. Password hashing runs
+//! on dedicated threads with a bounded queue, and every table that clients can fill has a limit in [`limits`]. Reading
+//! a file or contacting the token provider can fail at any time, in which case the last valid data remains in effect.
 
 pub mod access;
 mod allowance;

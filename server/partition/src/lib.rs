@@ -1,5 +1,9 @@
-//! One replica of one partition: commands in, entries to the journal and to the other replicas, effects out when the
-//! entry is committed. A cluster of one broker goes the same way.
+//! One replica of a partition.
+//!
+//! A [`Partition`] connects the engine, the journal and Raft. As the leader, it turns commands into log entries,
+//! replicates them, and releases their effects once they are committed. As a follower, it stores and applies the
+//! leader's entries. The shards of `tidemill-broker` own the partitions and connect them to other replicas through
+//! [`Peers`]. A standalone broker runs the same code.
 //!
 //! ```text
 //! process ─▶ journal ─▶ durable here ─┐
@@ -7,30 +11,36 @@
 //! entries of the leader ─▶ journal ─▶ acknowledged ...  commit ─▶ apply
 //! ```
 //!
-//! [`Partition`] is made of parts. Each owns its state, and a method gets only those other parts that it needs:
+//! # Components
 //!
-//! | part | owns |
+//! Each component of a [`Partition`] owns its state, and a method receives only the other components that it needs.
+//!
+//! | Component | State |
 //! |---|---|
-//! | `log` | the journal, recent entries in memory, the commit index |
-//! | `consensus` | the Raft state machine, its clock and its messages, and which replicas lag |
-//! | `hard_state` | the file beside the journal: term, vote, what this replica is to its group |
-//! | `membership` | how this replica joins its group, who belongs to the group, who should |
-//! | `state` | the engine, what is applied, and the effects that wait for their commit |
-//! | `snapshots` | snapshots taken, sent and received |
-//! | `spill` | rows that are not in memory, and the work that waits for some of them |
-//! | `fairness` | the pause after expensive entries, and the commands that wait for its end |
-//! | `consistency` | digests of the tables, compared between replicas |
+//! | `log` | The journal, a cache of recent entries, and the commit index |
+//! | `consensus` | The Raft state machine, its clock and messages, and the list of lagging replicas |
+//! | `hard_state` | The file that stores the term, the vote and this replica's membership status |
+//! | `membership` | The progress of joining the group, and the current and desired members |
+//! | `state` | The engine, the applied index, and the effects that are waiting for a commit |
+//! | `snapshots` | The snapshots that are stored, being taken, being sent or being received |
+//! | `spill` | The rows that are not in memory, and the work that is waiting for them |
+//! | `fairness` | The pause after expensive entries, and the commands that are waiting for it to end |
+//! | `consistency` | The table checksums that replicas compare |
 //!
-//! What one part causes in another is done in `partition.rs`, `pump.rs`, `leader.rs` and `cold_work.rs`. Everything
-//! happens on the thread of the partition's shard. The only input and output is what is submitted to the shard's `Io`.
+//! The components interact in `partition.rs`, `pump.rs`, `leader.rs` and `cold_work.rs`. This code runs on the shard's
+//! thread and performs I/O only by submitting operations to the shard's `Io`.
 //!
-//! Invariants
-//! - Effects of an entry leave only when its index is at or below the commit index (asserted).
-//! - Processing runs ahead of the commit index by a bounded window. Past it new work is refused, then frames wait.
-//! - A leader processes nothing before its tables hold every entry of its log and its first own entry is committed.
-//! - A replica that loses leadership takes its tables back to the commit index. Commands that are not committed then
-//!   are answered ABORTED.
-//! - The answer to a query leaves when everything that it shows is committed.
+//! # Invariants
+//!
+//! - The effects of an entry are released only when its index is at or below the commit index. An assertion enforces
+//!   this.
+//! - Processing can run ahead of the commit index only by a bounded window. Beyond it, the partition first refuses new
+//!   work and then stops accepting frames.
+//! - A leader processes no commands until it has applied its entire log and the first entry of its own term is
+//!   committed.
+//! - A replica that loses leadership rolls its tables back to the commit index and responds to uncommitted commands
+//!   with `ABORTED`.
+//! - The response to a query is sent only after all of the state that it reflects is committed.
 
 mod cold_work;
 mod consensus;

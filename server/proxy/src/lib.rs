@@ -1,7 +1,8 @@
-//! HTTP proxies in both directions.
+//! Support for outbound HTTP proxies and for reverse proxies in front of the broker.
 //!
-//! - [`agent`] makes every HTTP client for outside services, so that all of them read the proxy variables alike.
-//! - [`TrustedProxies`] finds the client of a request that a reverse proxy has forwarded.
+//! - [`agent`] creates the HTTP clients for all external services, such as backup stores and identity providers, so
+//!   that they all interpret the proxy environment variables in the same way.
+//! - [`TrustedProxies`] determines the original client of a request that a reverse proxy has forwarded.
 
 mod outbound;
 mod range;

@@ -1,12 +1,17 @@
-//! Searches: typed queries and pages, the one filter parser, and scatter-gather across brokers.
+//! Typed search queries, the filter parser, pagination and scatter-gather across brokers.
+//!
+//! A JSON search request is parsed into a [`Query`]. The [`scatter`] module sends it to the brokers that have the data
+//! and merges the [`Part`]s that they return. The [`memory`] module evaluates queries against lists that are not in the
+//! history.
 //!
 //! ```text
 //! JSON ─ Endpoint::request ─▶ Request ─▶ scatter ─▶ each broker's store ─▶ Part ─▶ merge ─▶ Response
 //!      └ Query::parse ─▶ Query ─▶ memory: lists that are not in a store ─▶ Page
 //! ```
 //!
-//! An [`Entity`] lists the fields that clients can filter and sort by. The parser knows nothing else about them, so the
-//! same filter means the same on every route. This crate has no storage; `tidemill-history` evaluates queries in SQL.
+//! An [`Entity`] declares the fields that clients can filter and sort by. The parser relies only on these declarations,
+//! so a filter has the same meaning on every route. This crate has no storage of its own; `tidemill-history` evaluates
+//! the queries in SQL.
 
 mod endpoint;
 pub mod entity;

@@ -1,4 +1,7 @@
-//! Sinks follow the committed log of partitions: each has a reader and a position of its own, on a helper thread.
+//! Delivers the committed log of each partition to sinks, such as the history.
+//!
+//! A consumer implements [`Sink`] and is registered with [`Sinks`]. Each sink runs on a helper thread and has its own
+//! reader and log position. This crate does not depend on what a sink does with the records.
 //!
 //! ```text
 //! journal ─▶ Feed: batches of records ─▶ Sink::deliver ─▶ Sink::flush: position and data are durable together
@@ -6,15 +9,15 @@
 //!    └────── LogHold: the log from here on is kept ◀──────────┘
 //! ```
 //!
-//! Invariants
-//! 1. A sink sees records in their order, without a gap that it was not told of. What it has acknowledged it never sees
-//!    again; behind that, records may come again after a crash.
-//! 2. Records are copied before a sink gets them: a sink that blocks holds no file and no buffer of the journal.
-//! 3. Log waits for a sink up to `log_bytes`. Then the log goes on without it ([`OnLag::Skip`]), or the partition takes
-//!    no new instances ([`OnLag::Refuse`]).
-//! 4. A sink that fails, panics or hangs stops itself alone.
+//! # Invariants
 //!
-//! This crate knows nothing of what sinks do with records.
+//! 1. A sink receives records in log order and is notified of any gap. Records that it has acknowledged are never
+//!    delivered again. Later records may be redelivered after a crash.
+//! 2. Records are copied before they are delivered, so a blocked sink does not hold any of the journal's files or
+//!    buffers.
+//! 3. At most `log_bytes` of log are retained for a lagging sink. Beyond that limit, either the log is compacted and
+//!    the sink misses records ([`OnLag::Skip`]), or the partition refuses new instances ([`OnLag::Refuse`]).
+//! 4. A sink that fails, panics or hangs does not affect other sinks.
 
 mod control;
 mod feed;

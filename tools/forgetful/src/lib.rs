@@ -1,8 +1,10 @@
-//! A filesystem that drops unflushed data on request, as a power loss does. `kill -9` alone cannot test flushing,
-//! because the page cache survives it.
+//! A file system that discards unflushed data on request, to simulate a power failure.
 //!
-//! All data is in memory. The [`model`] stores for each file how to restore its last flushed content, and for each
-//! directory its last flushed names. [`mount`] exposes it through FUSE.
+//! Killing a process with `kill -9` cannot show whether it flushes correctly, because the page cache survives. The
+//! crash tests therefore run real brokers on this file system.
+//!
+//! All data is kept in memory. The [`model`] tracks the last flushed contents of each file and the last flushed entries
+//! of each directory, and [`mount`] exposes the model through FUSE.
 
 pub mod model;
 #[cfg(feature = "mount")]

@@ -1,5 +1,7 @@
-//! Mounts the forgetful filesystem and reads commands from stdin: `forget` (unmount, drop unflushed data, mount again)
-//! and `quit`. Each command is answered by a line on stdout.
+//! Mounts the forgetful file system and reads commands from standard input.
+//!
+//! `forget` unmounts the file system, discards unflushed data and mounts it again. `quit` exits. The program
+//! acknowledges each command with one line on standard output.
 
 use std::io::{self, BufRead, Write};
 use std::path::{Path, PathBuf};

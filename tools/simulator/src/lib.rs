@@ -1,5 +1,9 @@
-//! The simulator. It runs complete brokers (shards, partitions, engine, journal, gateway logic) and their clients on
-//! one thread, with a simulated disk, clock and network. Everything follows from one seed.
+//! Deterministic simulation of brokers and their clients under injected faults.
+//!
+//! The simulator runs the production code for shards, partitions, the engine, the journal and request dispatch on one
+//! thread, with simulated disks, clocks and networks. [`run`] executes a [`Plan`] and returns its [`Outcome`]. A single
+//! seed determines the entire run. `tidemill sim` is the command-line interface, and `docs/internals/simulator.md`
+//! describes how to use it.
 //!
 //! ```text
 //! clients ─ ClientCall ─▶ SimulatedGateway ─ rings ─▶ Shard<BrokerShard> ─▶ Journal ─▶ SimIo ─▶ SimDisk
@@ -10,22 +14,29 @@
 //! └─ History: checks answers to clients
 //! ```
 //!
-//! Invariants, checked after every step:
-//! - a term has one leader, which has all earlier committed entries, and no broker considers another one the leader;
-//!   logs with the same last entry are equal; commit indices never decrease; all replicas have the same committed log;
-//! - an entry is committed only when a majority of its group's voters has stored it;
-//! - the committed log only grows; its positions are consecutive, and each of its keys belongs to one entity;
-//! - the state of a replica that has applied only committed entries equals a replay, also after each restart;
-//! - acknowledged commands are in the committed log, and entities reported as not found are not;
-//! - refused commands are never executed; some order of all calls explains all answers (`tools/src/linear.rs`);
-//! - a create command starts one instance; no instance ends twice; no job is completed twice or activated while a
-//!   worker has it; no timer fires twice or early; no message correlates twice;
-//! - after the faults all open instances end within a time limit, no timer is left, every partition is served, and
-//!   every replica is complete, also after a power loss of all machines;
-//! - a process ends only for an injected reason, with the matching exit code;
-//! - in runs with sinks, what these were given and what the history has made of it (`sinks.rs`);
-//! - a restored cluster has all that was committed before the restored moment, and no key of an earlier cluster is
-//!   generated again (`backups/`).
+//! # Checks
+//!
+//! During a run, the simulator verifies that:
+//!
+//! - Each term has at most one leader, which has all previously committed entries, and no broker regards another
+//!   replica as the leader of that term.
+//! - Logs with the same last entry are identical, commit indexes never decrease, and all replicas have the same
+//!   committed log.
+//! - An entry is committed only after a majority of its group's voters have stored it.
+//! - The committed log only grows, its positions are consecutive, and each key belongs to one entity.
+//! - The state of a replica that has applied only committed entries matches a replay of the log, even after a restart.
+//! - Acknowledged commands are in the committed log, and entities that were reported as not found do not exist in it.
+//! - Refused commands are never executed, and all calls are linearizable (`tools/src/linear.rs`).
+//! - A create command starts one instance, and no instance ends twice.
+//! - No job is completed twice or activated while a worker holds it, no timer fires twice or early, and no message is
+//!   correlated twice.
+//! - A broker process exits only because of an injected fault, and with the matching exit code.
+//! - Sinks receive the committed log correctly, and the history matches it (`sinks.rs`).
+//! - A restored cluster has everything that was committed before the restore point and never generates a key of an
+//!   earlier cluster (`backups/`).
+//!
+//! After the faults stop, all open instances must finish within a time limit, no timer may remain, every partition must
+//! be available, and every replica must be complete. This must also hold after a power failure on all machines.
 
 mod backups;
 mod client;

@@ -1,4 +1,7 @@
-//! Helpers that the tests of several crates share: reporting a skipped test, and finding the optional corpora.
+//! Test helpers shared by several crates.
+//!
+//! [`skip`] reports a skipped test to the test runner, and [`shared`] locates the optional test data outside the
+//! repository.
 
 use std::fmt::Display;
 use std::io::Write;

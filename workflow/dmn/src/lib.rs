@@ -1,11 +1,15 @@
-//! Evaluates DMN decisions: decision tables, boxed expressions, knowledge models and decision services.
+//! Evaluates DMN decisions, including decision tables, boxed expressions, knowledge models and decision services.
 //!
-//! A [`Program`] is a requirements graph prepared for evaluation. A [`DecisionEvaluator`] evaluates its decisions
-//! against [`tidemill_feel::Variables`]. Evaluation is deterministic: clock, time zone and random seed are inputs. No
-//! input causes a panic, a stack overflow or an unbounded evaluation (see [`limits`]).
+//! A [`Program`] is a decision requirements graph from `tidemill-model` that has been prepared for evaluation. A
+//! [`DecisionEvaluator`] evaluates its decisions against [`tidemill_feel::Variables`]. The engine uses this crate for
+//! business rule tasks and standalone evaluations.
 //!
-//! Decisions that Zeebe can evaluate have the same results. Features that Zeebe rejects (names with blanks, decision
-//! services, boxed conditionals, filters and iterations) follow the DMN standard; see [`TypeRules`].
+//! Evaluation is deterministic, because the clock, the time zone and the random seed are inputs. No input can cause a
+//! panic, a stack overflow or an unbounded evaluation (see [`limits`]).
+//!
+//! Decisions that Zeebe can evaluate produce the same results as in Zeebe, with the exceptions listed in `MISSES.md`.
+//! Features that Zeebe rejects follow the DMN standard (see [`TypeRules`]). These are names with spaces, decision
+//! services, and boxed conditionals, filters and iterations.
 
 mod audit;
 mod boxed;

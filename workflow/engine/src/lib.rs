@@ -1,9 +1,12 @@
-//! The workflow engine: a state machine that processes commands and produces records and effects. Its state is in
-//! tables.
+//! The workflow engine: a deterministic state machine that executes BPMN processes.
 //!
-//! The engine is deterministic. It does not use disks, sockets, threads, clocks or random numbers; the caller provides
-//! the time in epoch ms. Live processing, replay and followers use the same appliers. Uncommitted changes can be undone
-//! with the undo log of the tables.
+//! On the leader, [`Engine::process`] turns a [`Command`] into the records of one log entry and into [`Effects`], such
+//! as responses and pushed jobs. Followers and log replay pass those records to [`Engine::apply`]. Both paths run the
+//! same appliers, so they produce the same [`state`]. An undo log allows uncommitted entries to be rolled back.
+//!
+//! The engine does not use disks, sockets, threads, clocks or random numbers. `tidemill-partition` owns one engine per
+//! replica, performs all I/O, and provides the time in milliseconds since the Unix epoch. `docs/internals/engine.md`
+//! explains the design.
 
 mod active_elements;
 mod answer;

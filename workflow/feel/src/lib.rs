@@ -1,8 +1,11 @@
-//! The expression language FEEL over variables in MessagePack.
+//! A parser and evaluator for the FEEL expression language, over variables that are encoded in MessagePack.
 //!
-//! [`Expression::parse`] turns a text into an immutable syntax tree. An [`Evaluator`] evaluates it against
-//! [`Variables`]. Evaluation is deterministic: clock, time zone and random seed are inputs ([`Environment`]). This
-//! crate does not read files, clocks or the network. No input causes a panic, a stack overflow or an unbounded
+//! [`Expression::parse`] turns source text into an immutable syntax tree, and an [`Evaluator`] evaluates it against
+//! [`Variables`]. [`UnaryTests`] represents the input entries of decision tables. The model, DMN and engine crates use
+//! this crate for all expressions.
+//!
+//! Evaluation is deterministic, because the clock, the time zone and the random seed are inputs ([`Environment`]). This
+//! crate does not access files, clocks or the network. No input can cause a panic, a stack overflow or an unbounded
 //! evaluation (see [`limits`] and [`budget`]).
 //!
 //! ```

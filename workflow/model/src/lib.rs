@@ -1,9 +1,17 @@
-//! Reads BPMN and DMN files into executable graphs and validates them for deployment.
+//! Parses BPMN and DMN files into executable graphs and validates them for deployment.
 //!
-//! The steps for a resource: bytes, text ([`encoding`]), [`xml`] tree, checks of the schema and of the element rules
-//! ([`bpmn`]), [`graph`] with precomputed relations, checks of the graph. This crate uses no clock, random numbers or
-//! files, and does not depend on records, storage or the engine. Whether the engine can execute an element is a
-//! separate question, see [`supported`].
+//! [`read_bpmn`] returns the [`Definitions`] in a BPMN file, with one graph per [`Process`], and [`read_dmn`] returns
+//! the [`DecisionRequirements`] in a DMN file. Validation errors are reported as [`Violation`]s. A BPMN file passes
+//! through these stages:
+//!
+//! 1. The bytes are decoded to text ([`encoding`]) and parsed into an [`xml`] tree.
+//! 2. The tree is checked against the schema and the rules for each element ([`bpmn`]).
+//! 3. A [`graph`] with precomputed relations is built and validated.
+//!
+//! A valid model can still contain elements that the engine cannot execute. The [`supported`] module checks this
+//! separately.
+//!
+//! This crate does not use files, clocks or random numbers, and it does not depend on records, storage or the engine.
 
 pub mod bpmn;
 pub mod dmn;

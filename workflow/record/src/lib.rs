@@ -1,13 +1,18 @@
-//! Records: their values, their binary encoding and their JSON form.
+//! The record types of the log, with their binary and JSON encodings.
 //!
-//! A record is a fixed [`RecordHeader`] and a value. A decoded value ([`value`]) borrows from its encoding, so that
-//! decoding copies nothing. The gateway, the shards, the log, the replicas and the exporters all use this encoding.
+//! A record is a command, an event or a rejection. It consists of a fixed-size [`RecordHeader`] and a value whose type
+//! is given by its [`ValueType`]. The [`value`] module defines the values, and [`frame`] defines the messages between
+//! the gateway and the shards.
 //!
-//! Invariants
-//! - The meaning of an encoded field never changes. New fields are added at the end of a value. Fields that are missing
-//!   at the end of an older value are decoded as their defaults.
-//! - Decoding never panics. It returns a value or [`Malformed`].
-//! - This crate does not depend on disks, sockets, threads or clocks.
+//! The gateway, the shards, the log, the replicas and the sinks all use the same encoding. Decoding is zero-copy: a
+//! decoded value borrows from its encoded bytes.
+//!
+//! # Invariants
+//!
+//! - The meaning of an encoded field never changes. New fields are added at the end of a value, and fields that an
+//!   older value lacks are decoded as their defaults.
+//! - Decoding never panics. It returns either a value or [`Malformed`].
+//! - This crate does not use disks, sockets, threads or clocks.
 
 mod codec;
 mod enums;

@@ -1,5 +1,5 @@
-//! Measures the headline expression with dsntk-feel-evaluator and prints a JSON object. The variables are already
-//! values.
+//! Benchmarks one FEEL expression with dsntk-feel-evaluator, for comparison with Tidemill, and prints the result as
+//! JSON. The variables are converted to dsntk values before the measurement. `bench/feel-peers/run` runs this program.
 
 use dsntk_feel::values::Value;
 use dsntk_feel::{FeelNumber, FeelScope};

@@ -1,4 +1,8 @@
-//! Authenticates, authorizes and audits API requests, for all transports.
+//! Authentication, authorization and auditing of gRPC and HTTP requests.
+//!
+//! Each route and RPC is declared as an [`Operation`]. The [`Guard`] checks a request against that declaration, using
+//! `tidemill-identity` to verify the credentials, and returns an [`Admission`]. The handler receives the caller as a
+//! [`Principal`]. [`AuthRecheck`] repeats the check for long-lived calls.
 //!
 //! ```text
 //!   Operation ───────────┐
@@ -6,7 +10,7 @@
 //!                                                       └─▶ serve: runs the handler, then writes the audit entry
 //! ```
 //!
-//! Without `--auth` there is no guard, and handlers get [`Principal::unrestricted`].
+//! Without `--auth`, the guard is not installed, and handlers receive [`Principal::unrestricted`].
 
 mod client;
 mod guard;

@@ -1,26 +1,35 @@
-//! Sends commands and queries to partitions, for all transports.
+//! Routes commands and queries from the gRPC and HTTP APIs to partitions.
+//!
+//! An API handler passes a command and its [`RequestContext`] to [`call()`] and receives an [`Event`] or an
+//! [`ApiError`]. [`JobPoll`] and [`JobStream`] deliver jobs to workers.
 //!
 //! ```text
 //!   Command and RequestContext ─▶ call ─▶ authorization ─▶ topic, partition ─▶ ring ─▶ shard ─▶ ring ─▶ Event
 //! ```
 //!
-//! Each gateway thread has its own [`PendingRequests`], a synchronous state machine, and a pair of byte rings with every
-//! shard. The futures and streams of this crate only wait for it, so the simulator can run the same logic.
+//! Each gateway thread has a pair of rings to every shard and its own [`PendingRequests`], a synchronous state machine
+//! that contains the request logic. The futures and streams in this crate only wait for that state machine, which
+//! allows the simulator to run the same logic without an async runtime.
 //!
-//! A shard must:
-//! - respond to every [`Command`](tidemill_record::frame::FrameKind::Command) that has a request id (not -1) with one
-//!   `Answer` or one `Refusal`, on the ring to the thread that sent it. Request and stream ids have the thread's number in
-//!   their top 16 bits. A `Refusal` means that nothing was appended: after RESOURCE_EXHAUSTED or UNAVAILABLE, a command
-//!   that may go to any partition is sent to the next one. A rejection has the command's `intent` and `value_type`;
-//! - send every thread a `JobsAvailable` for each job that becomes activatable and that no stream takes, after the
-//!   responses to earlier commands;
-//! - push no more jobs to a stream than its credit allows, and forget the stream at `StreamClose`. A negative credit
-//!   removes all credit until the stream is opened again. Undelivered jobs come back as JOB YIELD commands without a
-//!   request id;
-//! - respond to `Query` with `QueryAnswer`.
+//! # Contract with shards
 //!
-//! Fault model: clients are untrusted, so sizes, counts and time are bounded and no input causes a panic. Shards are part
-//! of this process: an unreadable frame is logged and dropped, and if a shard exits its open requests fail with ABORTED.
+//! - A shard responds to every [`Command`](tidemill_record::frame::FrameKind::Command) that has a request ID (other
+//!   than -1) with exactly one `Answer` or `Refusal`, on the ring to the thread that sent it. The top 16 bits of a
+//!   request or stream ID identify that thread. A rejection carries the command's `intent` and `value_type`.
+//! - A `Refusal` means that nothing was appended to the log. After `RESOURCE_EXHAUSTED` or `UNAVAILABLE`, a command
+//!   that any partition can handle is retried on the next partition.
+//! - When a job becomes activatable and is not pushed to a stream, the shard sends `JobsAvailable` to every thread,
+//!   after the responses to earlier commands.
+//! - A shard pushes no more jobs to a stream than its credit allows, and it removes the stream on `StreamClose`. A
+//!   negative credit revokes all credit until the stream is reopened. The gateway returns undelivered jobs as
+//!   `JOB YIELD` commands without a request ID.
+//! - A shard responds to every `Query` with a `QueryAnswer`.
+//!
+//! # Fault model
+//!
+//! Clients are untrusted, so all sizes, counts and durations are bounded, and no input can cause a panic. Shards are
+//! part of the same process. A frame that cannot be decoded is logged and dropped, and if a shard exits, its pending
+//! requests fail with `ABORTED`.
 
 mod authorization;
 mod call;

@@ -1,10 +1,14 @@
-//! The gRPC API of Camunda 8 clients, with Zeebe's RPCs, messages, status codes and error texts.
+//! The gRPC API for Camunda 8 clients. It implements Zeebe's RPCs, messages, status codes and error messages.
+//!
+//! A gateway thread calls [`serve`] for each connection. [`Services`] authorizes each call and invokes its handler,
+//! which sends a command through `tidemill-dispatch`. The crate also contains the generated [`proto`] messages and a
+//! [`Client`] for the command line and the tools.
 //!
 //! ```text
 //!   socket ─▶ Session: HTTP/2 ─▶ Services: guard ─▶ the RPC's handler in `rpcs` ─▶ dispatch
 //! ```
 //!
-//! Each RPC is declared once, in `rpcs.rs`. A small request that arrives complete takes the fast path, which bypasses
+//! Each RPC is declared once, in `rpcs.rs`. A small request that arrives in one piece takes a fast path that bypasses
 //! tonic. Large, slow and compressed requests reach the same handler through tonic.
 
 mod call_headers;

@@ -1,11 +1,15 @@
-//! The HTTP API: Camunda 8's REST API in `v2`, the routes for operators in `admin`, and the web console in `console`.
+//! The HTTP API. The `v2` module implements the Camunda 8 REST API, `admin` contains the routes for operators, and
+//! `console` serves the web console and manages its sessions.
+//!
+//! The gateway serves the [`Routers`] that [`routers`] builds. Handlers send commands through `tidemill-dispatch` and
+//! run searches through `tidemill-search`. [`Backends`] gives them access to the rest of the broker.
 //!
 //! ```text
 //!   request ─▶ router ─▶ middleware ─▶ extractors ─▶ handler ─▶ dispatch, or search
 //! ```
 //!
-//! Each route is declared once, next to its handler, with its permission and audit kind. The router, the OpenAPI document
-//! and the permission table at `/operations` are derived from these [`Routes`].
+//! Each route is declared once, next to its handler, with its permission and audit kind. The router, the OpenAPI
+//! document and the permission table at `/operations` are all derived from these [`Routes`].
 
 mod admin;
 mod blocking;
