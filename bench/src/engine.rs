@@ -204,11 +204,11 @@ impl Measured {
         ];
         let instructions = match instruction_count {
             Some(count) => format!("{count:.0} instructions to create and complete it"),
-            None => "a release counts its instructions where valgrind is installed".to_owned(),
+            None => "instructions are counted only by a release build, with valgrind installed".to_owned(),
         };
         Report {
             subject: "engine",
-            about: "An instance with one task, in memory on one core.".to_owned(),
+            about: "Executes an instance with one task in memory, on one core.".to_owned(),
             groups: vec![Group::new("", None, Figure::Rate, rows)],
             notes: vec![format!("an instance has {:.0} records; {instructions}", self.record_count)],
             details: Map::from_iter([

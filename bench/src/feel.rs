@@ -173,7 +173,8 @@ pub fn run(settings: &Settings) -> Report {
         (measure_expression(settings), measure_table(settings));
     Report {
         subject: "feel",
-        about: "Expressions and decision tables over variables in MessagePack, parsed once.".to_owned(),
+        about: "Evaluates pre-parsed expressions and decision tables against MessagePack variables."
+            .to_owned(),
         groups: vec![expression, table],
         details: Map::from_iter([
             ("expression".to_owned(), json!(EXPRESSION)),

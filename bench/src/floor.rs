@@ -148,7 +148,7 @@ impl Floor {
             });
         }
         for _ in 0..*writer_count {
-            results.recv().map_err(|_| "a writer ended".to_owned())??;
+            results.recv().map_err(|_| "a writer thread exited".to_owned())??;
         }
         let (request, response) =
             (vec![7; REQUEST_BYTES + record_count * record_bytes], vec![7; ANSWER_BYTES]);
@@ -166,7 +166,7 @@ impl Floor {
     /// # Errors
     /// A write or the connection failed.
     pub fn round(&mut self) -> Result<u64, String> {
-        let gone = || "a writer ended".to_owned();
+        let gone = || "a writer thread exited".to_owned();
         self.starts.iter().try_for_each(|start| start.send(()).map_err(|_| gone()))?;
         let mut times = vec![0; self.starts.len()];
         for time in &mut times {
@@ -176,7 +176,7 @@ impl Floor {
         let began = Instant::now();
         let sent =
             self.stream.write_all(&self.request).and_then(|()| self.stream.read_exact(&mut self.response));
-        sent.map_err(|error| format!("the connection over loopback: {error}"))?;
+        sent.map_err(|error| format!("the loopback connection failed: {error}"))?;
         Ok(times[times.len() / 2] + began.elapsed().as_nanos() as u64)
     }
 }

@@ -83,7 +83,8 @@ pub fn can_count() -> bool {
 /// valgrind or the program failed; the error is its text.
 pub fn count(program: &Path, arguments: &[&str]) -> Result<f64, String> {
     let [few, many] = COUNTS.map(|times| instructions_of(program, arguments, times));
-    let difference = many?.checked_sub(few?).ok_or("more walks took fewer instructions")?;
+    let difference =
+        many?.checked_sub(few?).ok_or("the longer run executed fewer instructions than the shorter one")?;
     Ok(difference as f64 / (COUNTS[1] - COUNTS[0]) as f64)
 }
 
@@ -98,7 +99,7 @@ fn instructions_of(program: &Path, arguments: &[&str], times: u64) -> Result<u64
         .map_err(|error| format!("valgrind: {error}"))?;
     let text = String::from_utf8_lossy(&output.stderr);
     let counted = text.lines().find_map(total_in).filter(|_| output.status.success());
-    counted.ok_or_else(|| format!("valgrind ended with {}: {}", output.status, text.trim()))
+    counted.ok_or_else(|| format!("valgrind exited with {}: {}", output.status, text.trim()))
 }
 
 /// The number in `==123== I   refs:      1,234,567`.
@@ -115,14 +116,15 @@ pub fn compared(counted: &Counted, committed: &Counted) -> (String, bool) {
     let (mut text, mut is_good) = (String::new(), true);
     for (path, count) in counted {
         let Some(before) = committed.get(path) else {
-            text += &format!("{path:<10} {count:>10.0} instructions; not in the baseline, renew it\n");
+            text +=
+                &format!("{path:<10} {count:>10.0} instructions; not in the baseline, add it with --renew\n");
             continue;
         };
         let share = count / before - 1.0;
         is_good &= share <= MARGIN;
         let verdict = match share {
-            _ if share > MARGIN => "TOO MANY; if it has changed on purpose, see bench/renew-profile",
-            _ if share < -MARGIN => "fewer; renew the baseline to keep that",
+            _ if share > MARGIN => "TOO MANY; if the change is intended, see bench/renew-profile",
+            _ if share < -MARGIN => "fewer; update the baseline with --renew",
             _ => "as before",
         };
         text += &format!("{path:<10} {count:>10.0} instructions, committed {before:>10.0}: {verdict}\n");

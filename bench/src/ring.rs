@@ -205,7 +205,7 @@ pub fn run(settings: &Settings) -> Report {
     groups.push(wake_ups(settings.wake_count));
     Report {
         subject: "ring",
-        about: "Frames from one thread to another, and the time until a sleeping thread has one.".to_owned(),
+        about: "Frames passed between two threads, and the time to wake a sleeping thread.".to_owned(),
         groups,
         ..Report::default()
     }

@@ -114,13 +114,13 @@ fn start() -> Result<(), String> {
         let (listen, target) = word.split_once('=').ok_or(usage)?;
         let target: SocketAddr = target.parse().map_err(|error| format!("{target}: {error}"))?;
         let listener =
-            TcpListener::bind(listen).map_err(|error| format!("cannot listen at {listen}: {error}"))?;
+            TcpListener::bind(listen).map_err(|error| format!("cannot listen on {listen}: {error}"))?;
         let alive = alive.clone();
         threads.push(std::thread::spawn(move || serve(&listener, target, delay, &alive)));
     }
     println!("ready");
     for thread in threads {
-        thread.join().map_err(|_| "a listener ended".to_owned())?;
+        thread.join().map_err(|_| "a listener thread panicked".to_owned())?;
     }
     Ok(())
 }

@@ -114,7 +114,7 @@ pub fn measure_encoding(
     }
     Ok(Report {
         subject: "journal",
-        about: "What a record costs the journal where nothing is written.".to_owned(),
+        about: "CPU cost of encoding a record for the journal, without disk writes.".to_owned(),
         groups,
         ..Report::default()
     })

@@ -51,7 +51,7 @@ impl Subject for Fio {
             return Err(String::from_utf8_lossy(&output.stderr).into_owned());
         }
         let report = serde_json::from_slice(&output.stdout).map_err(|error| error.to_string())?;
-        read(&report, record_bytes, in_flight).ok_or_else(|| "its report lacks a figure".to_owned())
+        read(&report, record_bytes, in_flight).ok_or_else(|| "a value is missing from its report".to_owned())
     }
 }
 

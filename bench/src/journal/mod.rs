@@ -102,20 +102,24 @@ impl Settings {
     pub fn check(&self) -> Result<(), String> {
         let Self { rounds, round_time, record_bytes, in_flight, .. } = self;
         if *rounds == 0 || round_time.is_zero() {
-            return Err("there has to be a round at least, and it has to take a millisecond at least".into());
+            return Err(
+                "at least one round is required, and a round must last at least one millisecond".into()
+            );
         }
         if record_bytes.is_empty() || record_bytes.contains(&0) || in_flight.is_empty() {
-            return Err("records need a size of a byte at least, and a number in flight".into());
+            return Err("the record size and the number of records in flight must be at least 1".into());
         }
         let is_divisible = |count: usize| count == 1 || (count > 0 && count.is_multiple_of(4));
         if let Some(count) = in_flight.iter().find(|count| !is_divisible(**count)) {
-            return Err(format!("{count} records in flight: it has to be 1 or a multiple of 4"));
+            return Err(format!("the number of records in flight must be 1 or a multiple of 4, not {count}"));
         }
         let most = |list: &[usize]| list.iter().copied().max().unwrap_or(0);
         let entry_bytes = most(record_bytes).saturating_add(PACKED_HEADER_BYTES);
         if entry_bytes.saturating_mul(most(in_flight)) > IN_FLIGHT_BYTES_MAX {
             let most = IN_FLIGHT_BYTES_MAX / 1024 / 1024;
-            return Err(format!("records in flight have {most} MiB together at most, with their headers"));
+            return Err(format!(
+                "the records in flight must not exceed {most} MiB in total, including their headers"
+            ));
         }
         Ok(())
     }

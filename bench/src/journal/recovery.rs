@@ -43,7 +43,7 @@ pub fn measure_recovery(directory: &Path, bytes: u64, entry_sizes: &[usize]) -> 
     };
     Ok(Report {
         subject: "journal",
-        about: format!("Recovery of a log of {} MB, by entries.", bytes / 1_000_000),
+        about: format!("Recovery of a {} MB log, by entry size.", bytes / 1_000_000),
         groups: entry_sizes.iter().map(group).collect::<Result<_, String>>()?,
         ..Report::default()
     })

@@ -266,7 +266,7 @@ impl Comparisons {
     pub fn report(&self) -> Report {
         let method = self.method.name();
         let steps = format!(
-            "durable step {method}, direct {}, depth {} from {} KiB on; medians of {} rounds, ratios within rounds",
+            "write method {method}, direct {}, depth {} from {} KiB; medians of {} rounds, ratios computed within each round",
             self.direct,
             self.depth,
             self.overlap_bytes / 1024,
@@ -279,7 +279,8 @@ impl Comparisons {
         let points: Vec<Json> = self.points.iter().map(Point::to_json).collect();
         Report {
             subject: "journal",
-            about: "Durable appends to the log of one partition, beside a bare io_uring ring.".to_owned(),
+            about: "Durable appends to the log of one partition, compared with a bare io_uring ring."
+                .to_owned(),
             groups: self.points.iter().map(Point::group).collect(),
             notes: std::iter::once(steps).chain(comparisons).collect(),
             details: Map::from_iter([

@@ -58,13 +58,13 @@ pub fn of(report: &Report, origin: &Origin) -> String {
         cards(&report.groups)
     );
     for chart in load_curves(report) {
-        section(&mut page, "Latency against load", &chart.title, &chart.to_svg());
+        section(&mut page, "Latency under load", &chart.title, &chart.to_svg());
     }
     section(&mut page, "Where the time goes", "mean time of an operation", &stage_bars(&report.stages));
     section(
         &mut page,
         "Percentiles",
-        "so large a share took at most this time",
+        "the share of operations that finished within a given time",
         &percentile_curves(report).to_svg(),
     );
     section(&mut page, "All figures", "", &figures(&report.groups));
@@ -103,7 +103,10 @@ fn cards(groups: &[Group]) -> String {
     });
     let mut cards = Vec::new();
     if let Some((_, title, row)) = most {
-        cards.push((format!("{}/s", count(row.per_second)), format!("{} at most, with {title}", row.name)));
+        cards.push((
+            format!("{}/s", count(row.per_second)),
+            format!("peak rate of {}, with {title}", row.name),
+        ));
     }
     if let Some((_, title, row)) = calm {
         cards.extend(row.latency.map(|latency| (time(latency.p50_us()), format!("p50 at {title}"))));
@@ -159,7 +162,7 @@ fn load_curve(report: &Report, series: &str) -> Option<Chart> {
         title: if series.is_empty() { groups[0].rows[0].name.clone() } else { series.to_owned() },
         x_name: "per second".to_owned(),
         x_ticks: ticks.into_iter().map(|rate| (rate, count(rate))).collect(),
-        mark: mark.map(|row| (row.per_second, format!("most: {}/s", count(row.per_second)))),
+        mark: mark.map(|row| (row.per_second, format!("peak: {}/s", count(row.per_second)))),
         lines,
     })
 }

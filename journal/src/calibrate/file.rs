@@ -8,7 +8,7 @@ impl Calibration {
     /// The text of [`super::FILE_NAME`].
     pub fn to_text(&self) -> String {
         let mut text = String::from(
-            "# How writes become durable here, chosen by measuring. Remove this file to measure again.\n",
+            "# The durable write method that calibration selected for this disk. Delete this file to calibrate again.\n",
         );
         text += &format!("method = \"{}\"\n", self.method.name());
         text += &format!("idle_write_ns = {}\n", self.idle_write_ns);

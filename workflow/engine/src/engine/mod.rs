@@ -58,7 +58,7 @@ use crate::table::{Registry, WantedRows};
 #[derive(Debug, Error)]
 pub enum ApplyError {
     /// The bytes are not records.
-    #[error("an entry holds {0}")]
+    #[error("the entry contains a {0}")]
     Malformed(#[from] Malformed),
     /// No applier exists for the event.
     #[error("no applier for {value_type} {intent} of record version {version} at position {position}")]
@@ -73,7 +73,7 @@ pub enum ApplyError {
         position: i64,
     },
     /// The value of the event cannot be decoded.
-    #[error("the value of the event at position {position}: {error}")]
+    #[error("cannot decode the event at position {position}: {error}")]
     Value {
         /// The position of the event.
         position: i64,
@@ -81,7 +81,7 @@ pub enum ApplyError {
         error: Malformed,
     },
     /// The position of a record does not follow that of the previous one.
-    #[error("record {found} follows record {last}")]
+    #[error("unexpected record position {found} after position {last}")]
     Gap {
         /// The position of the previous record.
         last: i64,
@@ -89,7 +89,7 @@ pub enum ApplyError {
         found: i64,
     },
     /// These rows have to come back into memory before. The state is unchanged.
-    #[error("rows of {} ranges of keys are not in memory", .0.len())]
+    #[error("the rows of {} key ranges are not in memory", .0.len())]
     Missing(Vec<WantedRows>),
 }
 

@@ -59,7 +59,7 @@ pub enum QueryError {
     #[error("reading the state failed: {0}")]
     Failed(String),
     /// These rows have to come back into memory before.
-    #[error("rows of {} ranges of keys are not in memory", .0.len())]
+    #[error("the rows of {} key ranges are not in memory", .0.len())]
     Missing(Vec<WantedRows>),
 }
 

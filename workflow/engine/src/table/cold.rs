@@ -58,7 +58,7 @@ pub struct MissingRows {
 
 /// Rows that came back with other bytes than they had.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
-#[error("rows are not what was written")]
+#[error("the spilled rows are corrupt")]
 pub struct DamagedRows;
 
 /// A part that is wanted back. They are sorted by their places.

@@ -40,19 +40,19 @@ pub struct SnapshotRow<'a> {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
 pub enum LoadError {
     /// A slice ends within a row, or a length is invalid.
-    #[error("a snapshot's slice is malformed at byte {offset}")]
+    #[error("a snapshot slice is malformed at byte {offset}")]
     Malformed {
         /// The offset of the row in the slice.
         offset: usize,
     },
     /// The table does not exist in this version.
-    #[error("a snapshot holds rows of table {table}, which this version does not have")]
+    #[error("the snapshot contains rows of table {table}, which this version does not support")]
     UnknownTable {
         /// The number of the table.
         table: u16,
     },
     /// The key has the wrong length or was already loaded.
-    #[error("a snapshot holds an unusable key or one key twice in table {table}")]
+    #[error("the snapshot contains an invalid or duplicate key in table {table}")]
     Key {
         /// The number of the table.
         table: u16,

@@ -24,7 +24,7 @@ impl fmt::Display for JsonError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Malformed { line, column } => write!(f, "not JSON at line {line} column {column}"),
-            Self::IntegerTooLarge => f.write_str("an integer takes more than 64 bits"),
+            Self::IntegerTooLarge => f.write_str("an integer does not fit in 64 bits"),
             Self::TooDeep => write!(f, "more than {DEPTH_MAX} levels of nesting"),
         }
     }
