@@ -293,8 +293,8 @@ fn an_unsuitable_certificate_is_reported_at_the_start() {
     };
     check(&[], None);
     check(&[ServerAuth, ClientAuth], None);
-    check(&[ServerAuth], Some("not for clientAuth"));
-    check(&[ClientAuth], Some("not for serverAuth"));
+    check(&[ServerAuth], Some("not valid for clientAuth"));
+    check(&[ClientAuth], Some("not valid for serverAuth"));
 }
 
 #[test]

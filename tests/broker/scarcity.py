@@ -18,7 +18,7 @@ def descriptors(soft, hard):
 
 
 def too_few_descriptors(folder):
-    refused(MACHINE, ["100 files", "ulimit -n"], *fresh(folder, "few"), preexec_fn=descriptors(100, 100))
+    refused(MACHINE, ["file limit is 100", "ulimit -n"], *fresh(folder, "few"), preexec_fn=descriptors(100, 100))
 
 
 def many_clients(io):
