@@ -75,6 +75,8 @@ def valid_filters(world):
         for name in text_fields(world, path, items) if items else []:
             one, other = items[0][name], items[-1][name]
             is_free_text = post(world, path, {"filter": {name: "no such value"}})[0] == 200
+            # Any string is a valid batch operation key, but keys do not support patterns.
+            is_free_text &= name != "batchOperationKey"
             for test, holds in cases(name, one, other, is_free_text):
                 status, body = post(world, path, {"filter": test, "page": {"limit": 1000}})
                 expected = [item for item in items if holds(item[name])]

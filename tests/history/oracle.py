@@ -255,6 +255,10 @@ class Run:
 
     def compare(self, what, found, rows):
         expected = [{field: wire(field, value) for field, value in row.items() if field[0] != "_"} for row in rows]
+        for row in (row for row in expected if "decisionEvaluationKey" in row):
+            # A decision that was evaluated outside a process has -1 for the keys of the process.
+            for field in ("processDefinitionKey", "processInstanceKey", "elementInstanceKey"):
+                row[field] = row[field] or "-1"
         for at, (item, row) in enumerate(zip(found, expected, strict=False)):
             differences = {field: (str(item[field])[:99], str(row[field])[:99]) for field in row if item[field] != row[field]}
             assert not differences, f"{what}: item {at} has (found, expected) {differences}"

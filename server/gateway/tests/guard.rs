@@ -309,13 +309,14 @@ async fn tenants_are_isolated() {
         (Code::NotFound, Code::NotFound)
     );
 
-    let activate = async |name: &str, tenants: &[&str]| {
+    let activate_by = async |filter: TenantFilter, name: &str, tenants: &[&str]| {
         let request = ActivateJobsRequest {
             r#type: "ship".to_owned(),
             timeout: 1000,
             max_jobs_to_activate: 1,
             request_timeout: -1,
             tenant_ids: tenants.iter().map(|tenant| (*tenant).to_owned()).collect(),
+            tenant_filter: filter.into(),
             ..Default::default()
         };
         let mut request = Request::new(request);
@@ -325,6 +326,11 @@ async fn tenants_are_isolated() {
         let message = jobs.message().await.map_err(|status| status.code())?;
         Ok::<_, Code>(message.map_or(Vec::new(), |message| message.jobs.iter().map(|job| job.key).collect()))
     };
+    let activate =
+        async |name: &str, tenants: &[&str]| activate_by(TenantFilter::Provided, name, tenants).await;
+    world.shards[0].state().add_job("ship", of_acme);
+    assert_eq!(activate_by(TenantFilter::Assigned, "ann", &["acme"]).await, Ok(vec![]));
+    assert_eq!(activate_by(TenantFilter::Assigned, "tess", &[]).await, Ok(vec![of_acme]));
     world.shards[0].state().add_job("ship", of_acme);
     assert_eq!(activate("tess", &["acme"]).await, Ok(vec![of_acme]));
     assert_eq!(activate("ann", &[]).await, Ok(vec![]));

@@ -146,6 +146,8 @@ impl FilterParser {
                 .filter(|field| field.is_filterable && !(field.is_parameter && depth > 0));
             match field.ok_or_else(|| unknown(&path))? {
                 _ if json.is_null() => {}
+                // Camunda's Java client sends such a list even if it is not used.
+                field if field.is_list && json.as_array().is_some_and(Vec::is_empty) => {}
                 field if field.is_parameter => self.parameters.push((field.name, value(field, json, &path)?)),
                 field => self.conditions(field, json, &path, &mut all)?,
             }
@@ -290,15 +292,23 @@ fn like(field: &Field, json: &Json, path: &str) -> Parsed<Test> {
     }
 }
 
+fn key_value(field: &Field, json: &Json, path: &str) -> Parsed<i64> {
+    let key = match (json.as_i64(), json.as_str()) {
+        (Some(key), _) => key,
+        // Camunda allows any string as the id of a batch operation. Ours are numeric, so other ids match nothing.
+        (None, Some(text)) if field.name.starts_with("batchOperation") => text.parse().unwrap_or(-1),
+        (None, Some(text)) => parse_key(field.name, text)?,
+        (None, None) => return Err(unreadable(path, "expected a key as a numeric string")),
+    };
+    Ok(if field.has_placeholder && key == -1 { 0 } else { key })
+}
+
 /// Converts a value to the form in which it is stored.
 fn value(field: &Field, json: &Json, path: &str) -> Parsed<Value> {
     let text = |reason| json.as_str().ok_or_else(|| unreadable(path, reason));
     Ok(Value::Integer(match field.kind {
         Kind::Text(_) => return Ok(Value::Text(text("it has to be text")?.to_owned())),
-        Kind::Key => match json.as_i64() {
-            Some(key) => key,
-            None => parse_key(field.name, text("a key is text with a number in it")?)?,
-        },
+        Kind::Key => key_value(field, json, path)?,
         Kind::Date => {
             let (text, name) = (text("a date is text")?, field.name);
             let reason = "cannot be parsed as a date according to RFC 3339, section 5.6";

@@ -138,6 +138,10 @@ pub struct Field {
     pub is_parameter: bool,
     /// Whether it is a flag that only items of running instances can have.
     pub is_of_running: bool,
+    /// Whether a filter gives it as a plain list of alternatives. An empty list then does not restrict the search.
+    pub is_list: bool,
+    /// Whether it is a key that clients see as -1 instead of null if there is none.
+    pub has_placeholder: bool,
 }
 
 const fn field(name: &'static str, source: &'static str, kind: Kind) -> Field {
@@ -153,6 +157,8 @@ const fn field(name: &'static str, source: &'static str, kind: Kind) -> Field {
         is_sortable: true,
         is_parameter: false,
         is_of_running: false,
+        is_list: false,
+        has_placeholder: false,
     }
 }
 
@@ -244,6 +250,16 @@ impl Field {
     /// A list that must contain all entries that a filter names. `within` finds an entry, and `entry` is its value.
     pub const fn all_of(self, within: &'static str, entry: &'static str) -> Self {
         Self { is_filterable: true, ..self.filtered_by(within, entry) }
+    }
+
+    /// See [`Self::is_list`].
+    pub const fn any_of(self) -> Self {
+        Self { is_list: true, ..self }
+    }
+
+    /// See [`Self::has_placeholder`].
+    pub const fn with_placeholder(self) -> Self {
+        Self { has_placeholder: true, ..self }
     }
 
     /// Only for filters.

@@ -94,6 +94,23 @@ test('messages are published and correlated', async () => {
   await client.broadcastSignal({ signalName: 'nobody' })
 })
 
+test('a decision is evaluated and the current user is returned', async () => {
+  await client.deployResourcesFromFiles([path.join(process.env.TIDEMILL_TEST_PROCESSES, 'discount.dmn')])
+  const result = await client.evaluateDecision({ decisionDefinitionId: 'discount', variables: { total: 5 } })
+  assert.equal(result.output, '0')
+  const instanceKey = result.evaluatedDecisions[1].decisionEvaluationInstanceKey
+  assert.equal(instanceKey, `${result.decisionEvaluationKey}-2`)
+  const consistency = { waitUpToMs: 120000 }
+  const instance = await client.getDecisionInstance({ decisionEvaluationInstanceKey: instanceKey }, { consistency })
+  assert.equal(instance.matchedRules[0].ruleId, 'small')
+  assert.equal((await client.getAuthentication()).username, process.env.CAMUNDA_BASIC_AUTH_USERNAME ?? 'anonymous')
+})
+
+test('the health check that compose files use passes', async () => {
+  const response = await fetch(`${process.env.CAMUNDA_REST_ADDRESS}/actuator/health/status`)
+  assert.deepEqual([response.status, await response.json()], [200, { status: 'UP' }])
+})
+
 test('bad requests are named', async () => {
   const nobodys = { processDefinitionId: 'nothing' }
   await refused(404, 'NOT_FOUND', () => client.createProcessInstance(nobodys))

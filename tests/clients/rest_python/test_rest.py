@@ -20,7 +20,13 @@ from camunda_orchestration_sdk import (
     WorkerConfig,
 )
 from camunda_orchestration_sdk.errors import ApiError
-from camunda_orchestration_sdk.models import AuditLogSearchQueryRequest, MessagePublicationRequestVariables
+from camunda_orchestration_sdk.models import (
+    AuditLogSearchQueryRequest,
+    DecisionEvaluationByID,
+    DecisionInstanceSearchQuery,
+    MessagePublicationRequestVariables,
+    ProcessInstanceSearchQuery,
+)
 from camunda_orchestration_sdk.models import ProcessInstanceCreationInstructionBaseVariables as CreationVariables
 
 PROCESSES = pathlib.Path(os.environ["TIDEMILL_TEST_PROCESSES"])
@@ -104,6 +110,7 @@ def test_a_job_fails_and_its_instance_is_cancelled(client, job_type):
     instance = client.create_process_instance(data=creation("one_task", {"type": job_type}))
     job = job_of(client, job_type)
     assert job.process_instance_key == instance.process_instance_key
+    assert job.to_dict()["leaseToken"] is None, "prereleases of this client require the field"
     client.fail_job(job.job_key, data=JobFailRequest(retries=2, error_message="out of paper"))
     assert job_of(client, job_type).retries == 2
     client.cancel_process_instance(instance.process_instance_key, data=CancelProcessInstanceRequest())
@@ -122,6 +129,36 @@ def test_messages_are_published_and_correlated(client):
         name="payment", correlation_key=order, time_to_live=60000, variables=variables))
     ended = client.create_process_instance(data=creation("message_wait", {"order": order}, await_completion=True))
     assert ended.variables.to_dict()["paid"] == 12.5
+
+
+def test_the_current_user_has_a_name(client):
+    assert client.get_authentication().username == os.environ.get("CAMUNDA_BASIC_AUTH_USERNAME", "anonymous")
+
+
+def test_an_evaluated_decision_is_found_by_its_keys(client):
+    client.deploy_resources_from_files([PROCESSES / "discount.dmn"])
+    request = DecisionEvaluationByID.from_dict({"decisionDefinitionId": "discount", "variables": {"total": 250}})
+    result = client.evaluate_decision(data=request)
+    assert result.output == "10"
+    key = result.decision_evaluation_key
+    evaluated = {it.decision_evaluation_instance_key: it.decision_definition_id for it in result.evaluated_decisions}
+    assert evaluated == {f"{key}-1": "is_large", f"{key}-2": "discount"}
+    query = DecisionInstanceSearchQuery.from_dict({"filter": {"decisionEvaluationKey": key}})
+    deadline = time.monotonic() + 120
+    while not (items := client.search_decision_instances(data=query).items):
+        assert time.monotonic() < deadline, "the evaluation did not reach the history"
+        time.sleep(0.1)
+    assert {it.decision_evaluation_instance_key: it.decision_definition_id for it in items} == evaluated
+    for instance_key, decision_id in evaluated.items():
+        instance = client.get_decision_instance(instance_key)
+        assert (instance.decision_definition_id, instance.process_instance_key) == (decision_id, "-1")
+
+
+def test_an_unknown_batch_operation_matches_no_instance(client, job_type):
+    deploy(client, "one_task")
+    client.create_process_instance(data=creation("one_task", {"type": job_type}))
+    query = ProcessInstanceSearchQuery.from_dict({"filter": {"batchOperationKey": "not-a-number"}})
+    assert client.search_process_instances(data=query).items == []
 
 
 def test_who_changed_what_is_found(client, job_type):

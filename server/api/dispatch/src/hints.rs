@@ -24,10 +24,11 @@ pub async fn is_message_unknown(message: &PublishMessage, context: &RequestConte
         == Some(false)
 }
 
-/// Whether no process has jobs of the requested type.
+/// Whether no process has jobs of the requested type. A request for several topics gets no hint.
 pub async fn is_job_type_unknown(request: &ActivateJobs, context: &RequestContext) -> bool {
     let Ok(topic) = topics::choose(context, request.tenants(), 0) else { return false };
-    context.principal.allowed_ids().is_none()
+    !request.uses_assigned_tenants
+        && context.principal.allowed_ids().is_none()
         && is_known(&context.principal, topic.first(), "job-type", &[&request.job_type]).await == Some(false)
 }
 

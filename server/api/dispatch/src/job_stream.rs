@@ -1,16 +1,17 @@
-//! A stream to which partitions push jobs.
+//! A stream to which partitions push jobs. A request for several tenants opens one stream per topic and merges them.
 
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use crate::commands::{ActivateJobs, Command};
+use crate::commands::ActivateJobs;
 use crate::requests::{JobEncoder, PushedJob, thread_local};
 use crate::{ApiError, OpenStreams, RequestContext, error};
 
-/// The jobs of one stream. Dropping it closes the stream.
+/// The jobs of one call. Dropping it closes its streams.
 #[derive(Debug)]
 pub struct JobStream {
-    id: i64,
+    /// The stream of each topic. The one that returned the last job is at the end, so that topics take turns.
+    ids: Vec<i64>,
     /// The entry that tracks delivery; `None` if there are too many calls.
     delivery: Option<i64>,
     is_finished: bool,
@@ -23,19 +24,23 @@ impl JobStream {
     /// # Errors
     /// The request is invalid or unauthorized.
     pub fn open(
-        request: &ActivateJobs,
+        request: ActivateJobs,
         context: &RequestContext,
         encoder: JobEncoder,
         open: Arc<OpenStreams>,
     ) -> Result<Self, ApiError> {
-        let (id, delivery, tenant) = thread_local::with(|requests| {
-            let topic = requests.choose_own(context, request.tenants(), 0)?;
-            let tenant = requests.topic(topic).topic.tenant.clone();
-            let id = requests.open_stream(request, context, encoder)?;
-            Ok::<_, ApiError>((id, requests.deliveries.open(), tenant))
-        })?;
-        open.opened(id, request, tenant);
-        Ok(Self { id, delivery, is_finished: false, open })
+        let parts =
+            thread_local::with(|requests| requests.split_by_topic("StreamActivatedJobs", request, context))?;
+        let delivery = thread_local::with(|requests| requests.deliveries.open());
+        // If one topic refuses its stream, dropping this closes the others.
+        let mut stream = Self { ids: Vec::new(), delivery, is_finished: false, open };
+        for (topic, request) in parts {
+            let id = thread_local::with(|requests| requests.open_stream(&request, context, encoder))?;
+            stream.ids.push(id);
+            let tenant = thread_local::with(|requests| requests.topic(topic).topic.tenant.clone());
+            stream.open.opened(id, &request, tenant);
+        }
+        Ok(stream)
     }
 
     /// Polls for the next encoded job. An error ends the stream.
@@ -47,11 +52,19 @@ impl JobStream {
             if let Some(delivery) = self.delivery.filter(|_| !requests.is_draining()) {
                 ready!(requests.deliveries.poll_written(delivery, context));
             }
-            let next = ready!(requests.poll_stream(self.id, context, now_ms));
-            if let (Some(delivery), Some(job)) = (self.delivery, &next) {
-                requests.deliveries.stage(delivery, std::iter::once(job.key));
+            for index in 0..self.ids.len() {
+                let Poll::Ready(next) = requests.poll_stream(self.ids[index], context, now_ms) else {
+                    continue;
+                };
+                if self.ids.len() > 1 {
+                    self.ids.rotate_left(index + 1);
+                }
+                if let (Some(delivery), Some(job)) = (self.delivery, &next) {
+                    requests.deliveries.stage(delivery, std::iter::once(job.key));
+                }
+                return Poll::Ready(next);
             }
-            Poll::Ready(next)
+            Poll::Pending
         });
         next.map(|job| match job {
             Some(job) => Some(Ok(job)),
@@ -65,10 +78,10 @@ impl JobStream {
 
 impl Drop for JobStream {
     fn drop(&mut self) {
-        self.open.closed(self.id);
+        self.ids.iter().for_each(|id| self.open.closed(*id));
         thread_local::try_with(|requests| {
-            // The stream ends first, so that none of its jobs is pushed to it again.
-            requests.close_stream(self.id);
+            // The streams end first, so that none of their jobs is pushed to them again.
+            self.ids.iter().for_each(|id| requests.close_stream(*id));
             self.delivery.into_iter().for_each(|delivery| requests.deliveries.close(delivery));
         });
     }

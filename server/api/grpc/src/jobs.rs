@@ -5,8 +5,8 @@ use futures_util::stream::poll_fn;
 use prost::Message;
 use tidemill_dispatch::variables::document_text;
 use tidemill_dispatch::{ApiError, JobPoll, JobStream, hints};
-use tidemill_record::JobKind;
 use tidemill_record::value::JobValue;
+use tidemill_record::{JobKind, JobListenerEventType};
 use tonic::{Response, Status};
 
 use crate::handler::{Call, FastResponse, Reply};
@@ -41,7 +41,7 @@ fn open_stream(
     request: StreamActivatedJobsRequest,
     Call { context, shared }: Call,
 ) -> Result<JobStream, ApiError> {
-    JobStream::open(&requests::stream_jobs(request), &context, put_job, shared.open_streams.clone())
+    JobStream::open(requests::stream_jobs(request), &context, put_job, shared.open_streams.clone())
 }
 
 pub(crate) async fn stream(
@@ -72,6 +72,20 @@ fn kind_of(kind: JobKind) -> activated_job::JobKind {
     }
 }
 
+fn listener_event_of(event: JobListenerEventType) -> activated_job::ListenerEventType {
+    use activated_job::ListenerEventType as Event;
+    match event {
+        JobListenerEventType::Unspecified => Event::Unspecified,
+        JobListenerEventType::Start => Event::Start,
+        JobListenerEventType::End => Event::End,
+        JobListenerEventType::Creating => Event::Creating,
+        JobListenerEventType::Assigning => Event::Assigning,
+        JobListenerEventType::Updating => Event::Updating,
+        JobListenerEventType::Completing => Event::Completing,
+        JobListenerEventType::Canceling => Event::Canceling,
+    }
+}
+
 fn activated_job(key: i64, job: &JobValue<'_>) -> ActivatedJob {
     ActivatedJob {
         key,
@@ -89,6 +103,7 @@ fn activated_job(key: i64, job: &JobValue<'_>) -> ActivatedJob {
         variables: document_text(job.variables.0),
         tenant_id: job.tenant_id.to_owned(),
         kind: kind_of(job.job_kind).into(),
+        listener_event_type: listener_event_of(job.job_listener_event_type).into(),
         tags: job.tags.iter().map(str::to_owned).collect(),
         business_id: non_empty(job.business_id),
         ..Default::default()
@@ -112,6 +127,7 @@ fn put_job(key: i64, job: &JobValue<'_>, out: &mut Vec<u8>) {
     put_text(13, &document_text(job.variables.0), out);
     put_text(14, job.tenant_id, out);
     put_number(16, i32::from(kind_of(job.job_kind)).into(), out);
+    put_number(17, i32::from(listener_event_of(job.job_listener_event_type)).into(), out);
     // Repeated fields encode empty elements too.
     job.tags.iter().for_each(|tag| put_bytes(18, tag.as_bytes(), out));
     put_text(1000, job.business_id, out);

@@ -35,6 +35,7 @@ same_fields! {
 }
 
 pub fn activate_jobs(request: ActivateJobsRequest) -> Converted<ActivateJobs> {
+    let uses_assigned_tenants = request.tenant_filter() == TenantFilter::Assigned;
     let ActivateJobsRequest { worker, timeout, max_jobs_to_activate, request_timeout, tenant_ids, .. } =
         request;
     let (job_type, fetch_variables) = (request.r#type, request.fetch_variable);
@@ -44,12 +45,14 @@ pub fn activate_jobs(request: ActivateJobsRequest) -> Converted<ActivateJobs> {
         timeout,
         fetch_variables,
         tenant_ids,
+        uses_assigned_tenants,
         max_jobs_to_activate,
         request_timeout,
     })
 }
 
 pub fn stream_jobs(request: StreamActivatedJobsRequest) -> ActivateJobs {
+    let uses_assigned_tenants = request.tenant_filter() == TenantFilter::Assigned;
     let StreamActivatedJobsRequest { r#type: job_type, worker, timeout, fetch_variable, tenant_ids, .. } =
         request;
     ActivateJobs {
@@ -58,6 +61,7 @@ pub fn stream_jobs(request: StreamActivatedJobsRequest) -> ActivateJobs {
         timeout,
         fetch_variables: fetch_variable,
         tenant_ids,
+        uses_assigned_tenants,
         ..ActivateJobs::default()
     }
 }

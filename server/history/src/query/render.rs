@@ -24,6 +24,7 @@ impl Serialize for Row<'_> {
             }
             match (field.kind, values.next().expect("each field has a value")) {
                 (Kind::Text(false), Value::Text(text)) => map.serialize_value(text),
+                (Kind::Key, Value::Integer(0)) if field.has_placeholder => map.serialize_value("-1"),
                 (kind, value) if kind.null().as_ref() == Some(value) => map.serialize_value(&()),
                 (Kind::Key, Value::Integer(key)) => map.serialize_value(&key.to_string()),
                 (Kind::Date, Value::Integer(time_ms)) => map.serialize_value(&rfc3339(*time_ms)),

@@ -89,9 +89,10 @@ const EVALUATED: Entity = Entity {
         text("evaluationFailure", "t.failure"),
         text("result", "t.result").required().unfilterable().unsortable(),
         choice("state", "t.state", &[(0, "EVALUATED"), (1, "FAILED"), (-1, "UNSPECIFIED"), (-2, "UNKNOWN")]),
-        key("elementInstanceKey", "t.element"),
-        key("processDefinitionKey", "t.definition"),
-        key("processInstanceKey", "t.instance"),
+        // A decision can be evaluated outside a process, but Camunda's Java client cannot parse null in these fields.
+        key("elementInstanceKey", "t.element").with_placeholder(),
+        key("processDefinitionKey", "t.definition").with_placeholder(),
+        key("processInstanceKey", "t.instance").with_placeholder(),
         ROOT,
         PROCESS_ID.hidden(),
         key(

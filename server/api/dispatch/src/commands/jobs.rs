@@ -18,6 +18,8 @@ pub struct ActivateJobs {
     pub timeout: i64,
     pub fetch_variables: Vec<String>,
     pub tenant_ids: Vec<String>,
+    /// Whether the request is for all of the caller's tenants. `tenant_ids` is then ignored.
+    pub uses_assigned_tenants: bool,
     /// Not used by streams.
     pub max_jobs_to_activate: i32,
     /// How long a poll waits, in ms: 0 for the default, negative for not at all. Not used by streams.

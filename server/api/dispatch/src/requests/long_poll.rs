@@ -1,4 +1,4 @@
-//! One ActivateJobs call. Each round sends one request per partition of the topic. Without jobs, the call waits.
+//! One ActivateJobs call in one topic. Each round sends one request per partition. Without jobs, the call waits.
 //!
 //! ```text
 //!   one request per partition ──▶ jobs: end
@@ -144,6 +144,11 @@ impl LongPoll {
         let is_empty = self.has_response && !self.has_jobs && self.remaining.is_empty();
         let round = if is_empty { Round::Empty } else { Round::Other };
         std::mem::take(&mut self.is_in_round) && requests.end_round(self.topic, &self.awaited, round)
+    }
+
+    /// Lowers the number of jobs to request, after other topics have returned some for the same call.
+    pub(crate) fn limit_jobs(&mut self, count: i32) {
+        self.request.max_jobs_to_activate = self.request.max_jobs_to_activate.min(count);
     }
 
     /// Returns the next action.

@@ -1,17 +1,20 @@
 //! A gateway thread's view of the topics and their partitions, and topic selection for requests.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use tidemill_auth::Principal;
 use tidemill_cluster::{Policy, Topic, TopicDirectory};
-use tidemill_record::partition_of_key;
+use tidemill_core::limits::MESSAGE_BYTES_MAX;
+use tidemill_record::{DEFAULT_TENANT, partition_of_key};
 
 use super::PendingRequests;
 use crate::RequestContext;
+use crate::commands::{ActivateJobs, Command};
 use crate::error::{ApiError, foreign_tenant, invalid, unknown_topic};
 use crate::placement::{Placement, hash_of_variable};
 use crate::route::correlation_hash;
-use crate::tenant::{Tenants, is_default};
+use crate::tenant::{Tenants, check_tenant, check_tenants, is_default};
 
 /// A topic and this thread's state for it.
 #[derive(Debug)]
@@ -183,6 +186,60 @@ impl PendingRequests {
         let index = self.choose(context, tenants, key)?;
         let tenant = &self.topic(index).topic.tenant;
         if context.principal.may_act_for(tenant) { Ok(index) } else { Err(foreign_tenant(tenant)) }
+    }
+
+    /// Splits a request for jobs into one request per topic. It has several topics if it names several tenants, or all of
+    /// the caller's, and no topic.
+    ///
+    /// # Errors
+    /// As for [`Self::choose_own`], or INVALID_ARGUMENT for a tenant without a topic.
+    pub(crate) fn split_by_topic(
+        &mut self,
+        rpc: &str,
+        mut request: ActivateJobs,
+        context: &RequestContext,
+    ) -> Result<Vec<(usize, ActivateJobs)>, ApiError> {
+        if request.uses_assigned_tenants {
+            request.tenant_ids.clear();
+        }
+        if context.options.topic.is_some() || (!request.uses_assigned_tenants && request.tenant_ids.len() < 2)
+        {
+            let topic = self.choose_own(context, request.tenants(), 0)?;
+            check_tenants(rpc, &request.tenant_ids, &self.topic(topic).topic.tenant)?;
+            return Ok(vec![(topic, request)]);
+        }
+        let mut topics = BTreeSet::new();
+        for tenant in std::mem::take(&mut request.tenant_ids) {
+            let topic = self.choose_own(context, Tenants::One(&tenant), 0)?;
+            check_tenant(rpc, &tenant, &self.topic(topic).topic.tenant)?;
+            topics.insert(topic);
+        }
+        if request.uses_assigned_tenants {
+            // The default tenant's topic is the first one. Other topics without a tenant are reached only by name.
+            let of_tenants =
+                self.topics().enumerate().filter(|(index, topic)| *index == 0 || !topic.tenant.is_empty());
+            topics.extend(
+                of_tenants.filter(|(_, topic)| context.principal.may_act_for(&topic.tenant)).map(|it| it.0),
+            );
+        }
+        if topics.is_empty() {
+            return Err(foreign_tenant(DEFAULT_TENANT));
+        }
+        // Each topic gets a copy of the request. Together, the copies may be as large as one request.
+        let names = request.fetch_variables.iter().chain([&request.job_type, &request.worker]);
+        if names.map(|name| size_of::<String>() + name.len()).sum::<usize>() * topics.len()
+            > MESSAGE_BYTES_MAX
+        {
+            return Err(invalid(
+                "The request is too large for this many tenants; fetch fewer variables or use fewer tenants",
+            ));
+        }
+        let part = |topic: usize| {
+            let tenant = &self.topic(topic).topic.tenant;
+            let tenant_ids = vec![if tenant.is_empty() { DEFAULT_TENANT.to_owned() } else { tenant.clone() }];
+            (topic, ActivateJobs { tenant_ids, uses_assigned_tenants: false, ..request.clone() })
+        };
+        Ok(topics.into_iter().map(part).collect())
     }
 
     /// Whether a partition's topic has reached its share of open requests: half, if there are several topics.

@@ -27,7 +27,7 @@ pub(super) fn routes(routes: &mut Routes) {
     for (route, check) in [("GET /health", live), ("GET /health/ready", ready)] {
         routes.add_undocumented(route, Public, move |state, caller| health(state, caller, check), "The broker's health");
     }
-    for (name, check) in [("", live), ("/startup", live), ("/liveness", live), ("/readiness", ready)] {
+    for (name, check) in [("", live), ("/status", live), ("/startup", live), ("/liveness", live), ("/readiness", ready)] {
         routes.add_undocumented(&format!("GET /actuator/health{name}"), Public, move |state| probe(state, check), "UP or DOWN");
     }
     routes.add_undocumented("GET /metrics", Full(SystemRead), metrics, "Prometheus metrics");

@@ -113,7 +113,12 @@ impl From<MatchedRuleValue<'_>> for MatchedRule {
     }
 }
 
-fn evaluated_decision(decision: EvaluatedDecisionValue<'_>, event: &Event) -> EvaluatedDecision {
+/// `number` is the position of the decision in the evaluation, from 1, as in the history.
+fn evaluated_decision(
+    number: usize,
+    decision: EvaluatedDecisionValue<'_>,
+    event: &Event,
+) -> EvaluatedDecision {
     let inputs = decision.evaluated_inputs.iter().map(|input| EvaluatedInput {
         input_id: input.input_id.to_owned(),
         input_name: input.input_name.to_owned(),
@@ -129,7 +134,7 @@ fn evaluated_decision(decision: EvaluatedDecisionValue<'_>, event: &Event) -> Ev
         matched_rules: decision.matched_rules.iter().map(MatchedRule::from).collect(),
         evaluated_inputs: inputs.collect(),
         decision_definition_key: Key(decision.decision_key),
-        decision_evaluation_instance_key: String::new(),
+        decision_evaluation_instance_key: format!("{}-{number}", event.key),
     }
 }
 
@@ -155,14 +160,13 @@ async fn evaluate(
         decision_definition_key: Key(value.decision_key),
         decision_definition_name: value.decision_name.to_owned(),
         decision_definition_version: value.decision_version,
-        decision_evaluation_key: Key(0),
+        decision_evaluation_key: Key(event.key),
         decision_instance_key: Key(event.key),
         decision_requirements_id: value.decision_requirements_id.to_owned(),
         decision_requirements_key: Key(value.decision_requirements_key),
-        evaluated_decisions: value
-            .evaluated_decisions
-            .iter()
-            .map(|it| evaluated_decision(it, &event))
+        evaluated_decisions: (1..)
+            .zip(value.evaluated_decisions.iter())
+            .map(|(number, decision)| evaluated_decision(number, decision, &event))
             .collect(),
         failed_decision_definition_id: non_empty(value.failed_decision_id),
         failure_message: non_empty(value.evaluation_failure_message),

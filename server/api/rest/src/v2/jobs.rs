@@ -57,8 +57,8 @@ struct ActivationRequest {
     fetch_variable: Option<Vec<String>>,
     request_timeout: Option<i64>,
     tenant_ids: Option<Vec<String>>,
-    #[serde(rename = "tenantFilter")]
-    _tenant_filter: Option<TenantChoice>,
+    /// `ASSIGNED` activates jobs of all of the caller's tenants and ignores `tenantIds`.
+    tenant_filter: Option<TenantChoice>,
     #[serde(default, rename = "withLease")]
     _with_lease: NotOffered,
 }
@@ -74,6 +74,7 @@ impl ActivationRequest {
             fetch_variables: self.fetch_variable.unwrap_or_default(),
             request_timeout: self.request_timeout.unwrap_or_default(),
             tenant_ids: self.tenant_ids.unwrap_or_default(),
+            uses_assigned_tenants: self.tenant_filter == Some(TenantChoice::Assigned),
         };
         checks.finish()?;
         Ok(message)
@@ -114,6 +115,8 @@ struct ActivatedJob {
     business_id: Option<String>,
     priority: i32,
     job_lease_token: Option<String>,
+    /// The name of `jobLeaseToken` in prereleases of the 8.10 clients.
+    lease_token: Option<String>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -148,7 +151,7 @@ fn activated((key, job): (i64, JobValue<'_>)) -> ApiResult<ActivatedJob> {
         process_definition_key: Key(job.process_definition_key),
         element_instance_key: Key(job.element_instance_key),
         kind: job.job_kind.name(),
-        listener_event_type: "UNSPECIFIED",
+        listener_event_type: job.job_listener_event_type.name(),
         user_task: None,
         tags: job.tags.iter().map(str::to_owned).collect(),
         root_process_instance_key: None,
@@ -156,6 +159,7 @@ fn activated((key, job): (i64, JobValue<'_>)) -> ApiResult<ActivatedJob> {
         business_id: non_empty(job.business_id),
         priority: 0,
         job_lease_token: None,
+        lease_token: None,
     })
 }
 
@@ -190,7 +194,7 @@ struct CompletionRequest {
     variables: Variables,
     #[serde(rename = "result")]
     _result: Option<JobResult>,
-    #[serde(default, rename = "jobLeaseToken")]
+    #[serde(default, rename = "jobLeaseToken", alias = "leaseToken")]
     _job_lease_token: NotOffered,
     #[serde(default, rename = "businessId")]
     _business_id: NotOffered,
@@ -240,7 +244,7 @@ struct FailureRequest {
     retry_back_off: Option<i64>,
     #[serde(default)]
     variables: Variables,
-    #[serde(default, rename = "jobLeaseToken")]
+    #[serde(default, rename = "jobLeaseToken", alias = "leaseToken")]
     _job_lease_token: NotOffered,
 }
 
@@ -269,7 +273,7 @@ struct ErrorRequest {
     error_message: Option<String>,
     #[serde(default)]
     variables: Variables,
-    #[serde(default, rename = "jobLeaseToken")]
+    #[serde(default, rename = "jobLeaseToken", alias = "leaseToken")]
     _job_lease_token: NotOffered,
 }
 
@@ -297,7 +301,7 @@ struct UpdateRequest {
     #[schema(required = true)]
     changeset: Option<JobChangeset>,
     operation_reference: Option<u64>,
-    #[serde(default, rename = "jobLeaseToken")]
+    #[serde(default, rename = "jobLeaseToken", alias = "leaseToken")]
     _job_lease_token: NotOffered,
 }
 

@@ -14,6 +14,7 @@ pub(super) fn routes(routes: &mut Routes) {
     let (audit, batch) = (|entity, operation| Some(AuditKind::new(entity, operation)), |kind| Some(AuditKind::batch(kind)));
     for (route, requirement, audit) in [
         ("GET /v2/system/usage-metrics", Full(SystemRead), None),
+        ("POST /v2/tenants/{tenantId}/roles/search", Full(SystemRead), None),
         ("POST /v2/resources/search", Full(ProcessRead), None),
         ("POST /v2/process-instances/{key}/suspension", Full(ProcessChange), audit(ProcessInstance, Suspend)),
         ("POST /v2/process-instances/{key}/resumption", Full(ProcessChange), audit(ProcessInstance, Resume)),

@@ -223,8 +223,9 @@ struct TenantResponse {
 #[derive(Default, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct MeResponse {
+    /// Whether authentication is disabled. The username is then `anonymous`.
     anonymous: bool,
-    username: Option<String>,
+    username: String,
     display_name: Option<String>,
     email: Option<String>,
     authorized_components: Vec<String>,
@@ -239,7 +240,11 @@ struct MeResponse {
 
 async fn me(Caller(principal): Caller) -> Json<MeResponse> {
     let Some(caller) = principal.caller() else {
-        return Json(MeResponse { anonymous: true, ..MeResponse::default() });
+        return Json(MeResponse {
+            anonymous: true,
+            username: "anonymous".to_owned(),
+            ..MeResponse::default()
+        });
     };
     let tenant = |id: &String| TenantResponse { tenant_id: id.clone(), name: id.clone(), description: None };
     let tenants = match &caller.tenants {
@@ -247,7 +252,7 @@ async fn me(Caller(principal): Caller) -> Json<MeResponse> {
         TenantScope::Only(ids) => ids.iter().map(tenant).collect(),
     };
     Json(MeResponse {
-        username: Some(caller.name.clone()),
+        username: caller.name.clone(),
         tenants,
         groups: caller.groups.clone(),
         roles: caller.roles.clone(),

@@ -22,9 +22,9 @@ pub(super) const AUTHORIZATIONS: Entity = Entity::with_fields(&[
     text("ownerId", "ownerId"),
     text("ownerType", "ownerType"),
     text("resourceId", "resourceId"),
-    text("resourceIds", "resourceId").hidden(),
+    text("resourceIds", "resourceId").hidden().any_of(),
     text("resourcePropertyName", "resourcePropertyName"),
-    text("resourcePropertyNames", "resourcePropertyName").hidden(),
+    text("resourcePropertyNames", "resourcePropertyName").hidden().any_of(),
     text("resourceType", "resourceType"),
 ]);
 
