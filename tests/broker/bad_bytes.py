@@ -234,8 +234,8 @@ def framed(broker, title, data):
 
 def http_requests():
     """First line, expected status, word of the body."""
-    yield "GET /nowhere", 404, "nothing here"
-    yield "GET /../../etc/passwd", 404, "nothing here"
+    yield "GET /nowhere", 404, "not found"
+    yield "GET /../../etc/passwd", 404, "not found"
     yield "DELETE /records", 405, ""
     yield "GET /records?partition=one", 400, "'partition'"
     yield "GET /records?partition=99", 404, "99"

@@ -105,10 +105,10 @@ def wrong_topics_refused(world):
     world.refused(["'default' is always there"], "topic", "create", "default")
     world.refused(["1 to 64 letters"], "topic", "create", "a b")
     world.refused(["beginning with a letter or digit"], "topic", "create", "--", "-a")
-    world.refused(["1 copies of a partition, not 2"], "topic", "create", "other", "--replication-factor", "2")
-    world.refused(["not 0"], "topic", "create", "other", "--replication-factor", "0")
+    world.refused(["number of brokers (1), but was 2"], "topic", "create", "other", "--replication-factor", "2")
+    world.refused(["but was 0"], "topic", "create", "other", "--replication-factor", "0")
     world.refused(["1 to 4095 partitions, not 0"], "topic", "create", "other", "--partitions", "0")
-    world.refused(["room for"], "topic", "create", "other", "--partitions", "4000000000")
+    world.refused(["can hold at most"], "topic", "create", "other", "--partitions", "4000000000")
     world.refused(["tenant 'acme'", "its topic is 'acme-topic'"], "topic", "create", "other", "--tenant", "acme")
     world.refused(["invalid value 'best'"], "topic", "create", "other", "--placement", "best")
     expect(sorted(world.topics()) == ["acme-topic", "default", "orders"], f"{world.topics()}")
@@ -231,9 +231,9 @@ def keys_belong_to_their_topic(world):
             world.client("default") as default:
         instance = orders.create("one_task", type="kept")
         for client in (other, default):
-            is_refused("NOT_FOUND", ["not one of that topic's", str(instance)], client.cancel, instance)
+            is_refused("NOT_FOUND", ["does not belong to that topic", str(instance)], client.cancel, instance)
         (job,) = orders.activate("kept")
-        is_refused("NOT_FOUND", "not one of that topic's", default.complete, job)
+        is_refused("NOT_FOUND", "does not belong to that topic", default.complete, job)
         any_topic.complete(job)
         eventually("the instance ended", lambda: not is_active(any_topic, instance))
 
@@ -258,7 +258,7 @@ def a_tenant_has_its_topic(world):
         is_refused("INVALID_ARGUMENT", ["'abc'", "multi-tenancy is disabled"], client.call,
                    "CreateProcessInstance", request("abc"))
         is_refused("INVALID_ARGUMENT", "several", orders.call, "CreateProcessInstance", request("acme"))
-        is_refused("INVALID_ARGUMENT", "several", client.call, "ActivateJobs", activation("acme", "<default>"))
+        is_refused("INVALID_ARGUMENT", "several", orders.call, "ActivateJobs", activation("acme", "<default>"))
         is_refused("INVALID_ARGUMENT", ["'abc'", "multi-tenancy is disabled"], client.call, "ActivateJobs",
                    activation("abc"))
         expect(not [job for part in client.call("ActivateJobs", activation()) for job in part.jobs],

@@ -37,15 +37,15 @@ async fn each_route_answers() {
         .await;
     let elsewhere = "topic 'default' has no partition 3; see `tidemill topic list`\n";
     check("GET", "/records?partition=3", "", 404, elsewhere).await;
-    let nowhere = "Expected to find a topic named 'a', but there is none\n";
+    let nowhere = "Expected to find a topic named 'a', but no such topic exists\n";
     check("GET", "/records?partition=1&topic=a", "", 404, nowhere).await;
     let topics = json!({"topics": [{"name": "default", "partitions": [1, 2], "replicationFactor": 1, "tenant": "",
         "placement": null}]});
     check("GET", "/topics", "", 200, &topics.to_string()).await;
     check("POST", "/topics?partitions=2", "", 400, "'name' is missing\n").await;
-    let copies = "1 broker(s) hold between 1 and 1 copies of a partition, not 3\n";
+    let copies = "the replication factor must be between 1 and the number of brokers (1), but was 3\n";
     check("POST", "/topics?name=a&replication_factor=3", "", 400, copies).await;
-    check("GET", "/records?from=x", "", 400, "'from' should be a number, but was 'x'\n").await;
+    check("GET", "/records?from=x", "", 400, "'from' must be a number, but was 'x'\n").await;
     check("GET", "/query/incidents", "", 200, "[{\"incidents\":1},{\"incidents\":2}]").await;
     check("GET", "/query/digest?partition=2", "", 200, "[{\"digest\":2}]").await;
     let (known, unknown) = (compose_key(2, 1), compose_key(2, 2));
@@ -55,7 +55,7 @@ async fn each_route_answers() {
     assert_eq!(ask(&world, "GET", "/query/instance/5", "").await.0, 503);
     check("POST", "/test/echo", "{}", 200, "POST {}").await;
     assert_eq!(ask(&world, "GET", "/nothing", "").await.0, 404);
-    let broken = "the request failed because of a fault in the broker; its log has the cause\n";
+    let broken = "The request failed with an internal error; see the broker's log for details\n";
     // On a helper thread, and on the gateway thread itself.
     check("GET", "/test/broken", "", 500, broken).await;
     check("GET", "/records?partition=2", "", 500, broken).await;
@@ -77,7 +77,7 @@ async fn the_console_is_a_page_that_alone_may_change_something() {
     assert_eq!(post("origin: http://x", "/test/echo").await.0, 200);
     assert_eq!(post("origin: http://other", "/test/echo").await.0, 403);
     let (status, problem) = post("sec-fetch-site: cross-site", "/v2/process-instances").await;
-    assert!(status == 403 && problem.contains("another site"), "{status} {problem}");
+    assert!(status == 403 && problem.contains("Cross-site"), "{status} {problem}");
     assert_eq!(ask_with(&world, "origin: http://other", "GET", "/health", "").await.0, 200);
 }
 
@@ -86,6 +86,6 @@ async fn only_public_routes_have_the_small_body_limit() {
     let world = World::start(Setup::default());
     let body = " ".repeat((64 << 10) + 1);
     let (status, problem) = ask(&world, "GET", "/console/session", &body).await;
-    assert!(status == 413 && problem.contains("more than 65536 bytes"), "{status} {problem}");
+    assert!(status == 413 && problem.contains("larger than 65536 bytes"), "{status} {problem}");
     assert_eq!(ask(&world, "POST", "/test/echo", &body).await.0, 200);
 }

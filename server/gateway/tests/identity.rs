@@ -135,14 +135,19 @@ async fn invalid_changes_name_their_field() {
             "No claimName provided. No claimValue",
         ),
         ("PUT roles/reader/users/eve", Json::Null, 404, "user 'eve' does not exist"),
-        ("DELETE roles/reader/users/boss", Json::Null, 404, "'boss' of users has no 'reader' of roles"),
-        ("PUT tenants/%3Cdefault%3E/roles/reader", Json::Null, 501, "Roles are assigned to no tenant"),
+        (
+            "DELETE roles/reader/users/boss",
+            Json::Null,
+            404,
+            "The user 'boss' is not assigned to the role 'reader'",
+        ),
+        ("PUT tenants/%3Cdefault%3E/roles/reader", Json::Null, 501, "Roles cannot be assigned to a tenant"),
         (
             "POST authorizations",
             json!({"ownerId": "boss", "ownerType": "USER", "resourceId": "*", "resourceType": "SYSTEM",
                    "permissionTypes": ["READ"]}),
             501,
-            "ownerType: only roles",
+            "ownerType: 'USER' is not supported",
         ),
     ] {
         let (found, problem) = ask(&world, &boss, request, body).await;

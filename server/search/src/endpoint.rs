@@ -53,7 +53,7 @@ pub static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| {
     routes.store = Store::Audit;
     routes.entity(&AUDIT_LOGS, Full(SystemRead));
     (routes.tag, routes.requirement) = ("User task", Full(ProcessRead));
-    routes.add("POST user-tasks/{userTaskKey}/audit-logs/search", "Search its audit entries", |it| {
+    routes.add("POST user-tasks/{userTaskKey}/audit-logs/search", "Search a task's audit log", |it| {
         let query = it
             .query(&AUDIT_LOGS)?
             .and("entityKey", Test::Compare(Operator::Eq, Value::Text(it.key()?.to_string())));
@@ -73,19 +73,20 @@ fn history_routes(routes: &mut Routes) {
     use Lookup::*;
     let definition = "process-definitions/{processDefinitionKey}";
     (routes.tag, routes.requirement) = ("Process definition", ById(ProcessRead));
-    routes.lookup(&format!("GET {definition}/xml"), "Get its BPMN", |it| Ok(Resource(&PROCESS_DEFINITIONS, it.key()?)));
-    routes.lookup(&format!("GET {definition}/form"), "Get its start form", |it| Ok(StartForm(it.key()?)));
-    routes.add(&format!("POST {definition}/statistics/element-instances"), "Count element instances by element", |it| {
+    routes.lookup(&format!("GET {definition}/xml"), "Get the BPMN XML of a process definition",
+        |it| Ok(Resource(&PROCESS_DEFINITIONS, it.key()?)));
+    routes.lookup(&format!("GET {definition}/form"), "Get the start form of a process definition", |it| Ok(StartForm(it.key()?)));
+    routes.add(&format!("POST {definition}/statistics/element-instances"), "Count a definition's element instances", |it| {
         let (key, body) = (it.key()?, read(it.body)?);
         check_members(&body, "", &["filter"])?;
         Ok(Search::All(Query::with_filter(&PROCESS_INSTANCES, &body["filter"], "filter")?, Some(Statistic::Elements(key))))
     });
-    routes.add(&format!("POST {definition}/statistics/durations"), "Count and time passes through its elements", |it| {
+    routes.add(&format!("POST {definition}/statistics/durations"), "Get execution counts and durations", |it| {
         let (definition, query) = (it.key()?, Query::with_filter(&DURATIONS, &read(it.body)?, "")?);
         let since_ms = if let Some(Value::Integer(since_ms)) = query.parameter("since") { *since_ms } else { 0 };
         Ok(Search::All(query, Some(Statistic::Durations { definition, since_ms })))
     });
-    routes.statistic(&format!("POST {definition}/variable-names/search"), "Search variable names in its instances",
+    routes.statistic(&format!("POST {definition}/variable-names/search"), "Search the variable names of a process",
         &VARIABLE_NAMES, |it, _| it.key().map(Statistic::VariableNames));
     routes.statistic("POST process-definitions/statistics/process-instances", "Count running instances by process",
         &BY_PROCESS, |_, _| Ok(Statistic::ByProcess));
@@ -94,7 +95,7 @@ fn history_routes(routes: &mut Routes) {
             Some(Value::Text(process)) => Ok(Statistic::ByVersion(process.clone())),
             _ => Err(SearchError::Invalid("No filter.processDefinitionId provided.".into())),
         });
-    routes.statistic("POST process-definitions/statistics/message-subscriptions", "Count subscriptions by definition",
+    routes.statistic("POST process-definitions/statistics/message-subscriptions", "Count message subscriptions by definition",
         &MESSAGE_SUBSCRIPTIONS, |_, _| Ok(Statistic::Subscriptions));
 
     // A form belongs to no process.
@@ -103,17 +104,19 @@ fn history_routes(routes: &mut Routes) {
 
     let instance = "process-instances/{processInstanceKey}";
     (routes.tag, routes.requirement) = ("Process instance", ById(ProcessRead));
-    routes.lookup(&format!("GET {instance}/call-hierarchy"), "Get its callers", |it| Ok(CallHierarchy(it.key()?)));
-    routes.lookup(&format!("GET {instance}/sequence-flows"), "Get its taken flows", |it| Ok(SequenceFlows(it.key()?)));
-    routes.lookup(&format!("GET {instance}/records"), "Get its records in the log",
+    routes.lookup(&format!("GET {instance}/call-hierarchy"), "Get the call hierarchy of a process instance",
+        |it| Ok(CallHierarchy(it.key()?)));
+    routes.lookup(&format!("GET {instance}/sequence-flows"), "Get the sequence flows that a process instance has taken",
+        |it| Ok(SequenceFlows(it.key()?)));
+    routes.lookup(&format!("GET {instance}/records"), "Get the log records of a process instance",
         |it| RecordsQuery::parse(it.key()?, it.query_string).map(Records));
-    routes.lookup(&format!("GET {instance}/statistics/element-instances"), "Count its element instances by element",
+    routes.lookup(&format!("GET {instance}/statistics/element-instances"), "Count the element instances of a process instance",
         |it| Ok(ElementCounts(it.key()?)));
-    routes.lookup(&format!("POST {instance}/incidents/search"), "Search its incidents and those of called instances",
+    routes.lookup(&format!("POST {instance}/incidents/search"), "Search the incidents of a process instance and its children",
         |it| Ok(InstanceIncidents(it.key()?, it.query(&INCIDENTS)?)));
 
     (routes.tag, routes.requirement) = ("Element instance", ById(ProcessRead));
-    routes.lookup("POST element-instances/{elementInstanceKey}/incidents/search", "Search incidents in its scope",
+    routes.lookup("POST element-instances/{elementInstanceKey}/incidents/search", "Search the incidents of an element instance",
         |it| Ok(ElementIncidents(it.key()?, it.query(&INCIDENTS)?)));
 
     (routes.tag, routes.requirement) = ("Job", ById(ProcessRead));
@@ -128,7 +131,7 @@ fn history_routes(routes: &mut Routes) {
         ("by-types", "Count jobs by type", JobStatistic::Types),
         ("by-workers", "Count jobs of a type by worker", JobStatistic::Workers),
         ("time-series", "Count jobs of a type over time", JobStatistic::Series),
-        ("errors", "List errors of jobs of a type", JobStatistic::Errors),
+        ("errors", "List the errors of a job type", JobStatistic::Errors),
     ] {
         routes.statistic(&format!("POST jobs/statistics/{name}"), summary, &JOB_COUNTS,
             move |_, query| Ok(Statistic::Jobs(statistic, TimeSpan::of(query, statistic)?)));
@@ -137,23 +140,24 @@ fn history_routes(routes: &mut Routes) {
     (routes.tag, routes.requirement) = ("Incident", ById(ProcessRead));
     routes.statistic("POST incidents/statistics/process-instances-by-error", "Count running instances by incident message",
         &BY_ERROR, |_, _| Ok(Statistic::ByError));
-    routes.statistic("POST incidents/statistics/process-instances-by-definition", "Count instances with one message",
+    routes.statistic("POST incidents/statistics/process-instances-by-definition", "Count instances with an error by definition",
         &BY_DEFINITION, |_, query| match query.parameter("errorHashCode") {
             Some(Value::Integer(hash)) => Ok(Statistic::ByDefinition(*hash)),
             _ => Err(SearchError::Invalid("No filter.errorHashCode provided.".into())),
         });
 
     (routes.tag, routes.requirement) = ("User task", ById(ProcessRead));
-    routes.lookup("GET user-tasks/{userTaskKey}/form", "Get its form", |it| Ok(TaskForm(it.key()?)));
-    routes.lookup("POST user-tasks/{userTaskKey}/variables/search", "Search the variables in its scopes",
+    routes.lookup("GET user-tasks/{userTaskKey}/form", "Get the form of a user task", |it| Ok(TaskForm(it.key()?)));
+    routes.lookup("POST user-tasks/{userTaskKey}/variables/search", "Search the variables of a user task",
         |it| Ok(TaskVariables(it.key()?, it.query(&VARIABLES)?)));
-    routes.lookup("POST user-tasks/{userTaskKey}/effective-variables/search", "Search its variables, without shadowed ones",
+    routes.lookup("POST user-tasks/{userTaskKey}/effective-variables/search", "Search the effective variables of a user task",
         |it| Ok(EffectiveTaskVariables(it.key()?, it.query(&VARIABLES)?)));
 
     for entity in [&DECISION_DEFINITIONS, &DECISION_REQUIREMENTS] {
         (routes.tag, routes.requirement) = (entity.tag, ById(DecisionRead));
         let route = format!("GET {}/{{{}}}/xml", entity.name, entity.key.name);
-        routes.lookup(&route, "Get its DMN", move |it| Ok(Resource(entity, it.key()?)));
+        routes.lookup(&route, &format!("Get the DMN XML of {}", entity.with_article()),
+            move |it| Ok(Resource(entity, it.key()?)));
     }
 }
 
@@ -219,12 +223,20 @@ impl Routes {
         });
         if let Some(id) = entity.id {
             let is_key = entity.key.name == id;
-            self.lookup(&format!("GET {name}/{{{id}}}"), &format!("Get one of the {plural}"), move |it| {
-                Ok(Lookup::Item(
-                    entity.detailed.unwrap_or(entity),
-                    if is_key { Value::Integer(it.key()?) } else { Value::Text(it.parameter.1.to_owned()) },
-                ))
-            });
+            self.lookup(
+                &format!("GET {name}/{{{id}}}"),
+                &format!("Get {}", entity.with_article()),
+                move |it| {
+                    Ok(Lookup::Item(
+                        entity.detailed.unwrap_or(entity),
+                        if is_key {
+                            Value::Integer(it.key()?)
+                        } else {
+                            Value::Text(it.parameter.1.to_owned())
+                        },
+                    ))
+                },
+            );
         }
     }
 }

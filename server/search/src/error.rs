@@ -15,7 +15,7 @@ pub enum SearchError {
     #[error("{0}")]
     NotFound(String),
     /// The search took too long.
-    #[error("The search took longer than 2 s and was ended; narrow its filter")]
+    #[error("The search timed out after 2 s; use a narrower filter")]
     TimedOut,
     /// No broker that has the data can be reached.
     #[error("{0}")]
@@ -31,7 +31,7 @@ pub enum SearchError {
 impl SearchError {
     /// No item of `entity` has this key.
     pub fn not_found(entity: &Entity, key: impl std::fmt::Display) -> Self {
-        Self::NotFound(format!("There is nothing with key '{:.100}' among {}", key.to_string(), entity.name))
+        Self::NotFound(format!("No {} with key '{:.100}' was found", entity.singular(), key.to_string()))
     }
 
     /// The store cannot be read.

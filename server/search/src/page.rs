@@ -133,7 +133,7 @@ impl Page {
         let is_truncated = items.len() < count || (is_truncated && count < query.page.limit);
         if is_truncated && query.page.offset() > 0 {
             return Err(SearchError::Invalid(format!(
-                "The page would have more than {SEARCH_PAGE_BYTES_MAX} bytes; lower page.limit, or use page.after"
+                "The page would be larger than {SEARCH_PAGE_BYTES_MAX} bytes; lower page.limit or use page.after"
             )));
         }
         if matches!(query.page.start, Start::Before(_)) {

@@ -67,7 +67,7 @@ pub(crate) fn read(body: &[u8]) -> Parsed<Json> {
     match serde_json::from_slice(body) {
         _ if body.trim_ascii().is_empty() => Ok(Json::Null),
         Ok(object @ Json::Object(_)) => Ok(object),
-        Ok(_) => Err(SearchError::Unreadable("Failed to read request: it has to be an object".into())),
+        Ok(_) => Err(SearchError::Unreadable("Failed to read request: expected a JSON object".into())),
         Err(error) => Err(SearchError::Unreadable(format!("Failed to read request: {error}"))),
     }
 }
@@ -107,12 +107,12 @@ fn invalid<T>(detail: String) -> Parsed<T> {
 fn members<'j>(json: &'j Json, path: &str) -> Parsed<impl Iterator<Item = (&'j String, &'j Json)> + use<'j>> {
     match json {
         Json::Null | Json::Object(_) => Ok(json.as_object().into_iter().flatten()),
-        _ => Err(unreadable(path, "it has to be an object")),
+        _ => Err(unreadable(path, "expected an object")),
     }
 }
 
 fn list<'j>(json: &'j Json, path: &str) -> Parsed<&'j Vec<Json>> {
-    json.as_array().ok_or_else(|| unreadable(path, "it has to be a list"))
+    json.as_array().ok_or_else(|| unreadable(path, "expected an array"))
 }
 
 /// Parses a filter and counts its conditions.
@@ -126,7 +126,7 @@ struct FilterParser {
 impl FilterParser {
     fn parse(&mut self, json: &Json, path: &str, depth: usize) -> Parsed<Condition> {
         if depth > SEARCH_DEPTH_MAX {
-            return invalid(format!("The value for {path} is deeper than {SEARCH_DEPTH_MAX} filters"));
+            return invalid(format!("The filter at {path} is nested deeper than {SEARCH_DEPTH_MAX} levels"));
         }
         let mut all = Vec::new();
         for (name, json) in members(json, path)? {
@@ -174,7 +174,7 @@ impl FilterParser {
             for (at, entry) in entries.iter().enumerate() {
                 let text = entry
                     .as_str()
-                    .ok_or_else(|| unreadable(&format!("{path}[{at}]"), "it has to be text"))?;
+                    .ok_or_else(|| unreadable(&format!("{path}[{at}]"), "expected a string"))?;
                 all.push(Condition::Is(field, Test::Compare(Operator::Eq, Value::Text(text.to_owned()))));
             }
             return Ok(());
@@ -226,9 +226,9 @@ impl FilterParser {
                     }
                     Test::In(operator == "$in", self.values(field, operands, &path)?)
                 }
-                "$exists" => {
-                    Test::Exists(operand.as_bool().ok_or_else(|| unreadable(&path, "true or false"))?)
-                }
+                "$exists" => Test::Exists(
+                    operand.as_bool().ok_or_else(|| unreadable(&path, "expected true or false"))?,
+                ),
                 "$like" => like(field, operand, &path)?,
                 _ => return Err(unknown(&path)),
             };
@@ -251,7 +251,7 @@ impl FilterParser {
         if self.conditions <= SEARCH_CONDITIONS_MAX {
             return Ok(());
         }
-        invalid(format!("The filter has more than {SEARCH_CONDITIONS_MAX} values, at {path}"))
+        invalid(format!("The filter has more than {SEARCH_CONDITIONS_MAX} values (exceeded at {path})"))
     }
 
     fn count_keys(&mut self, more: usize, path: &str) -> Parsed<()> {
@@ -259,7 +259,7 @@ impl FilterParser {
         if self.keys <= SEARCH_KEYS_MAX {
             return Ok(());
         }
-        invalid(format!("The filter has more than {SEARCH_KEYS_MAX} keys, at {path}"))
+        invalid(format!("The filter has more than {SEARCH_KEYS_MAX} keys (exceeded at {path})"))
     }
 }
 
@@ -275,7 +275,7 @@ fn is_in_unused(field: &Field, operators: &Map<String, Json>) -> bool {
 }
 
 fn like(field: &Field, json: &Json, path: &str) -> Parsed<Test> {
-    let pattern = json.as_str().ok_or_else(|| unreadable(path, "it has to be text"))?;
+    let pattern = json.as_str().ok_or_else(|| unreadable(path, "expected a string"))?;
     if pattern.chars().count() > SEARCH_PATTERN_LENGTH_MAX {
         return invalid(format!(
             "The value for {path} is longer than {SEARCH_PATTERN_LENGTH_MAX} characters"
@@ -307,18 +307,18 @@ fn key_value(field: &Field, json: &Json, path: &str) -> Parsed<i64> {
 fn value(field: &Field, json: &Json, path: &str) -> Parsed<Value> {
     let text = |reason| json.as_str().ok_or_else(|| unreadable(path, reason));
     Ok(Value::Integer(match field.kind {
-        Kind::Text(_) => return Ok(Value::Text(text("it has to be text")?.to_owned())),
+        Kind::Text(_) => return Ok(Value::Text(text("expected a string")?.to_owned())),
         Kind::Key => key_value(field, json, path)?,
         Kind::Date => {
-            let (text, name) = (text("a date is text")?, field.name);
+            let (text, name) = (text("expected a date as a string")?, field.name);
             let reason = "cannot be parsed as a date according to RFC 3339, section 5.6";
             parse_date(text)
                 .ok_or_else(|| SearchError::Invalid(format!("The provided {name} '{text:.100}' {reason}")))?
         }
-        Kind::Integer => json.as_i64().ok_or_else(|| unreadable(path, "it has to be a whole number"))?,
-        Kind::Flag => json.as_bool().ok_or_else(|| unreadable(path, "it has to be true or false"))?.into(),
+        Kind::Integer => json.as_i64().ok_or_else(|| unreadable(path, "expected an integer"))?,
+        Kind::Flag => json.as_bool().ok_or_else(|| unreadable(path, "expected true or false"))?.into(),
         Kind::Choice(names) => {
-            let text = text("it has to be text")?;
+            let text = text("expected a string")?;
             let known = names.iter().find(|(_, name)| name.eq_ignore_ascii_case(text));
             let number = known
                 .map(|(number, _)| *number)
@@ -355,7 +355,7 @@ fn parse_page(json: &Json, key_length: usize) -> Parsed<PageRequest> {
     check_members(json, "page", &["limit", "from", "after", "before"])?;
     let number = |name: &str, first: usize, last: usize| {
         let path = format!("page.{name}");
-        let number = json[name].as_i64().ok_or_else(|| unreadable(&path, "it has to be a whole number"))?;
+        let number = json[name].as_i64().ok_or_else(|| unreadable(&path, "expected an integer"))?;
         let valid = usize::try_from(number).ok().filter(|number| (first..=last).contains(number));
         valid.map_or_else(
             || invalid(format!("The value for {path} is '{number}' but must be between {first} and {last}")),
@@ -365,11 +365,11 @@ fn parse_page(json: &Json, key_length: usize) -> Parsed<PageRequest> {
     let cursor = |name: &str| {
         let path = format!("page.{name}");
         let values = decode_cursor(
-            json[name].as_str().ok_or_else(|| unreadable(&path, "a cursor is text"))?,
+            json[name].as_str().ok_or_else(|| unreadable(&path, "expected a cursor as a string"))?,
             key_length,
         );
         values.map_or_else(
-            || invalid(format!("The value for {path} is no cursor of a search with this sort")),
+            || invalid(format!("The value for {path} is not a valid cursor for this sort order")),
             Ok,
         )
     };

@@ -121,7 +121,11 @@ impl RecordsQuery {
             match &*name {
                 "after" => {
                     query.after = Some(
-                        value.parse().ok().filter(|it| *it >= 0).ok_or_else(|| invalid("an endCursor"))?,
+                        value
+                            .parse()
+                            .ok()
+                            .filter(|it| *it >= 0)
+                            .ok_or_else(|| invalid("the endCursor of a previous page"))?,
                     )
                 }
                 "limit" => {
@@ -131,17 +135,16 @@ impl RecordsQuery {
                 }
                 "valueType" => {
                     for name in value.split(',').filter(|name| !name.is_empty()) {
-                        let unknown =
-                            || SearchError::Invalid(format!("'{name:.100}' is no value type of records"));
+                        let unknown = || {
+                            SearchError::Invalid(format!("'{name:.100}' is not a valid record value type"))
+                        };
                         query
                             .value_types
                             .push(ValueType::from_name(&name.to_ascii_uppercase()).ok_or_else(unknown)?);
                     }
                 }
                 _ => {
-                    return Err(SearchError::Invalid(format!(
-                        "Request parameter [{name:.100}] is not known"
-                    )));
+                    return Err(SearchError::Invalid(format!("Unknown request parameter [{name:.100}]")));
                 }
             }
         }

@@ -51,6 +51,21 @@ impl Entity {
         }
     }
 
+    /// The noun for one item, such as `process instance`.
+    pub(crate) fn singular(&self) -> String {
+        match self.name {
+            "decision-requirements" => "decision requirements graph".to_owned(),
+            "audit-logs" => "audit log entry".to_owned(),
+            name => name.trim_end_matches('s').replace('-', " "),
+        }
+    }
+
+    /// [`Self::singular`] with its indefinite article.
+    pub(crate) fn with_article(&self) -> String {
+        let article = if self.name.starts_with(['a', 'e', 'i', 'o']) { "an" } else { "a" };
+        format!("{article} {}", self.singular())
+    }
+
     /// The field with this name.
     pub fn field(&self, name: &str) -> Option<&'static Field> {
         self.fields.iter().find(|field| field.name == name)

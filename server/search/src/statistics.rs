@@ -88,14 +88,14 @@ impl TimeSpan {
                 text.parse::<Span>().and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()));
             let step = step.ok().and_then(|step| i64::try_from(step.as_millis()).ok());
             let detail = format!(
-                "The value for resolution is '{text:.100}' but must be a duration of 1 s or more (ISO 8601)"
+                "The value for resolution is '{text:.100}' but must be an ISO 8601 duration of at least 1 s"
             );
             step_ms = step.filter(|step| *step >= 1_000).ok_or(SearchError::Invalid(detail))?;
         }
         let steps = to.saturating_sub(from) / step_ms;
         if statistic == JobStatistic::Series && steps > SEARCH_PAGE_MAX as i64 {
             return Err(SearchError::Invalid(format!(
-                "{steps} steps are asked for, and there may be {SEARCH_PAGE_MAX}"
+                "The time series would have {steps} steps, but at most {SEARCH_PAGE_MAX} are allowed; use a coarser resolution"
             )));
         }
         Ok(Self { from, to, step_ms })

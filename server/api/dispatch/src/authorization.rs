@@ -52,7 +52,8 @@ pub(crate) async fn check(
 }
 
 fn denied(ids: &AllowedIds, what: &str) -> ApiError {
-    let message = format!("the permission {} is limited to some ids: not {what}", ids.permission);
+    let message =
+        format!("the permission {} is limited to specific IDs and does not cover {what}", ids.permission);
     ApiError::new(ErrorCode::PermissionDenied, message)
 }
 
@@ -98,8 +99,13 @@ async fn check_receivers(
         match response.next {
             0.. => from = response.next,
             _ if is_received => return Ok(()),
-            _ => return Err(denied(ids, &format!("the {kind} '{name}', which none of them receives"))),
+            _ => {
+                return Err(denied(
+                    ids,
+                    &format!("the {kind} '{name}', which none of the permitted processes receives"),
+                ));
+            }
         }
     }
-    Err(denied(ids, "a name whose receivers are too many to check"))
+    Err(denied(ids, "a message or signal with too many receivers to check"))
 }

@@ -142,7 +142,7 @@ pub(crate) async fn call_attempt(
                 principal.audit(|target| target.key = event.created_key().unwrap_or(target.key));
                 return Ok(event);
             }
-            Ok(Reply::Query(_)) => return Err(unreadable("it answers another request")),
+            Ok(Reply::Query(_)) => return Err(unreadable("it belongs to a different request")),
             Err(Failure::Failed(error)) => return Err(error),
             Err(Failure::Refused(refusal)) => {
                 last_refusal = Some(refusal.error.clone());

@@ -51,10 +51,10 @@ impl CallOptions {
             None => Ok(None),
             Some(Ok(text)) if text.len() <= VALUE_BYTES_MAX => Ok(Some(text.to_owned())),
             Some(Ok(text)) => Err(invalid(format!(
-                "The metadata '{name}' has {} bytes; at most {VALUE_BYTES_MAX} are allowed",
+                "The header '{name}' has {} bytes; at most {VALUE_BYTES_MAX} are allowed",
                 text.len()
             ))),
-            Some(Err(_)) => Err(invalid(format!("The metadata '{name}' should be printable ASCII"))),
+            Some(Err(_)) => Err(invalid(format!("The header '{name}' must be printable ASCII"))),
         };
         let hints = headers.contains_key(HINTS_HEADER);
         Ok(Self { topic: read(TOPIC_HEADER)?, placement_key: read(PLACEMENT_HEADER)?, hints })
@@ -73,6 +73,6 @@ mod tests {
         assert_eq!(CallOptions::parse(&headers).unwrap().topic.as_deref(), Some("orders"));
         headers.insert(PLACEMENT_HEADER, "k".repeat(1025).parse().unwrap());
         let error = CallOptions::parse(&headers).unwrap_err();
-        assert!(error.message.starts_with("The metadata 'tidemill-placement-key' has 1025"), "{error}");
+        assert!(error.message.starts_with("The header 'tidemill-placement-key' has 1025"), "{error}");
     }
 }

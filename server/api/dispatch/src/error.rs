@@ -120,21 +120,21 @@ pub fn unknown_partition(partition_id: i64) -> ApiError {
 pub fn unknown_topic(name: &str) -> ApiError {
     ApiError::new(
         ErrorCode::NotFound,
-        format!("Expected to find a topic named '{}', but there is none", excerpt(name)),
+        format!("Expected to find a topic named '{}', but no such topic exists", excerpt(name)),
     )
 }
 
 /// No entity visible to the caller has this key.
 #[cold]
 pub fn unknown_key(key: i64) -> ApiError {
-    ApiError::new(ErrorCode::NotFound, format!("Expected to find the key '{key}', but there is none"))
+    ApiError::new(ErrorCode::NotFound, format!("Expected to find the key '{key}', but no such key exists"))
 }
 
 /// The key belongs to a topic other than the requested one.
 #[cold]
 pub fn key_of_other_topic(key: i64, topic: &str) -> ApiError {
     let text =
-        format!("Expected to find the key '{key}' in topic '{topic}', but it is not one of that topic's");
+        format!("Expected to find the key '{key}' in topic '{topic}', but it does not belong to that topic");
     ApiError::new(ErrorCode::NotFound, text)
 }
 
@@ -168,14 +168,14 @@ pub fn all_refused(causes: &[ApiError]) -> ApiError {
 /// The partition's shard exited, so the broker is shutting down. The command was not sent.
 #[cold]
 pub fn shard_ended(partition_id: u32) -> ApiError {
-    let text = format!("Partition {partition_id} is no longer served here: this broker is going down");
+    let text = format!("Partition {partition_id} is unavailable because this broker is shutting down");
     ApiError::new(ErrorCode::Unavailable, text)
 }
 
 /// The gateway is shutting down. The command was not sent.
 #[cold]
 pub fn shutting_down() -> ApiError {
-    ApiError::new(ErrorCode::Unavailable, "The gateway is shutting down, please connect to another one")
+    ApiError::new(ErrorCode::Unavailable, "The gateway is shutting down; connect to another broker")
 }
 
 /// The request timed out. Its outcome is unknown.
@@ -192,7 +192,9 @@ pub fn timed_out(partition_id: u32, address: &str, timeout_ms: u64) -> ApiError 
 /// The link to the partition failed after the command was sent. Its outcome is unknown.
 #[cold]
 pub fn aborted(partition_id: u32) -> ApiError {
-    let text = format!("Lost the connection to partition {partition_id} after the command was handed over");
+    let text = format!(
+        "Lost the connection to partition {partition_id} after the command was sent; it may have taken effect"
+    );
     ApiError::new(ErrorCode::Aborted, text)
 }
 
@@ -200,8 +202,7 @@ pub fn aborted(partition_id: u32) -> ApiError {
 #[cold]
 pub fn ended(partition_id: u32) -> ApiError {
     let text = format!(
-        "The gateway has ended before partition {partition_id} answered; the command was handed over and may take \
-         effect"
+        "The gateway shut down before partition {partition_id} responded; the command was sent and may still take effect"
     );
     ApiError::new(ErrorCode::Aborted, text)
 }
@@ -209,7 +210,7 @@ pub fn ended(partition_id: u32) -> ApiError {
 /// A response that cannot be decoded.
 #[cold]
 pub fn unreadable(error: impl std::fmt::Display) -> ApiError {
-    ApiError::new(ErrorCode::Internal, format!("Expected to read the answer of the broker, but {error}"))
+    ApiError::new(ErrorCode::Internal, format!("Failed to decode the broker's response: {error}"))
 }
 
 /// A request that brokers of an earlier release would not understand.

@@ -21,7 +21,7 @@ pub struct GatewayMetrics {
     pub yields: Counter,
     /// Open job streams.
     pub streams: Gauge,
-    /// Long polls that wait for jobs.
+    /// Long polls that are waiting for jobs.
     pub parked_polls: Gauge,
     /// Client connections.
     pub connections: Gauge,
@@ -35,28 +35,28 @@ impl GatewayMetrics {
         let counter = |name: &str, help: &str| registry.counter(name, help, labels);
         let gauge = |name: &str, help: &str| registry.gauge(name, help, labels);
         Self {
-            requests: counter("tidemill_gateway_requests_total", "Commands handed to partitions."),
+            requests: counter("tidemill_gateway_requests_total", "Commands sent to partitions."),
             refusals: counter(
                 "tidemill_gateway_refusals_total",
-                "Commands refused before they were appended.",
+                "Commands refused before they were appended to the log.",
             ),
-            timeouts: counter("tidemill_gateway_timeouts_total", "Requests without an answer in time."),
+            timeouts: counter("tidemill_gateway_timeouts_total", "Requests that timed out."),
             unclaimed: counter(
                 "tidemill_gateway_unclaimed_total",
-                "Answers that nobody waited for any more.",
+                "Responses that arrived after their request had timed out or been canceled.",
             ),
             http_failures: counter(
                 "tidemill_gateway_http_failures_total",
-                "Answers over HTTP that failed by a fault of the broker; its log has the cause.",
+                "HTTP requests that failed with an internal error. The broker's log has the details.",
             ),
             pushes: counter("tidemill_gateway_pushed_jobs_total", "Jobs pushed to streams."),
             yields: counter(
                 "tidemill_gateway_yielded_jobs_total",
-                "Jobs given back because no client took them.",
+                "Activated jobs that were released because they could not be delivered.",
             ),
             streams: gauge("tidemill_gateway_job_streams", "Open job streams."),
-            parked_polls: gauge("tidemill_gateway_parked_polls", "Long polls that wait for jobs."),
-            connections: gauge("tidemill_gateway_connections", "Connections of clients."),
+            parked_polls: gauge("tidemill_gateway_parked_polls", "Long polls that are waiting for jobs."),
+            connections: gauge("tidemill_gateway_connections", "Open client connections."),
         }
     }
 }

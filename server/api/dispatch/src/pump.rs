@@ -89,7 +89,7 @@ async fn sleep(sleeper: &AsyncFd<Sleeper>, mut alarm: Pin<&mut Sleep>, rearm: &N
         if let Poll::Ready(ready) = sleeper.poll_read_ready(context) {
             match ready {
                 Ok(mut guard) => guard.clear_ready(),
-                Err(error) => panic!("the eventfd of a gateway thread: {error}"),
+                Err(error) => panic!("failed to poll the eventfd of a gateway thread: {error}"),
             }
             return Poll::Ready(());
         }

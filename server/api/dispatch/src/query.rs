@@ -44,7 +44,7 @@ pub async fn query(
         thread_local::with_time(|requests, now_ms| requests.query(principal, partition, &frame, now_ms))?;
     match PendingReply::new(id).await {
         Ok(Reply::Query(response)) => Ok(response),
-        Ok(Reply::Event(_)) => Err(unreadable("it answers another request")),
+        Ok(Reply::Event(_)) => Err(unreadable("it belongs to a different request")),
         Err(Failure::Refused(Refusal { error, .. }) | Failure::Failed(error)) => Err(error),
     }
 }

@@ -88,12 +88,12 @@ pub fn check_new(topic: &Topic) -> Result<(), ApiError> {
         (topic.replication_factor, existing.iter().map(|it| it.partition_count).sum::<u32>());
     if !(1..=brokers).contains(&factor) {
         return Err(invalid(format!(
-            "{brokers} broker(s) hold between 1 and {brokers} copies of a partition, not {factor}"
+            "the replication factor must be between 1 and the number of brokers ({brokers}), but was {factor}"
         )));
     }
     if u64::from(taken) + u64::from(topic.partition_count) > u64::from(partitions_max) {
         return Err(invalid(format!(
-            "this broker's shards have room for {partitions_max} partitions, {taken} are taken; \
+            "this broker's shards can hold at most {partitions_max} partitions, and {taken} already exist; \
              start it with more --shards"
         )));
     }

@@ -35,8 +35,9 @@ pub fn read_document(text: &str, out: &mut Vec<u8>) -> Result<(), ApiError> {
     let may_grow = text.len() > VARIABLES_BYTES_MAX / GROWTH_MAX;
     let byte_count = if may_grow { out.len().max(json_length(out)) } else { out.len() };
     if byte_count > VARIABLES_BYTES_MAX {
-        let text =
-            format!("The variables take {byte_count} bytes; at most {VARIABLES_BYTES_MAX} are allowed");
+        let text = format!(
+            "The variables are {byte_count} bytes in size; at most {VARIABLES_BYTES_MAX} are allowed"
+        );
         return Err(invalid(text));
     }
     Ok(())

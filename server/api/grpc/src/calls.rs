@@ -200,7 +200,7 @@ fn send_reply(
                 return Next::End;
             }
             Poll::Ready(Some(Err(error))) => {
-                tracing::debug!(%error, "an answer ends early");
+                tracing::debug!(%error, "response ended prematurely");
                 connection.reset(stream, ErrorCode::InternalError);
                 return Next::End;
             }

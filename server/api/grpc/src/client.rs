@@ -23,7 +23,7 @@ pub struct Authorization(Arc<RwLock<MetadataValue<Ascii>>>);
 impl Authorization {
     fn value(header: &str) -> Result<MetadataValue<Ascii>, String> {
         let value = header.parse::<MetadataValue<Ascii>>();
-        let mut value = value.map_err(|_| "the token is no printable text".to_owned())?;
+        let mut value = value.map_err(|_| "the token contains invalid characters".to_owned())?;
         value.set_sensitive(true);
         Ok(value)
     }
@@ -60,7 +60,7 @@ impl InTopic {
     /// The name is not valid metadata.
     pub fn named(topic: Option<&str>) -> Result<Self, String> {
         let value = topic.map(str::parse::<MetadataValue<Ascii>>).transpose();
-        let unusable = |_| format!("no topic can be called '{}'", topic.unwrap_or_default());
+        let unusable = |_| format!("'{}' is not a valid topic name", topic.unwrap_or_default());
         Ok(Self { topic: value.map_err(unusable)?, authorization: None })
     }
 

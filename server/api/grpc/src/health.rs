@@ -46,7 +46,7 @@ pub(crate) async fn check(
 }
 
 pub(crate) async fn list((): (), _: Call) -> Reply<()> {
-    Err(ApiError::new(ErrorCode::Unimplemented, "there is no RPC /grpc.health.v1.Health/List"))
+    Err(ApiError::new(ErrorCode::Unimplemented, "unknown RPC /grpc.health.v1.Health/List"))
 }
 
 /// Sends the current status, and then every change.

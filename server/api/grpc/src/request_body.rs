@@ -74,7 +74,7 @@ impl<B> RequestBody<B> {
         self.large = thread_local::with(|requests| requests.large_requests.enter(byte_count));
         match self.large {
             Some(_) => Ok(()),
-            None => Err(status(exhausted("Too many large requests wait to be read; try again later"))),
+            None => Err(status(exhausted("Too many large requests are queued; try again later"))),
         }
     }
 
@@ -89,9 +89,9 @@ impl<B> RequestBody<B> {
         });
         ready!(alarm.as_mut().poll(context));
         let text = if latest.is_some_and(|latest| Instant::now() < latest) {
-            format!("the request stood still for {} s", LARGE_REQUEST_PAUSE_MAX.as_secs())
+            format!("no request data was received for {} s", LARGE_REQUEST_PAUSE_MAX.as_secs())
         } else {
-            format!("the request was not sent whole within {} s", REQUEST_TIME_MAX.as_secs())
+            format!("the request was not fully received within {} s", REQUEST_TIME_MAX.as_secs())
         };
         Poll::Ready(status(ApiError::new(ErrorCode::DeadlineExceeded, text)))
     }
@@ -184,7 +184,7 @@ mod tests {
         let outcome = RequestBody::new(Silent).collect().await;
         let status = outcome.expect_err("nothing came");
         assert_eq!(status.code(), tonic::Code::DeadlineExceeded);
-        assert!(status.message().contains("not sent whole within 30 s"), "{status}");
+        assert!(status.message().contains("not fully received within 30 s"), "{status}");
     }
 
     #[tokio::test(start_paused = true)]
@@ -193,7 +193,7 @@ mod tests {
         body.is_admitted = true;
         let status = body.collect().await.expect_err("nothing came");
         assert_eq!(status.code(), tonic::Code::DeadlineExceeded);
-        assert!(status.message().contains("stood still for 5 s"), "{status}");
+        assert!(status.message().contains("no request data was received for 5 s"), "{status}");
     }
 
     #[tokio::test(start_paused = true)]

@@ -28,7 +28,7 @@ impl NotGrpc {
         let is_grpc = head.headers.get(CONTENT_TYPE).is_some_and(|value| is_grpc_type(value.as_bytes()));
         let (status, body) = match (is_grpc, head.method == Method::POST) {
             (true, true) => return None,
-            (true, false) => (StatusCode::METHOD_NOT_ALLOWED, "gRPC calls use the method POST\n"),
+            (true, false) => (StatusCode::METHOD_NOT_ALLOWED, "gRPC calls must use the POST method\n"),
             (false, _) => (
                 StatusCode::UNSUPPORTED_MEDIA_TYPE,
                 "this port serves gRPC only: the content type must be application/grpc\n",
@@ -62,7 +62,7 @@ pub(crate) fn timeout(headers: &HeaderMap) -> Result<Option<Duration>, Status> {
     let Some(value) = headers.get("grpc-timeout") else { return Ok(None) };
     match value.to_str().ok().and_then(parse_timeout) {
         None => Err(status(invalid(
-            "The header 'grpc-timeout' should be a number followed by one of the units H, M, S, m, u and n",
+            "The header 'grpc-timeout' must be a number followed by one of the units H, M, S, m, u or n",
         ))),
         Some(Duration::ZERO) => Err(deadline_passed()),
         Some(timeout) => Ok(Some(timeout.min(TIMEOUT_MAX))),

@@ -114,7 +114,7 @@ impl ClientServices {
             if let Some(guard) = &self.services.guard {
                 guard.authenticate(&headers.head.headers, &self.client).await.map_err(status)?;
             }
-            let message = format!("there is no RPC {:.200}", headers.head.uri.path());
+            let message = format!("unknown RPC {:.200}", headers.head.uri.path());
             return Err(status(ApiError::new(ErrorCode::Unimplemented, message)));
         };
         let mut request = Request::new(body);

@@ -122,7 +122,7 @@ impl From<io::Error> for End {
 
 impl From<ConnectionError> for End {
     fn from(error: ConnectionError) -> Self {
-        tracing::debug!(%error, "a connection of a client ends");
+        tracing::debug!(%error, "closing a client connection");
         Self::Graceful
     }
 }
@@ -351,7 +351,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
                 }
                 self.calls[stream.slot()] = None;
                 if self.cancelled_count > CANCELLED_CALLS_MAX {
-                    let what = "the client cancels its calls at once";
+                    let what = "the client canceled too many calls immediately after starting them";
                     return Err(self.http2.give_up(ErrorCode::EnhanceYourCalm, what).into());
                 }
             }

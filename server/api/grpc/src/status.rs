@@ -90,7 +90,7 @@ fn cut(text: &str, weight: impl Fn(char) -> usize, weight_max: usize) -> &str {
 /// The client's deadline expired.
 #[cold]
 pub(crate) fn deadline_passed() -> Status {
-    status(ApiError::new(ErrorCode::DeadlineExceeded, "The deadline of the call (grpc-timeout) has passed"))
+    status(ApiError::new(ErrorCode::DeadlineExceeded, "The call's deadline (grpc-timeout) was exceeded"))
 }
 
 #[cfg(test)]

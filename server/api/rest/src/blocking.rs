@@ -23,12 +23,12 @@ pub(crate) enum Work {
 
 /// The thread limit of each [`Work`], and the error when it is exhausted.
 const LIMITS: [(usize, ErrorCode, &str); 6] = [
-    (4, ErrorCode::Unavailable, "too many readers at the same time; try again later"),
-    (4, ErrorCode::Unavailable, "too many requests of operators at the same time; try again later"),
-    (4, ErrorCode::ResourceExhausted, "Too many searches at the same time; try again"),
-    (2, ErrorCode::ResourceExhausted, "Too many batch operations are being created; try again"),
-    (2, ErrorCode::ResourceExhausted, "Too many expressions are being evaluated"),
-    (1, ErrorCode::ResourceExhausted, "Other changes of users take long; try again"),
+    (4, ErrorCode::Unavailable, "too many concurrent requests for records; try again later"),
+    (4, ErrorCode::Unavailable, "too many concurrent administrative requests; try again later"),
+    (4, ErrorCode::ResourceExhausted, "Too many concurrent searches; try again later"),
+    (2, ErrorCode::ResourceExhausted, "Too many batch operations are being created; try again later"),
+    (2, ErrorCode::ResourceExhausted, "Too many expressions are being evaluated; try again later"),
+    (1, ErrorCode::ResourceExhausted, "Another change to the users file is in progress; try again later"),
 ];
 
 impl Work {

@@ -79,7 +79,7 @@ pub(crate) async fn body_bytes(body: axum::body::Body) -> bytes::Bytes {
 
 pub(crate) fn parse_number<T: FromStr>(name: &str, text: &str) -> Result<T, HttpResponse> {
     text.parse().map_err(|_| {
-        HttpResponse::error(400, format_args!("'{name}' should be a number, but was '{}'", excerpt(text)))
+        HttpResponse::error(400, format_args!("'{name}' must be a number, but was '{}'", excerpt(text)))
     })
 }
 

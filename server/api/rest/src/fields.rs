@@ -29,7 +29,7 @@ impl<'de> Deserialize<'de> for Variables {
         match text.as_bytes().first() {
             Some(b'{') => Ok(Self(text.into())),
             Some(b'n') | None => Ok(Self::default()),
-            Some(_) => Err(D::Error::custom("it has to be an object")),
+            Some(_) => Err(D::Error::custom("expected an object")),
         }
     }
 }
@@ -66,7 +66,7 @@ impl<'de> Deserialize<'de> for NotOffered {
 
 impl PartialSchema for NotOffered {
     fn schema() -> RefOr<Schema> {
-        let text = "Not offered by this broker: a value is refused with 501.";
+        let text = "Not supported by this broker. A non-empty value is rejected with status 501.";
         ObjectBuilder::new().schema_type(Type::Null).description(Some(text)).into()
     }
 }
@@ -83,7 +83,7 @@ impl<'de> Deserialize<'de> for LenientText {
             Value::Null => Ok(Self(None)),
             Value::String(text) => Ok(Self(Some(text))),
             other @ (Value::Number(_) | Value::Bool(_)) => Ok(Self(Some(other.to_string()))),
-            _ => Err(D::Error::custom("a text was expected")),
+            _ => Err(D::Error::custom("expected a string")),
         }
     }
 }

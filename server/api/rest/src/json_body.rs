@@ -84,9 +84,9 @@ fn check_media_type(headers: &HeaderMap) -> ApiResult<()> {
 
 fn check_encoding(bytes: &[u8]) -> ApiResult<()> {
     let cause = if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, _, ..] | [_, 0, ..] = bytes {
-        "it is UTF-16, and JSON has to be UTF-8".to_owned()
+        "the body is encoded as UTF-16, but JSON must be UTF-8".to_owned()
     } else if let Err(error) = std::str::from_utf8(bytes) {
-        format!("it is no UTF-8 from byte {} on, and JSON has to be", error.valid_up_to())
+        format!("the body is not valid UTF-8 at byte {}", error.valid_up_to())
     } else {
         return Ok(());
     };
@@ -96,7 +96,7 @@ fn check_encoding(bytes: &[u8]) -> ApiResult<()> {
 /// Parses a JSON object.
 fn parse<T: DeserializeOwned>(bytes: &[u8]) -> ApiResult<T> {
     if let Some(b'[' | b'"' | b'-' | b'0'..=b'9' | b't' | b'f' | b'n') = bytes.trim_ascii_start().first() {
-        return Err(Problem::bad_request("Failed to read request: it has to be a JSON object"));
+        return Err(Problem::bad_request("Failed to read request: expected a JSON object"));
     }
     let mut reader = serde_json::Deserializer::from_slice(bytes);
     let value = serde_path_to_error::deserialize(&mut reader)
@@ -196,13 +196,13 @@ mod tests {
         check(
             br#"{"variables": [1]}"#,
             400,
-            "Request property [variables] cannot be parsed: it has to be an object",
+            "Request property [variables] cannot be parsed: expected an object",
         );
         check(br#"{"items": [{"id": "a"}, {}]}"#, 400, "No items[1].id provided.");
         check(
             br#"{"lease": {"a": null, "b": 1}}"#,
             501,
-            "The field 'lease' is not offered by this broker yet",
+            "The field 'lease' is not supported by this broker yet",
         );
         for broken in [&b"{"[..], b"{} x", b"[]", b"7", b"{\"\xe4\": 1}", b"\xff\xfe{\0}\0", b"{\0}\0"] {
             check(broken, 400, "Failed to read request: ");

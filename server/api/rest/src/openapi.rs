@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::extract::{Path, State};
-use http::Uri;
+use http::{StatusCode, Uri};
 use utoipa::ToSchema;
 use utoipa::openapi::path::{HttpMethod, Operation, OperationBuilder, ParameterBuilder, ParameterIn};
 use utoipa::openapi::request_body::RequestBodyBuilder;
@@ -57,7 +57,9 @@ impl Description {
         let add = |response: ResponseBuilder, (media_type, schema)| {
             response.content(media_type, Content::new(Some(schema)))
         };
-        let response = body.into_iter().fold(ResponseBuilder::new(), add);
+        let reason = StatusCode::from_u16(status).ok().and_then(|status| status.canonical_reason());
+        let response =
+            body.into_iter().fold(ResponseBuilder::new().description(reason.unwrap_or_default()), add);
         self.operation.responses.responses.insert(status.to_string(), response.into());
     }
 }
@@ -138,7 +140,7 @@ pub(crate) fn document(routes: &[Route]) -> OpenApi {
     let license = LicenseBuilder::new().name("Apache-2.0").identifier(Some("Apache-2.0")).build();
     let info = InfoBuilder::new()
         .title("Tidemill")
-        .description(Some("The part of Camunda 8's Orchestration Cluster API that this broker serves."))
+        .description(Some("The subset of the Camunda 8 Orchestration Cluster API that Tidemill implements."))
         .version(env!("CARGO_PKG_VERSION"))
         .license(Some(license));
     let schemas = routes

@@ -64,7 +64,7 @@ impl Problem {
 
     /// A Camunda feature that is not implemented yet.
     pub(crate) fn not_offered(what: &str) -> Self {
-        Self::new(501, "NOT_IMPLEMENTED", format!("{what} is not offered by this broker yet"))
+        Self::new(501, "NOT_IMPLEMENTED", format!("{what} is not supported by this broker yet"))
     }
 }
 
@@ -92,7 +92,7 @@ impl From<SearchError> for Problem {
     fn from(error: SearchError) -> Self {
         let (status, title) = error.status();
         if status == 500 {
-            tracing::error!("a search failed: {error}");
+            tracing::error!("search failed: {error}");
         }
         Self::new(status, title, error.to_string())
     }

@@ -81,8 +81,9 @@ pub fn routers(config: RestConfig, backends: Backends, mut routes: Routes, regis
         from_fn_with_state((RouteTable(Arc::new(table)), Observer::new(registry)), middleware::observe),
     );
 
-    let only_metrics =
-        async || HttpResponse::error(404, "there is nothing here but /metrics, /health and /health/ready");
+    let only_metrics = async || {
+        HttpResponse::error(404, "not found; this address only serves /metrics, /health and /health/ready")
+    };
     let scrapers = scrapers.fallback(only_metrics).method_not_allowed_fallback(only_metrics);
     let state = Arc::new(RestState {
         helpers: Helpers::new(config.memory_bytes),

@@ -37,7 +37,7 @@ impl Checks {
     /// Requires a non-negative number.
     pub(crate) fn not_negative(&mut self, name: &str, value: Option<i64>) -> i64 {
         if let Some(value) = value.filter(|value| *value < 0) {
-            self.0.push(format!("The value for {name} is '{value}' but must be not negative"));
+            self.0.push(format!("The value for {name} is '{value}' but must not be negative"));
         }
         self.required(name, value)
     }

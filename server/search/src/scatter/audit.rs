@@ -123,7 +123,7 @@ impl<L: LocalAuditLog> Searcher for AuditSearch<L> {
         match (Response::merge(&query, None, parts, coverage)?, key) {
             (Response::Page(mut page), Some(key)) => match page.page.coverage.missing_brokers.first() {
                 Some(broker) if page.items.is_empty() => Err(SearchError::Unavailable(format!(
-                    "Broker {broker}, which has this entry, does not answer"
+                    "Broker {broker}, which stores this entry, is not responding"
                 ))),
                 _ => page
                     .items

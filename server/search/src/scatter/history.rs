@@ -150,7 +150,7 @@ impl<H: LocalHistory> HistorySearch<H> {
         replicas.local.retain(|partition| scope.partitions.contains(partition));
         match (self.local.lookup(lookup, &Scope { partitions: replicas.local, ..scope.clone() }), partition) {
             (Err(SearchError::NotFound(_)), Some(partition)) => Err(SearchError::Unavailable(format!(
-                "No broker that holds partition {partition} and has a history can be reached"
+                "No broker with the history of partition {partition} is reachable"
             ))),
             (result, _) => result,
         }

@@ -122,7 +122,7 @@ impl HistoryResponse {
             Self::Xml(text) => Ok(Response::Xml(text)),
             Self::Nothing => Ok(Response::Empty),
             Self::Part(..) | Self::Qualified(..) => {
-                Err(SearchError::Internal("Another broker has sent a partial result for a lookup".into()))
+                Err(SearchError::Internal("Another broker returned a partial result for a lookup".into()))
             }
             Self::Problem(status, title, detail) => Err(match status {
                 400 if title == "Bad Request" => SearchError::Unreadable(detail),

@@ -110,14 +110,14 @@ fn check_labels(tags: &[String], business_id: &str) -> Result<(), ApiError> {
     if let Some(tag) = tags.iter().find(|tag| !is_tag(tag)) {
         let shown = excerpt(tag);
         return Err(invalid(format!(
-            "The provided tag '{shown}' in tags is not valid. Tags begin with a letter, followed by letters, digits, \
-             underscores, minuses, colons, or periods; they have at most {TAG_CHARACTERS_MAX} characters."
+            "The provided tag '{shown}' in tags is not valid. A tag must start with a letter, may contain letters, \
+             digits, underscores, hyphens, colons and periods, and can have at most {TAG_CHARACTERS_MAX} characters."
         )));
     }
     if tags.len() > TAG_COUNT_MAX {
         let count = tags.len();
         return Err(invalid(format!(
-            "The value for tags is '{count}' tags but must be at most {TAG_COUNT_MAX}."
+            "The value for tags has {count} entries but must have at most {TAG_COUNT_MAX}."
         )));
     }
     let length = business_id.chars().count();

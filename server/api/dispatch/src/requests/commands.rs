@@ -165,11 +165,11 @@ impl PendingRequests {
     ) -> Result<i64, ApiError> {
         if !self.open.has_capacity(lane, self.config.open_request_count_max) {
             self.metrics.refusals.increment();
-            return Err(error::exhausted("Too many requests are waiting for an answer; try again later"));
+            return Err(error::exhausted("Too many requests are in flight; try again later"));
         }
         if lane == Lane::Normal && self.is_topic_full(partition_id) {
             self.metrics.refusals.increment();
-            let text = "Too many requests of the topic are waiting for an answer; try again later";
+            let text = "Too many requests are in flight for this topic; try again later";
             return Err(error::exhausted(text));
         }
         let deadline_ms = now_ms.saturating_add(timeout_ms);
@@ -189,7 +189,7 @@ impl PendingRequests {
             )),
             // A value can be larger in MessagePack than in JSON.
             SendError::TooLarge => {
-                error::invalid("The command is larger than partitions take; send less at a time")
+                error::invalid("The command exceeds the maximum message size; send less data per request")
             }
             SendError::Closed => error::shard_ended(partition_id),
         }
@@ -278,7 +278,7 @@ impl PendingRequests {
                 tracing::warn!(
                     job_key = key,
                     ?error,
-                    "an undelivered job cannot be given back; it will time out"
+                    "failed to release an undelivered job; it will become available again when it times out"
                 );
             }
         }

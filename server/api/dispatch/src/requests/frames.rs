@@ -23,12 +23,12 @@ impl PendingRequests {
                 QueryAnswerFrame::take(bytes).map(|frame| self.on_query_response(&frame))
             }
             _ => {
-                tracing::error!(shard, kind, "a shard sent a frame that is none of its own");
+                tracing::error!(shard, kind, "received an unexpected frame type from a shard");
                 Ok(())
             }
         };
         if let Err(error) = read {
-            tracing::error!(shard, kind, %error, "a shard sent a frame that cannot be read");
+            tracing::error!(shard, kind, %error, "failed to decode a frame from a shard");
         }
     }
 

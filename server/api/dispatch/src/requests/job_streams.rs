@@ -111,7 +111,7 @@ impl PendingRequests {
         if let Some(credit) = changed_credit
             && !self.send_open(id, credit)
         {
-            tracing::warn!(stream_id = id, "new credit of a job stream is lost");
+            tracing::warn!(stream_id = id, "failed to send the new credit limit of a job stream");
         }
         self.return_credit(id);
         match next {
@@ -126,7 +126,7 @@ impl PendingRequests {
             let Some(due) = stream.credit_due(index) else { continue };
             let frame = StreamCreditFrame { stream_id: id, credit: due as i32, job_type: "" };
             if link.send(FrameKind::StreamCredit, &frame, 0, RESERVED).is_err() {
-                tracing::warn!(stream_id = id, shard = index, "credit of a job stream is lost");
+                tracing::warn!(stream_id = id, shard = index, "failed to return credit for a job stream");
             }
         }
     }

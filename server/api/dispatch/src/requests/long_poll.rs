@@ -135,7 +135,9 @@ impl LongPoll {
         if let Some(remaining) = requests.start_round(self.topic, &self.awaited, now_ms) {
             (self.remaining, self.is_in_round) = (remaining, true);
         } else {
-            self.refusals.push(error::exhausted("Polls wait for jobs of too many types; try again later"));
+            self.refusals.push(error::exhausted(
+                "Long polls are waiting for too many different job types; try again later",
+            ));
         }
     }
 
@@ -186,7 +188,9 @@ impl LongPoll {
             }
             match self.wait(requests, ends_at_ms, now_ms) {
                 Parking::At(id) => return Step::Park(id),
-                Parking::Full => return Step::Fail(error::exhausted("Too many polls are waiting for jobs")),
+                Parking::Full => {
+                    return Step::Fail(error::exhausted("Too many long polls are waiting for jobs"));
+                }
             }
         }
     }
@@ -219,7 +223,7 @@ impl LongPoll {
     pub(crate) fn take_outcome(&mut self, outcome: Outcome) -> Result<Option<JobBatch>, ApiError> {
         let event = match outcome {
             Ok(Reply::Event(event)) => event,
-            Ok(_) => return Err(error::unreadable("it is no batch of jobs")),
+            Ok(_) => return Err(error::unreadable("it is not a job batch")),
             Err(Failure::Refused(refusal)) => {
                 self.refusals.push(refusal.error);
                 self.transient |= refusal.transient;

@@ -164,7 +164,7 @@ impl PendingRequests {
             };
             if chosen.is_some_and(|other| other != bound) {
                 let text =
-                    "Expected to handle a request in one topic, but its topic and tenants name several";
+                    "Expected to handle the request in one topic, but its topic and tenants refer to several";
                 return Err(invalid(text));
             }
             chosen = Some(bound);

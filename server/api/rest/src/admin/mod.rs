@@ -28,19 +28,19 @@ pub(crate) fn routes(routes: &mut Routes) {
         "GET /audit",
         Full(SystemRead),
         recent_changes,
-        "The latest changes on this broker",
+        "List recent changes on this broker",
     );
     let operations = async |State(state): AppState| ([(CONTENT_TYPE, JSON)], state.operations.clone());
     routes.add_undocumented(
         "GET /operations",
         Authenticated,
         operations,
-        "All routes and RPCs with their permissions",
+        "List all routes and RPCs with their permissions",
     );
 }
 
 pub(crate) fn not_found() -> HttpResponse {
-    HttpResponse::error(404, "there is nothing here; see /health, /metrics, /records and /query/...")
+    HttpResponse::error(404, "not found; see /health, /metrics, /records and /query/...")
 }
 
 async fn recent_changes(Caller(principal): Caller) -> HttpResponse {

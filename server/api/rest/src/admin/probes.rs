@@ -25,22 +25,23 @@ struct PartitionStatus {
 pub(super) fn routes(routes: &mut Routes) {
     let (live, ready): (Check, Check) = (|status| status.is_live, |status| status.is_ready);
     for (route, check) in [("GET /health", live), ("GET /health/ready", ready)] {
-        routes.add_undocumented(route, Public, move |state, caller| health(state, caller, check), "The broker's health");
+        routes.add_undocumented(route, Public, move |state, caller| health(state, caller, check), "Get the broker's health");
     }
+    let summary = "Get the health status as UP or DOWN";
     for (name, check) in [("", live), ("/status", live), ("/startup", live), ("/liveness", live), ("/readiness", ready)] {
-        routes.add_undocumented(&format!("GET /actuator/health{name}"), Public, move |state| probe(state, check), "UP or DOWN");
+        routes.add_undocumented(&format!("GET /actuator/health{name}"), Public, move |state| probe(state, check), summary);
     }
-    routes.add_undocumented("GET /metrics", Full(SystemRead), metrics, "Prometheus metrics");
-    routes.add_undocumented("GET /actuator/prometheus", Full(SystemRead), metrics, "Prometheus metrics");
-    routes.add_undocumented("GET /actuator/partitions", Full(SystemRead), partitions, "This broker's replicas");
+    routes.add_undocumented("GET /metrics", Full(SystemRead), metrics, "Get Prometheus metrics");
+    routes.add_undocumented("GET /actuator/prometheus", Full(SystemRead), metrics, "Get Prometheus metrics");
+    routes.add_undocumented("GET /actuator/partitions", Full(SystemRead), partitions, "List this broker's replicas");
     let streams = async |State(state): AppState, Caller(principal)| Json(state.config.open_streams.list(&principal));
     let both = move |state, caller| async move {
         let Json(streams) = streams(state, caller).await;
         Json(json!({"remote": streams, "client": streams}))
     };
-    routes.add_undocumented("GET /actuator/jobstreams", Full(SystemRead), both, "Open job streams");
-    routes.add_undocumented("GET /actuator/jobstreams/remote", Full(SystemRead), streams, "Open job streams");
-    routes.add_undocumented("GET /actuator/jobstreams/client", Full(SystemRead), streams, "Open job streams");
+    routes.add_undocumented("GET /actuator/jobstreams", Full(SystemRead), both, "List open job streams");
+    routes.add_undocumented("GET /actuator/jobstreams/remote", Full(SystemRead), streams, "List open job streams");
+    routes.add_undocumented("GET /actuator/jobstreams/client", Full(SystemRead), streams, "List open job streams");
 }
 
 type Check = fn(HealthStatus) -> bool;

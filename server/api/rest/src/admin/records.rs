@@ -105,9 +105,11 @@ pub struct TailRequest {
 
 pub(super) fn routes(routes: &mut Routes) {
     routes
-        .add_undocumented("GET /records", Full(ProcessRead), records, "The records of a partition")
+        .add_undocumented("GET /records", Full(ProcessRead), records, "Read the records of a partition")
         .long_lived();
-    routes.add_undocumented("GET /records/tail", Full(ProcessRead), tail, "The newest records").long_lived();
+    routes
+        .add_undocumented("GET /records/tail", Full(ProcessRead), tail, "Read the newest records")
+        .long_lived();
 }
 
 fn wait_time(query: &QueryParams) -> Result<Duration, HttpResponse> {
@@ -145,14 +147,16 @@ async fn records(State(state): AppState, Caller(principal): Caller, query: Query
 }
 
 async fn tail(State(state): AppState, Caller(principal): Caller, query: QueryParams) -> HttpResult {
-    let value_type =
-        |name| ValueType::from_name(name).ok_or_else(|| format!("'{}' is no type of records", excerpt(name)));
+    let value_type = |name| {
+        ValueType::from_name(name)
+            .ok_or_else(|| format!("'{}' is not a valid record value type", excerpt(name)))
+    };
     let cursor = query.text("after").unwrap_or_default().split_terminator(',').map(TailPosition::parse);
     let request = TailRequest {
         value_type: query.text("type").map(value_type).transpose().map_err(bad_request)?,
         positions: cursor
             .collect::<Option<_>>()
-            .ok_or_else(|| bad_request("'after' should be the cursor of a response"))?,
+            .ok_or_else(|| bad_request("'after' must be a cursor from a previous response"))?,
         intent: query.text("intent").map(str::to_owned),
         process: query.text("process").map(str::to_owned),
         instance: query.number("instance")?,

@@ -26,15 +26,20 @@ pub(super) fn routes(routes: &mut Routes) {
         "GET /query/instance/{key}",
         ById(ProcessRead),
         instance,
-        "A running process instance",
+        "Get a running process instance",
     );
-    routes.add_undocumented("GET /query/incidents", ById(ProcessRead), incidents, "Open incidents");
-    routes.add_undocumented("GET /query/timers", Full(ProcessRead), timers, "The timers that are due next");
+    routes.add_undocumented("GET /query/incidents", ById(ProcessRead), incidents, "List open incidents");
+    routes.add_undocumented(
+        "GET /query/timers",
+        Full(ProcessRead),
+        timers,
+        "List the timers that are due next",
+    );
     routes.add_undocumented(
         "GET /query/digest",
         Full(SystemRead),
         digest,
-        "The digest of a partition's state",
+        "Get the digest of a partition's state",
     );
 }
 
@@ -107,7 +112,7 @@ async fn list(principal: &Principal, name: &str, params: &QueryParams, item_coun
         }
         if bytes > LIST_BYTES_MAX {
             let text = format!(
-                "the {name} are too large for one response; request those of one topic with ?topic=NAME"
+                "the list of {name} is too large for one response; select a single topic with ?topic=NAME"
             );
             return Err(HttpResponse::error(500, text));
         }

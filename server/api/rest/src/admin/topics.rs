@@ -59,7 +59,7 @@ async fn create(Caller(principal): Caller, params: QueryParams) -> HttpResult {
     let name = params.text("name").ok_or_else(|| HttpResponse::error(400, "'name' is missing"))?;
     let policy = |name| {
         let known = Policy::ALL.map(Policy::name).join(", ");
-        let text = format!("'placement' should be one of {known}, but was '{}'", excerpt(name));
+        let text = format!("'placement' must be one of {known}, but was '{}'", excerpt(name));
         Policy::named(name).ok_or_else(|| HttpResponse::error(400, text))
     };
     let topic = Topic {
@@ -82,13 +82,13 @@ async fn create(Caller(principal): Caller, params: QueryParams) -> HttpResult {
         ErrorCode::FailedPrecondition => HttpResponse::error(400, error),
         _ => error.into(),
     })?;
-    let topic = Topic::of_record(&event.value()?).ok_or_else(|| unreadable("it is no topic"))?;
+    let topic = Topic::of_record(&event.value()?).ok_or_else(|| unreadable("it is not a topic"))?;
     let deadline_ms = thread_local::now_ms() + READY_TIMEOUT_MS;
     for partition in topic.partitions() {
         while query(&context.principal, partition, frame("digest", -1)).await.is_err() {
             if thread_local::now_ms() >= deadline_ms {
                 let text = format!(
-                    "topic '{name}' is created, but its partition {partition} does not serve yet; see the broker's log"
+                    "topic '{name}' was created, but its partition {partition} is not ready yet; see the broker's log"
                 );
                 return Err(HttpResponse::error(504, text));
             }

@@ -125,15 +125,14 @@ pub(super) async fn start(
         return Err(Problem::new(
             404,
             "NOT_FOUND",
-            "This broker knows no provider for logins with a browser",
+            "This broker has no identity provider configured for browser logins",
         ));
     };
     let start: LoginStart = read(body, "{\"page\"}").await?;
     let origin = headers.get(ORIGIN).and_then(|origin| origin.to_str().ok());
     let pending = origin.and_then(|origin| PendingLogin::start(&start.page, origin));
-    let pending = pending.ok_or_else(|| {
-        Problem::new(400, "Bad Request", "The page is not at the address that the browser says it is at")
-    })?;
+    let pending = pending
+        .ok_or_else(|| Problem::new(400, "Bad Request", "The page URL does not match the Origin header"))?;
     let address = provider.address(&CodeSecret::from(&pending.secret), &pending.redirect());
     let address = address.map_err(|refusal| refused(&refusal))?;
     let cookie = CookieName::Login.set(&headers, &pending.cookie(), sessions.is_secure(&headers));

@@ -81,7 +81,8 @@ pub(super) async fn session(
 /// Parses a JSON body.
 pub(super) async fn read<T: DeserializeOwned>(body: Body, expected: &str) -> Result<T, Problem> {
     let body = body_bytes(body).await;
-    serde_json::from_slice(&body).map_err(|_| Problem::new(400, "Bad Request", format!("Send {expected}")))
+    serde_json::from_slice(&body)
+        .map_err(|_| Problem::new(400, "Bad Request", format!("Expected a JSON body of the form {expected}")))
 }
 
 /// The problem for a failed login.
@@ -103,7 +104,7 @@ pub(super) async fn log_in(
     let login: Login = read(body, "{\"name\", \"password\"} or {\"token\"}").await?;
     let authorization = login.authorization();
     let header = HeaderValue::from_str(&authorization)
-        .map_err(|_| Problem::new(401, "Unauthorized", "a token is one word"))?;
+        .map_err(|_| Problem::new(401, "Unauthorized", "The token contains invalid characters"))?;
     let verified = sessions.identity().verify(&client.credentials(Some(&header))).await;
     verified.map_err(|refusal| refused(&refusal))?;
     let value = sessions.start(&sessions::Login { authorization, provided: None }, None);

@@ -16,9 +16,14 @@ pub(crate) use sessions::{Sessions, resume_session};
 
 /// The files are the same for everybody. The data in the console comes from the other routes.
 pub(crate) fn routes(routes: &mut Routes, has_auth: bool) {
-    routes.add_undocumented("GET /", Public, file, "The console");
-    routes.add_undocumented("GET /console/{name}", Public, file, "A file of the console");
-    routes.add_undocumented("GET /console/session", Public, login::session, "The console's user");
+    routes.add_undocumented("GET /", Public, file, "Open the console");
+    routes.add_undocumented("GET /console/{name}", Public, file, "Get a static file of the console");
+    routes.add_undocumented(
+        "GET /console/session",
+        Public,
+        login::session,
+        "Get the current console session",
+    );
     if has_auth {
         routes.add_undocumented("POST /console/session", Public, login::log_in, "Log in");
         routes.add_undocumented("DELETE /console/session", Public, login::log_out, "Log out");
@@ -26,13 +31,13 @@ pub(crate) fn routes(routes: &mut Routes, has_auth: bool) {
             "POST /console/login",
             Public,
             code_login::start,
-            "Start a login at the provider",
+            "Start a login with the identity provider",
         );
         routes.add_undocumented(
             "GET /console/callback",
             Public,
             code_login::callback,
-            "Return from the provider",
+            "Complete a login with the identity provider",
         );
     }
 }

@@ -99,17 +99,19 @@ pub(crate) async fn buffer_body(
             return response.await;
         }
         Err(BodyError::TooLarge) => {
-            (413, "Payload Too Large", format!("The request has more than {bytes_max} bytes"))
+            (413, "Payload Too Large", format!("The request is larger than {bytes_max} bytes"))
         }
         Err(BodyError::TooSlow) => (
             408,
             "Request Timeout",
-            format!("The request was not sent whole within {} s", BODY_TIMEOUT.as_secs()),
+            format!("The request was not fully received within {} s", BODY_TIMEOUT.as_secs()),
         ),
         Err(BodyError::Overloaded) => {
             (503, "RESOURCE_EXHAUSTED", "Too many large requests are in progress; try again later".to_owned())
         }
-        Err(BodyError::Broken(error)) => (400, "Bad Request", format!("The request broke off: {error}")),
+        Err(BodyError::Broken(error)) => {
+            (400, "Bad Request", format!("Failed to read the request body: {error}"))
+        }
     };
     let path = head.uri.path();
     super::error(

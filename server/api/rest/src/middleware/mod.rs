@@ -99,13 +99,13 @@ pub(crate) async fn catch_panic(request: Request, next: Next) -> Response {
     let mut task = JoinSet::new();
     task.spawn_local(next.run(request));
     task.join_next().await.expect("it was just spawned").unwrap_or_else(|panic| {
-        tracing::error!("an HTTP handler failed: {panic}");
+        tracing::error!("HTTP handler panicked: {panic}");
         thread_local::with(|requests| requests.metrics.http_failures.increment());
         error(
             is_api,
             500,
             "INTERNAL",
-            "the request failed because of a fault in the broker; its log has the cause".into(),
+            "The request failed with an internal error; see the broker's log for details".into(),
         )
     })
 }

@@ -36,18 +36,13 @@ impl Observer {
         let labels = [("method", method), ("route", label), ("status", &status.to_string())];
         let mut routes = self.routes.lock().unwrap_or_else(PoisonError::into_inner);
         let metrics = routes.entry((method.to_owned(), label.to_owned())).or_insert_with(|| {
-            let help = "Time from the headers of an HTTP request to the headers of its response.";
+            let help = "Time from receiving the headers of an HTTP request to sending the response headers.";
             let seconds = self.registry.histogram("tidemill_http_request_seconds", help, &labels[..2]);
             RouteMetrics { seconds, by_status: HashMap::new() }
         });
         metrics.seconds.record(duration_ns);
-        let counter = || {
-            self.registry.counter(
-                "tidemill_http_requests_total",
-                "HTTP requests that got a response.",
-                &labels,
-            )
-        };
+        let counter =
+            || self.registry.counter("tidemill_http_requests_total", "Completed HTTP requests.", &labels);
         metrics.by_status.entry(status).or_insert_with(counter).increment();
     }
 }

@@ -40,19 +40,20 @@ fn violation(names: &OwnNames, request: &Request<Body>) -> Option<String> {
     if let Some(unknown) = unknown.filter(|_| is_from_browser(headers)) {
         let shown: String = without_port(unknown).chars().take(100).collect();
         return Some(format!(
-            "This broker is not known as '{shown}'. If that is its name, start it with --console-host {shown}"
+            "The host name '{shown}' is not allowed. To allow it, start the broker with --console-host {shown}"
         ));
     }
     if [Method::GET, Method::HEAD, Method::OPTIONS].contains(request.method()) {
         return None;
     }
     if !is_same_site(headers, names, host, original) {
-        let detail = "The page of another site must not change anything here. If it is this broker's console behind a \
-                      proxy, start the broker with --console-host and the name in the page's address";
+        let detail = "Cross-site requests are not allowed to make changes. If the console is behind a proxy, start the \
+                      broker with --console-host and the host name from the console's URL";
         return Some(detail.to_owned());
     }
     let is_wrong = headers.contains_key(ORIGIN) && !is_sent_by_script(request.uri().path(), headers);
-    is_wrong.then(|| "Browsers change something with application/json alone".to_owned())
+    is_wrong
+        .then(|| "Browser requests that make changes must use the content type application/json".to_owned())
 }
 
 /// Browsers always send a language, and pages cannot prevent it. Node's client does too, but with a header that pages cannot

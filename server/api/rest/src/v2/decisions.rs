@@ -25,7 +25,7 @@ pub(super) fn routes(routes: &mut Routes) {
     routes.add("POST /v2/decision-definitions/evaluation", ById(DecisionEvaluate), evaluate, "Evaluate a decision");
 }
 
-/// The decision to evaluate and its variables.
+/// The decision to evaluate, given by ID or by key, and its input variables.
 #[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct DecisionRequest {

@@ -21,7 +21,7 @@ use crate::problem::{ApiResult, Problem};
 #[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
     routes.tag = "Resource";
-    routes.add("POST /v2/deployments", Full(ProcessDeploy), deploy, "Deploy files, all or none")
+    routes.add("POST /v2/deployments", Full(ProcessDeploy), deploy, "Deploy resources atomically")
         .audit(AuditKind::new(EntityType::Resource, Create));
     routes.add("GET /v2/resources/{resourceKey}", Full(ProcessRead), resource, "Get a generic resource")
         .description().response(404, None);
@@ -29,7 +29,7 @@ pub(super) fn routes(routes: &mut Routes) {
         "Get the content of a generic resource")
         .description().response(404, None);
     routes.add("POST /v2/resources/{resourceKey}/deletion", Full(ProcessDeploy), delete_resource,
-        "Delete a process, a decision or a form").audit(AuditKind::new(EntityType::Resource, Delete));
+        "Delete a process, decision or form").audit(AuditKind::new(EntityType::Resource, Delete));
 }
 
 /// Parts named `resources`, each with a file name, and an optional `tenantId`.
@@ -63,7 +63,7 @@ impl<S: Send + Sync> FromRequest<S> for Files {
                     return Err(Problem::invalid("No filename provided for a part named 'resources'."));
                 }
                 ("tenantId", _) => files.tenant_id = String::from_utf8_lossy(&content).trim().to_owned(),
-                (name, _) => return Err(Problem::bad_request(format!("Request part [{name}] is not known"))),
+                (name, _) => return Err(Problem::bad_request(format!("Unknown request part [{name}]"))),
             }
         }
         if files.resources.is_empty() {
@@ -73,7 +73,7 @@ impl<S: Send + Sync> FromRequest<S> for Files {
     }
 }
 
-/// A form with files.
+/// The BPMN, DMN and form files to deploy. Each part must have a file name.
 #[derive(ToSchema)]
 #[allow(dead_code, reason = "only its description is used")]
 struct DeploymentForm {
@@ -215,8 +215,8 @@ async fn deploy(Context(context): Context, Files(files): Files) -> ApiResult<Jso
 /// Camunda's clients fetch processes, decisions and forms from other routes, and no other resources are supported.
 async fn resource(KeyOf(key): KeyOf) -> Problem {
     let detail = format!(
-        "Resource with key '{key}' not found. Processes, decisions and forms are below /v2/process-definitions, \
-         /v2/decision-requirements and /v2/user-tasks"
+        "Resource with key '{key}' not found. For processes, decisions and forms, use /v2/process-definitions, \
+         /v2/decision-requirements and /v2/forms"
     );
     Problem::new(404, "NOT_FOUND", detail)
 }
@@ -226,7 +226,7 @@ async fn resource(KeyOf(key): KeyOf) -> Problem {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct DeletionRequest {
     operation_reference: Option<u64>,
-    /// Also deletes the resource and all its instances from the history. This works after an earlier deletion as well.
+    /// Also deletes the resource and all its instances from the history. The resource may already have been deleted.
     delete_history: Option<bool>,
 }
 

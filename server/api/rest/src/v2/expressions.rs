@@ -32,7 +32,7 @@ pub(super) fn routes(routes: &mut Routes) {
     routes.add("POST /v2/expression/evaluation", Full(ProcessRead), evaluate, "Evaluate an expression");
 }
 
-/// An expression and its variables.
+/// A FEEL expression and its variables.
 #[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct ExpressionRequest {
@@ -89,12 +89,14 @@ async fn evaluate(
 async fn merge_scope(principal: &Principal, scope_key: i64, given: &str) -> ApiResult<String> {
     let reply = query_key(principal, "variables", scope_key).await?;
     if !reply.found {
-        let detail = format!("Expected to evaluate the expression in scope '{scope_key}', but there is none");
+        let detail = format!(
+            "Expected to evaluate the expression in scope '{scope_key}', but no such scope was found"
+        );
         return Err(Problem::new(404, "NOT_FOUND", detail));
     }
     let read = |text: &str| serde_json::from_str::<BTreeMap<String, Box<RawValue>>>(text);
-    let mut all =
-        read(&reply.json).map_err(|error| Problem::internal(format!("unreadable variables: {error}")))?;
+    let mut all = read(&reply.json)
+        .map_err(|error| Problem::internal(format!("Failed to parse the variables of the scope: {error}")))?;
     if !given.is_empty() {
         let given =
             read(given).map_err(|error| Problem::bad_request(format!("Failed to read request: {error}")))?;

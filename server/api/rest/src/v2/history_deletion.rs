@@ -24,10 +24,10 @@ use crate::state::{AppState, RestState};
 pub(super) fn routes(routes: &mut Routes) {
     routes.tag = "Process instance";
     routes.add("POST /v2/process-instances/{processInstanceKey}/deletion", Full(ProcessChange), process_instance,
-        "Delete an ended instance from the history").audit(AuditKind::new(EntityType::ProcessInstance, Delete));
+        "Delete a finished process instance from the history").audit(AuditKind::new(EntityType::ProcessInstance, Delete));
     routes.tag = "Decision instance";
     routes.add("POST /v2/decision-instances/{decisionEvaluationKey}/deletion", Full(ProcessChange), decision_instance,
-        "Delete an evaluation from the history").audit(AuditKind::new(EntityType::Decision, Delete));
+        "Delete a decision instance from the history").audit(AuditKind::new(EntityType::Decision, Delete));
 }
 
 async fn process_instance(
@@ -65,7 +65,7 @@ async fn delete(deletion: DeleteHistory, state: &RestState, context: &RequestCon
     let Response::Page(found) =
         state.helpers.run(Work::Search, move || history.search(&request, &scope)).await??
     else {
-        return Err(Problem::internal("a search did not return a page"));
+        return Err(Problem::internal("The search did not return a page"));
     };
     // A history that lags may still get the instance, and then the deletion.
     let coverage = &found.page.coverage;

@@ -27,12 +27,12 @@ use crate::validation::Checks;
 #[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
     routes.tag = "Job";
-    routes.add("POST /v2/jobs/activation", ById(ProcessWork), activate, "Activate jobs, or wait for some").long_lived();
+    routes.add("POST /v2/jobs/activation", ById(ProcessWork), activate, "Activate jobs, with long polling").long_lived();
     routes.add("POST /v2/jobs/{jobKey}/completion", ById(ProcessWork), complete, "Complete a job");
     routes.add("POST /v2/jobs/{jobKey}/failure", ById(ProcessWork), fail,
-        "Fail a job; without retries left it gets an incident");
+        "Fail a job, which raises an incident if no retries are left");
     routes.add("POST /v2/jobs/{jobKey}/error", ById(ProcessWork), throw_error, "Throw a BPMN error");
-    routes.add("PATCH /v2/jobs/{jobKey}", ById(ProcessWork), update, "Change the retries of a job, its timeout, or both");
+    routes.add("PATCH /v2/jobs/{jobKey}", ById(ProcessWork), update, "Update the retries or timeout of a job");
 }
 
 /// Above this size, no further partition's jobs are added. Clients fail beyond 5 MB.
@@ -43,7 +43,7 @@ words! {
     TenantChoice { Provided = "PROVIDED", Assigned = "ASSIGNED" }
 }
 
-/// The jobs that a worker requests.
+/// A worker's request for jobs.
 #[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct ActivationRequest {
@@ -81,7 +81,7 @@ impl ActivationRequest {
     }
 }
 
-/// Jobs that belong to the worker until their deadline.
+/// The activated jobs. Each is locked for the worker until its deadline.
 #[derive(Default, Serialize, ToSchema)]
 struct ActivationResponse {
     jobs: Vec<ActivatedJob>,

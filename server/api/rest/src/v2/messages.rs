@@ -22,7 +22,7 @@ pub(super) fn routes(routes: &mut Routes) {
     routes.add("POST /v2/messages/publication", ById(ProcessStart), publish,
         "Publish a message, which is buffered for its time to live");
     routes.add("POST /v2/messages/correlation", ById(ProcessStart), correlate,
-        "Correlate a message with an instance that waits for it now");
+        "Correlate a message immediately, without buffering it");
     routes.tag = "Signal";
     routes.add("POST /v2/signals/broadcast", ById(ProcessStart), broadcast_signal, "Broadcast a signal");
 }
@@ -43,7 +43,7 @@ struct PublicationRequest {
     _business_id: NotOffered,
 }
 
-/// The message.
+/// The published message.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct PublicationResponse {
@@ -72,7 +72,7 @@ async fn publish(
     }))
 }
 
-/// A message for the instances that are waiting now.
+/// A message to correlate with the instances that are currently waiting for it.
 #[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct CorrelationRequest {
@@ -127,7 +127,7 @@ struct SignalRequest {
     tenant_id: Option<String>,
 }
 
-/// The signal.
+/// The broadcast signal.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct SignalResponse {

@@ -49,7 +49,8 @@ pub(crate) fn is_api_path(path: &str) -> bool {
 
 /// Wraps JSON text that this broker wrote.
 fn raw(text: String) -> ApiResult<Box<RawValue>> {
-    RawValue::from_string(text).map_err(|error| Problem::internal(format!("unreadable JSON: {error}")))
+    RawValue::from_string(text)
+        .map_err(|error| Problem::internal(format!("The broker produced invalid JSON: {error}")))
 }
 
 fn non_empty(text: &str) -> Option<String> {

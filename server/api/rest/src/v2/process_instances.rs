@@ -26,16 +26,16 @@ use crate::validation::Checks;
 pub(super) fn routes(routes: &mut Routes) {
     routes.tag = "Process instance";
     routes.add("POST /v2/process-instances", ById(ProcessStart), create,
-        "Start a process instance; with awaitCompletion, wait for its result").long_lived();
+        "Create a process instance and optionally wait for its result").long_lived();
     routes.add("POST /v2/process-instances/{processInstanceKey}/cancellation", ById(ProcessChange), cancel,
-        "Cancel an instance").audit(AuditKind::new(EntityType::ProcessInstance, Cancel));
+        "Cancel a process instance").audit(AuditKind::new(EntityType::ProcessInstance, Cancel));
     routes.add("POST /v2/process-instances/{processInstanceKey}/modification", ById(ProcessChange), modify,
-        "Activate, move and terminate elements").audit(AuditKind::new(EntityType::ProcessInstance, Modify));
+        "Modify a process instance").audit(AuditKind::new(EntityType::ProcessInstance, Modify));
     routes.add("POST /v2/process-instances/{processInstanceKey}/migration", ById(ProcessChange), migrate,
-        "Migrate an instance to another definition").audit(AuditKind::new(EntityType::ProcessInstance, Migrate));
+        "Migrate a process instance").audit(AuditKind::new(EntityType::ProcessInstance, Migrate));
     routes.tag = "Element instance";
     routes.add("PUT /v2/element-instances/{elementInstanceKey}/variables", ById(ProcessChange), set_variables,
-        "Set variables of a scope").audit(AuditKind::new(EntityType::Variable, Update));
+        "Set the variables of a scope").audit(AuditKind::new(EntityType::Variable, Update));
     routes.tag = "Incident";
     routes.add("POST /v2/incidents/{incidentKey}/resolution", ById(ProcessChange), resolve, "Resolve an incident")
         .audit(AuditKind::new(EntityType::Incident, Resolve));
@@ -44,7 +44,7 @@ pub(super) fn routes(routes: &mut Routes) {
 /// The newest version of a process.
 const LATEST: i32 = -1;
 
-/// Which process to start, and how.
+/// The process to start, given by ID or by key, and the options for the new instance.
 #[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct CreationRequest {
@@ -136,7 +136,7 @@ async fn create(
     Ok(Json(response!(created, "{}".to_owned())))
 }
 
-/// A body with only the client's operation reference.
+/// An optional reference that the broker copies to the records of the operation.
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct Reference {
@@ -179,7 +179,7 @@ struct VariableInstruction {
     scope_id: Option<String>,
 }
 
-/// The elements to terminate, and the one to activate for each.
+/// Terminates the source element instances and activates the target element for each of them.
 #[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct MoveInstruction {
@@ -332,7 +332,7 @@ async fn migrate(
     Ok(Done)
 }
 
-/// Variables of a scope.
+/// The variables to set.
 #[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct VariablesRequest {

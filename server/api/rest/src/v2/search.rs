@@ -24,9 +24,9 @@ use crate::problem::{ApiResult, Problem};
 use crate::state::{AppState, RestState};
 use crate::{Routes, visibility};
 
-const NO_HISTORY: &str = "The history is off on this broker; start it with --history=full";
+const NO_HISTORY: &str = "The history is disabled on this broker; start it with --history=full";
 const NO_AUDIT: &str =
-    "This broker has no audit log, because authentication is off; start it with --auth=basic or --auth=oidc";
+    "The audit log requires authentication; start the broker with --auth=basic or --auth=oidc";
 
 pub(super) fn routes(routes: &mut Routes) {
     for endpoint in ENDPOINTS.iter() {

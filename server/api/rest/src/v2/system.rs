@@ -1,4 +1,4 @@
-//! Topology, status, licence and the current user.
+//! Topology, status, license and the current user.
 
 use crate::openapi::JSON;
 use axum::Json;
@@ -23,16 +23,16 @@ use crate::state::AppState;
 #[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
     routes.tag = "Cluster";
-    routes.add("GET /v2/topology", Authenticated, topology, "The brokers and their partitions");
-    routes.add("GET /v2/status", Public, status, "Whether any partition has a healthy leader")
+    routes.add("GET /v2/topology", Authenticated, topology, "Get the cluster topology");
+    routes.add("GET /v2/status", Public, status, "Check whether any partition has a healthy leader")
         .description().response(503, None);
-    routes.add("GET /v2/license", Public, license, "The licence");
+    routes.add("GET /v2/license", Public, license, "Get the license");
     routes.tag = "System";
-    routes.add("GET /v2/system/configuration", Authenticated, configuration, "Settings for user interfaces");
+    routes.add("GET /v2/system/configuration", Authenticated, configuration, "Get the system configuration");
     routes.tag = "Identity";
-    routes.add("GET /v2/authentication/me", Authenticated, me, "The current caller");
+    routes.add("GET /v2/authentication/me", Authenticated, me, "Get the current user");
     let document = async |State(state): AppState| ([(CONTENT_TYPE, JSON)], state.openapi.clone());
-    routes.add_undocumented("GET /v2/openapi.json", Authenticated, document, "The OpenAPI document");
+    routes.add_undocumented("GET /v2/openapi.json", Authenticated, document, "Get the OpenAPI document");
 }
 
 /// The cluster's brokers and their partitions.
@@ -117,7 +117,7 @@ async fn status(State(state): AppState) -> ApiResult<Done> {
     }
 }
 
-/// The licence. No commercial licence is needed.
+/// The license. No commercial license is needed.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct LicenseResponse {

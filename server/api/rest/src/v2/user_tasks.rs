@@ -28,16 +28,16 @@ pub(super) fn routes(routes: &mut Routes) {
         .audit(AuditKind::new(EntityType::UserTask, Assign));
     routes.add("DELETE /v2/user-tasks/{userTaskKey}/assignee", ById(ProcessWork), unassign, "Unassign a user task")
         .audit(AuditKind::new(EntityType::UserTask, Unassign));
-    routes.add("PATCH /v2/user-tasks/{userTaskKey}", ById(ProcessWork), update, "Change the candidates, dates or priority")
+    routes.add("PATCH /v2/user-tasks/{userTaskKey}", ById(ProcessWork), update, "Update a user task")
         .audit(AuditKind::new(EntityType::UserTask, Update));
     // Clients of Zeebe 8.5 use these paths.
     routes.add_undocumented("POST /v1/user-tasks/{userTaskKey}/completion", ById(ProcessWork), complete,
-        "The same as below /v2").audit(AuditKind::new(EntityType::UserTask, Complete));
-    routes.add_undocumented("POST /v1/user-tasks/{userTaskKey}/assignment", ById(ProcessWork), assign, "The same as below /v2")
+        "Alias of the /v2 route").audit(AuditKind::new(EntityType::UserTask, Complete));
+    routes.add_undocumented("POST /v1/user-tasks/{userTaskKey}/assignment", ById(ProcessWork), assign, "Alias of the /v2 route")
         .audit(AuditKind::new(EntityType::UserTask, Assign));
     routes.add_undocumented("DELETE /v1/user-tasks/{userTaskKey}/assignee", ById(ProcessWork), unassign,
-        "The same as below /v2").audit(AuditKind::new(EntityType::UserTask, Unassign));
-    routes.add_undocumented("PATCH /v1/user-tasks/{userTaskKey}", ById(ProcessWork), update, "The same as below /v2")
+        "Alias of the /v2 route").audit(AuditKind::new(EntityType::UserTask, Unassign));
+    routes.add_undocumented("PATCH /v1/user-tasks/{userTaskKey}", ById(ProcessWork), update, "Alias of the /v2 route")
         .audit(AuditKind::new(EntityType::UserTask, Update));
 }
 
@@ -85,7 +85,7 @@ async fn act(
     Ok(Done)
 }
 
-/// The result of a task.
+/// The result of a user task.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 struct TaskCompletion {
     #[serde(default)]
@@ -104,7 +104,7 @@ async fn complete(
     act(key, request.action.0, step, &context).await
 }
 
-/// The assignee of a task.
+/// The new assignee of a user task.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct TaskAssignment {
@@ -138,7 +138,7 @@ async fn unassign(KeyOf(key): KeyOf, Context(context): Context) -> ApiResult<Don
     act(key, Some("unassign".to_owned()), UserTaskStep::Assign(String::new()), &context).await
 }
 
-/// The changes to a task. `null` keeps a value; an empty string or list resets it.
+/// The changes to a user task. `null` leaves a value unchanged; an empty string or list resets it.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 struct TaskUpdate {
     changeset: Option<TaskChangeset>,

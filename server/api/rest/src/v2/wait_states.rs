@@ -25,7 +25,7 @@ pub(super) fn routes(routes: &mut Routes) {
 const SCOPES: [&str; 5] =
     ["PROCESS", "SUB_PROCESS", "EVENT_SUB_PROCESS", "AD_HOC_SUB_PROCESS", "MULTI_INSTANCE_BODY"];
 
-/// The waiting elements.
+/// The number of waiting instances of each element.
 #[derive(Debug, PartialEq, Eq, Serialize, ToSchema)]
 struct WaitStatesResponse {
     items: Vec<WaitingElement>,
@@ -81,7 +81,7 @@ async fn count(KeyOf(key): KeyOf, Caller(principal): Caller) -> ApiResult<Json<W
     let instance =
         instance.filter(|it| principal.allowed_ids().is_none_or(|ids| ids.contains(&it.bpmn_process_id)));
     let instance = instance.ok_or_else(|| {
-        Problem::new(404, "NOT_FOUND", format!("No process instance with key '{key}' is running"))
+        Problem::new(404, "NOT_FOUND", format!("No running process instance with key '{key}' was found"))
     })?;
     Ok(Json(instance.into()))
 }

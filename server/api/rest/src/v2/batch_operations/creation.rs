@@ -54,11 +54,11 @@ macro_rules! creation_request {
         #[derive(Default, Deserialize, ToSchema)]
         #[serde(rename_all = "camelCase", deny_unknown_fields)]
         pub(super) struct $name {
-            /// Selects the items, as in their search. At least one criterion is required.
+            /// Selects the items, with the same syntax as a search filter. At least one criterion is required.
             #[schema(value_type = Object)]
             filter: Option<Filter>,
             operation_reference: Option<u64>,
-            /// Only select and count the items. Start the operation with `resumption`, within an hour.
+            /// Only selects and counts the items. To start the operation, resume it within an hour.
             plan_only: Option<bool>,
             pace: Option<Pace>,
             $($(#[$field_doc])* $field: $type,)*
@@ -83,7 +83,7 @@ creation_request! {
 }
 
 creation_request! {
-    /// Ended process instances or decision instances to delete from the history.
+    /// Finished process instances or decision instances to delete from the history.
     BatchDeletionRequest {}
 }
 
@@ -95,19 +95,19 @@ creation_request! {
 }
 
 creation_request! {
-    /// Process instances whose tokens move.
+    /// Process instances to modify by moving their tokens.
     BatchModificationRequest {
         move_instructions: Option<Vec<ElementMapping>>,
     }
 }
 
 creation_request! {
-    /// Incidents to resolve: those of the process instances that the filter finds.
+    /// Process instances whose incidents are to be resolved.
     BatchResolutionRequest {
-        /// Filters these incidents, as in their search. Not part of Camunda's API.
+        /// Narrows down the incidents, with the same syntax as an incident search. Not part of Camunda's API.
         #[schema(value_type = Object)]
         incident_filter: Option<Filter>,
-        /// The retries of jobs that have none left. Not part of Camunda's API.
+        /// The number of retries to give to jobs that have none left. Not part of Camunda's API.
         retries: Option<i32>,
     }
 }
@@ -136,10 +136,10 @@ fn pairs(mappings: Vec<ElementMapping>) -> Vec<(String, String)> {
 pub(super) struct BatchCreationResponse {
     batch_operation_key: Key,
     batch_operation_type: &'static str,
-    /// The plan; only with `planOnly`.
+    /// The plan. It is present only if `planOnly` was set.
     #[serde(skip_serializing_if = "Option::is_none")]
     plan: Option<Plan>,
-    /// Partitions whose history lags, so that recently started items are missing. Not part of Camunda's API.
+    /// Partitions whose history is lagging. Their most recent items may be missing. Not part of Camunda's API.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     incomplete_partitions: Vec<u32>,
 }

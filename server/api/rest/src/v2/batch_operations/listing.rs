@@ -76,7 +76,7 @@ pub(super) async fn items(context: &RequestContext, body: &[u8]) -> ApiResult<Pa
     let is_sorted = !query.sort.is_empty();
     if is_sorted && count > SEARCH_COUNT_MAX {
         return Err(Problem::invalid(format!(
-            "More than {SEARCH_COUNT_MAX} items match, which is too many to sort them; leave out the sort, or narrow the filter"
+            "More than {SEARCH_COUNT_MAX} items match, which is too many to sort; remove the sort or narrow the filter"
         )));
     }
     // Without a sort order, the scan has the order of the page, and it can start at a cursor or stop at one.

@@ -33,10 +33,10 @@ use crate::validation::Checks;
 pub(super) fn routes(routes: &mut Routes) {
     routes.tag = "Decision instance";
     routes.add("POST /v2/decision-instances/deletion", Full(ProcessChange), creation::delete_decision_instances,
-        "Delete all matching evaluations from the history").audit(AuditKind::batch(BatchType::DeleteDecisionInstance));
+        "Delete matching decision instances from the history").audit(AuditKind::batch(BatchType::DeleteDecisionInstance));
     routes.tag = "Process instance";
     routes.add("POST /v2/process-instances/deletion", Full(ProcessChange), creation::delete_process_instances,
-        "Delete all matching ended instances from the history").audit(AuditKind::batch(BatchType::DeleteProcessInstance));
+        "Delete matching finished instances from the history").audit(AuditKind::batch(BatchType::DeleteProcessInstance));
     routes.add("POST /v2/process-instances/cancellation", Full(ProcessChange), creation::cancel,
         "Cancel all matching instances").audit(AuditKind::batch(BatchType::CancelProcessInstance));
     routes.add("POST /v2/process-instances/migration", Full(ProcessChange), creation::migrate,
@@ -51,7 +51,7 @@ pub(super) fn routes(routes: &mut Routes) {
     routes.tag = "Batch operation";
     routes.add("GET /v2/batch-operations/{batchOperationKey}", Full(ProcessRead), get, "Get a batch operation");
     routes.add("POST /v2/batch-operations/search", Full(ProcessRead), search, "Search batch operations");
-    routes.add("POST /v2/batch-operation-items/search", Full(ProcessRead), search_items, "Search items of batch operations");
+    routes.add("POST /v2/batch-operation-items/search", Full(ProcessRead), search_items, "Search batch operation items");
     routes.add("POST /v2/batch-operations/{batchOperationKey}/suspension", Full(ProcessChange), suspend,
         "Suspend a batch operation").audit(AuditKind::new(EntityType::Batch, Suspend));
     routes.add("POST /v2/batch-operations/{batchOperationKey}/resumption", Full(ProcessChange), resume,
@@ -66,9 +66,9 @@ pub(super) fn routes(routes: &mut Routes) {
 pub(super) struct Pace {
     /// The maximum number of items per second.
     items_per_second: Option<i32>,
-    /// Try this many items first. The rest follow if they succeed.
+    /// The number of items to process first, as a canary. The rest are processed only if these succeed.
     canary_items: Option<i32>,
-    /// Suspend the operation when more than this percentage fails.
+    /// The operation is suspended when more than this percentage of items fails.
     stop_above_failed_percent: Option<i32>,
     /// How long to watch each resolved incident. A recurrence counts as a failure.
     watch_seconds: Option<i32>,

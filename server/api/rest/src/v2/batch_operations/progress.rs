@@ -210,7 +210,8 @@ pub(super) fn date(epoch_ms: i64) -> Option<String> {
     (epoch_ms > 0).then(|| tidemill_search::rfc3339(epoch_ms))
 }
 
-/// A batch operation. The fields from `operationsSkippedCount` on, except `errors`, are not part of Camunda's API.
+/// A batch operation. `operationsSkippedCount`, `pace`, `isTrying`, `suspensionReason` and `filter` are not part of
+/// Camunda's API.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct BatchOperationResponse {
@@ -226,12 +227,12 @@ pub(super) struct BatchOperationResponse {
     operations_completed_count: i64,
     #[schema(value_type = Vec<Object>)]
     errors: [(); 0],
-    /// Items that were skipped because they had changed in the meantime.
+    /// The number of items that were skipped because they had changed in the meantime.
     operations_skipped_count: i64,
     pace: Pace,
-    /// The first items are being tried; the others wait.
+    /// Whether the canary items are being processed while the others wait.
     is_trying: bool,
-    /// Why the broker has suspended it.
+    /// The reason, if the broker suspended the operation automatically.
     suspension_reason: Option<String>,
     /// The filter that selected the items.
     #[schema(value_type = Object)]

@@ -70,17 +70,17 @@ struct Group {
     error_message: String,
 }
 
-/// What a batch operation would do.
+/// A preview of the items that a batch operation would process.
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Plan {
     /// The number of items.
     items_count: usize,
-    /// Items by process and, for incidents, element and cause. The largest groups come first.
+    /// The items, grouped by process and, for incidents, by element and cause. The largest groups come first.
     groups: Vec<GroupResponse>,
-    /// Items of further groups.
+    /// The number of items that belong to none of the listed groups.
     other_items_count: usize,
-    /// Some of the items.
+    /// A sample of the items.
     examples: Vec<Example>,
 }
 
@@ -145,8 +145,8 @@ impl Selection {
         let Some(other) = topics::all().into_iter().find(has_items) else { return Ok(()) };
         let (other, topic) = (other.name, &topic.name);
         Err(Problem::invalid(format!(
-            "The filter matches items in topic '{other}', but a batch operation runs in one topic, here '{topic}'; \
-             choose the topic with the header tidemill-topic, with --topic, or in the console's menu"
+            "The filter matches items in topic '{other}', but a batch operation runs in one topic, currently '{topic}'; \
+             select the topic with the tidemill-topic header, with --topic, or in the console"
         )))
     }
 
@@ -300,16 +300,17 @@ impl Search<'_> {
                 info.coverage.missing_partitions.iter().map(|partition| partition.get()).collect();
             if !missing.is_empty() {
                 let detail = format!(
-                    "No broker answers for the partitions {missing:?}, so that not everything can be found; try again \
-                     when they are back"
+                    "Partitions {missing:?} are unavailable, so the selection would be incomplete; try again later"
                 );
                 return Err(Problem::new(503, "UNAVAILABLE", detail));
             }
             let items: Result<Vec<Found<'_>>, _> =
                 items.iter().map(|item| serde_json::from_str(item.get())).collect();
-            take(&items.map_err(|error| {
-                Problem::internal(format!("an item of a search cannot be read: {error}"))
-            })?)?;
+            take(
+                &items.map_err(|error| {
+                    Problem::internal(format!("Failed to parse a search result: {error}"))
+                })?,
+            )?;
             let Some(cursor) = info.end_cursor else { return Ok(()) };
             page = json!({"limit": PAGE, "after": cursor});
         }
@@ -321,7 +322,7 @@ impl Search<'_> {
             .search(&Request::parse("POST", path, "", body.to_string().as_bytes())?, &self.scope)?
         {
             Response::Page(page) => Ok(page),
-            _ => Err(Problem::internal("a search did not return a page")),
+            _ => Err(Problem::internal("The search did not return a page")),
         }
     }
 }
@@ -343,7 +344,7 @@ fn check_count(count: usize) -> ApiResult<()> {
     if count <= ITEMS_MAX {
         return Ok(());
     }
-    let detail = format!("The filter finds more than {ITEMS_MAX} items; choose fewer by a narrower one");
+    let detail = format!("The filter matches more than {ITEMS_MAX} items; use a narrower filter");
     Err(Problem::invalid(detail))
 }
 

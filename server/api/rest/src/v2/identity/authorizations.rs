@@ -157,8 +157,8 @@ impl TryFrom<AuthorizationRequest> for Authorization {
         let refused = |detail: String| Err(Problem::new(501, "NOT_IMPLEMENTED", detail));
         if !owner_type.eq_ignore_ascii_case("ROLE") {
             return refused(format!(
-                "ownerType: only roles have permissions here, not '{}'. Give them to a role, and the role to '{}': \
-                 PUT /v2/roles/{{roleId}}/users/{{username}}",
+                "ownerType: '{}' is not supported, because permissions can only be granted to roles. Grant them to a \
+                 role, and assign that role to '{}' with PUT /v2/roles/{{roleId}}/users/{{username}}",
                 excerpt(&owner_type),
                 excerpt(&owner_id)
             ));
@@ -168,7 +168,7 @@ impl TryFrom<AuthorizationRequest> for Authorization {
             let all: BTreeSet<&str> = known().map(|(_, name, _)| name).collect();
             let all = all.into_iter().collect::<Vec<_>>().join(", ");
             return refused(format!(
-                "resourceType: '{}' has no permissions of its own here; there are {all}",
+                "resourceType: '{}' is not supported; the supported types are {all}",
                 excerpt(&resource_type)
             ));
         };
@@ -181,13 +181,16 @@ impl TryFrom<AuthorizationRequest> for Authorization {
             let together = of_type().find(|(.., types)| types.contains(&left.as_str()));
             return refused(match together {
                 Some((.., types)) => {
-                    format!("permissionTypes: {left} comes only together here: {}", types.join(", "))
+                    format!(
+                        "permissionTypes: {left} can only be granted as part of this set: {}",
+                        types.join(", ")
+                    )
                 }
                 None => {
                     let all: BTreeSet<&str> = of_type().flat_map(|(.., types)| types).copied().collect();
                     let all = all.into_iter().collect::<Vec<_>>().join(", ");
                     format!(
-                        "permissionTypes: {resource_type} has no '{}' here; there are {all}",
+                        "permissionTypes: '{}' is not supported for {resource_type}; the supported types are {all}",
                         excerpt(left)
                     )
                 }
@@ -196,7 +199,7 @@ impl TryFrom<AuthorizationRequest> for Authorization {
         let permissions: Vec<Permission> = whole.into_iter().map(|(permission, ..)| permission).collect();
         if resource_id != ALL && !permissions.iter().all(|permission| permission.is_by_id()) {
             return refused(format!(
-                "resourceId: what a role may do with {resource_type} holds for all of them: *"
+                "resourceId: {resource_type} permissions cannot be limited to individual resources; use '*'"
             ));
         }
         Ok(Self { role: owner_id, resource_type, resource_id, permissions })
@@ -208,7 +211,7 @@ fn add(file: &mut AccessFile, authorization: &Authorization) -> Result<(), Acces
     let mut permissions = file.permissions(&authorization.role)?;
     for permission in authorization.in_file() {
         if permissions.contains(&permission) {
-            let text = format!("the role '{}' has {permission} already", authorization.role);
+            let text = format!("Role '{}' already has the permission {permission}", authorization.role);
             return Err(AccessError::Exists(text));
         }
         permissions.push(permission);
@@ -234,7 +237,7 @@ impl Users {
             .into_iter()
             .find(|authorization| authorization.key() == key);
         found.ok_or_else(|| {
-            Problem::new(404, "NOT_FOUND", format!("There is no authorization with key '{}'", excerpt(key)))
+            Problem::new(404, "NOT_FOUND", format!("No authorization with key '{}' was found", excerpt(key)))
         })
     }
 
@@ -286,8 +289,8 @@ mod tests {
         );
         assert_eq!(read("system", "*", &["READ"]).unwrap(), ["system:read"]);
         for (resource_type, id, types, expected) in [
-            ("PROCESS_DEFINITION", "*", &all[..1], "READ_USER_TASK comes only together"),
-            ("PROCESS_DEFINITION", "*", &["FLY"], "has no 'FLY' here; there are CANCEL"),
+            ("PROCESS_DEFINITION", "*", &all[..1], "READ_USER_TASK can only be granted as part of"),
+            ("PROCESS_DEFINITION", "*", &["FLY"], "'FLY' is not supported for PROCESS_DEFINITION"),
             ("MESSAGE", "*", &["CREATE"], "resourceType: 'MESSAGE'"),
             ("SYSTEM", "x", &["READ"], "resourceId: "),
         ] {

@@ -10,7 +10,7 @@ use tidemill_auth::Principal;
 use tidemill_identity::access::{Directory, Entry, List, UserChange};
 use tidemill_identity::{AccessError, AccessFile, Identity, LoginMethod};
 
-use super::kinds::{Kind, Members, Text};
+use super::kinds::{Kind, Members, Text, singular};
 use crate::blocking::Work;
 use crate::extract::Caller;
 use crate::openapi::Describe;
@@ -62,7 +62,7 @@ impl Users {
     fn identity(&self) -> ApiResult<&Arc<Identity>> {
         self.state.config.identity.as_ref().ok_or_else(|| {
             let detail =
-                "This broker asks for no logins and knows no users; start it with --auth and --users-file";
+                "This broker has no users because authentication is disabled; start it with --auth and --users-file";
             Problem::new(403, "FORBIDDEN", detail)
         })
     }
@@ -83,8 +83,8 @@ impl Users {
         let broker_count = self.state.config.topology.topology().cluster_size;
         if broker_count > 1 {
             let detail = format!(
-                "This cluster has {broker_count} brokers, and each reads a users file of its own: change the file with \
-                 `tidemill user` or an editor, and give it to all of them"
+                "This cluster has {broker_count} brokers, and each reads its own users file; change the file with \
+                 `tidemill user` or an editor, and copy it to every broker"
             );
             return Err(Problem::new(501, "NOT_IMPLEMENTED", detail));
         }
@@ -95,7 +95,7 @@ impl Users {
     pub(super) fn find(&self, kind: &Kind, id: &str) -> ApiResult<Value> {
         kind.find(&*self.directory()?, id).ok_or_else(|| {
             let id: String = id.chars().take(100).collect();
-            Problem::new(404, "NOT_FOUND", format!("There is nothing called '{id}' among {}", kind.name))
+            Problem::new(404, "NOT_FOUND", format!("No {} named '{id}' was found", singular(kind.name)))
         })
     }
 
@@ -116,8 +116,8 @@ impl Users {
         checks.finish()?;
         self.principal.audit(|target| target.name = Some(id.clone()));
         if has_password && self.identity()?.method() == LoginMethod::Oidc {
-            let detail = "The identity provider of this broker has the users. Give roles to them by the names that they \
-                          have there: PUT /v2/roles/{roleId}/users/{username}";
+            let detail = "Users are managed by the identity provider. To assign a role to one of them, use their \
+                          name at the provider: PUT /v2/roles/{roleId}/users/{username}";
             return Err(Problem::new(409, "INVALID_STATE", detail));
         }
         let new = id.clone();
@@ -185,10 +185,14 @@ impl Users {
             if is_changed {
                 return Ok(());
             }
-            let (one, other) = (members.kind.name, members.owners.name);
+            let (one, other) = (singular(members.name), singular(members.owners.name));
             Err(match is_given {
-                true => AccessError::Exists(format!("'{member}' of {one} has '{owner}' of {other} already")),
-                false => AccessError::Unknown(format!("'{member}' of {one} has no '{owner}' of {other}")),
+                true => AccessError::Exists(format!(
+                    "The {one} '{member}' is already assigned to the {other} '{owner}'"
+                )),
+                false => AccessError::Unknown(format!(
+                    "The {one} '{member}' is not assigned to the {other} '{owner}'"
+                )),
             })
         })
         .await

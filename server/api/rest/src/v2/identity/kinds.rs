@@ -125,6 +125,11 @@ static RULES: Kind = Kind {
 /// The types that have their own entries.
 pub(super) static KINDS: [&Kind; 5] = [&USERS, &GROUPS, &ALL_ROLES, &TENANTS, &RULES];
 
+/// The noun for one item of a path segment: `mapping rule` for `mapping-rules`.
+pub(super) fn singular(segment: &str) -> String {
+    segment.trim_end_matches('s').replace('-', " ")
+}
+
 fn named(field: &str, id: &str, [name, description]: [&Option<String>; 2]) -> Value {
     json!({ field: id, "name": name.as_deref().unwrap_or(id), "description": description })
 }

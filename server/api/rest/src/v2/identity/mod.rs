@@ -21,7 +21,7 @@ use crate::problem::{ApiResult, Problem};
 use crate::{Route, Routes};
 use authorizations::AUTHORIZATIONS;
 use changes::Users;
-use kinds::{ALL_MEMBERS, ALL_ROLES, KINDS, Kind, Members, roles_of_group};
+use kinds::{ALL_MEMBERS, ALL_ROLES, KINDS, Kind, Members, roles_of_group, singular};
 
 pub(super) fn routes(routes: &mut Routes) {
     routes.tag = "Identity";
@@ -35,11 +35,11 @@ pub(super) fn routes(routes: &mut Routes) {
         "POST /v2/groups/{groupId}/roles/search",
         Full(SystemRead),
         roles,
-        "Search roles of a group",
+        "Search the roles of a group",
     );
     route.metric_label("/v2/groups/{id}/{members}/search");
     for (method, operation) in [("PUT", Assign), ("DELETE", Unassign)] {
-        let detail = "Roles are assigned to no tenant here; assign users, groups or rules for claims to it";
+        let detail = "Roles cannot be assigned to a tenant; assign users, groups or mapping rules instead";
         let handler = async move || Problem::new(501, "NOT_IMPLEMENTED", detail);
         let route = format!("{method} /v2/tenants/{{tenantId}}/roles/{{roleId}}");
         let route = routes.add_undocumented(&route, Full(SystemChange), handler, "Not implemented");
@@ -99,33 +99,36 @@ fn kind_routes(routes: &mut Routes, kind: &'static Kind) {
 
     let (name, audit) = (kind.name, |operation| AuditKind::new(kind.audited_as, operation));
     let (one, label) = (format!("/v2/{name}/{{{}}}", kind.id), format!("/v2/{name}/{{id}}"));
+    let noun = singular(name);
     let properties = || kind.texts.iter().map(|text| text.name).chain((name == "users").then_some("password"));
-    routes.add(&format!("POST /v2/{name}/search"), Full(SystemRead), list, &format!("Search {name}"));
-    let route = routes.add(&format!("POST /v2/{name}"), Full(SystemChange), create, &format!("Create one of the {name}"));
+    routes.add(&format!("POST /v2/{name}/search"), Full(SystemRead), list, &format!("Search {noun}s"));
+    let route = routes.add(&format!("POST /v2/{name}"), Full(SystemChange), create, &format!("Create a {noun}"));
     document_body(route.audit(audit(Create)), properties().chain([kind.id]));
-    routes.add(&format!("GET {one}"), Full(SystemRead), get, &format!("Get one of the {name}")).metric_label(&label);
-    let route = routes.add(&format!("PUT {one}"), Full(SystemChange), replace, &format!("Change one of the {name}"));
+    routes.add(&format!("GET {one}"), Full(SystemRead), get, &format!("Get a {noun}")).metric_label(&label);
+    let route = routes.add(&format!("PUT {one}"), Full(SystemChange), replace, &format!("Update a {noun}"));
     document_body(route.audit(audit(Update)).metric_label(&label), properties());
-    routes.add(&format!("DELETE {one}"), Full(SystemChange), delete, &format!("Delete one of the {name}"))
+    routes.add(&format!("DELETE {one}"), Full(SystemChange), delete, &format!("Delete a {noun}"))
         .audit(audit(Delete)).metric_label(&label);
 }
 
 #[rustfmt::skip]
 fn member_routes(routes: &mut Routes, members: &'static Members) {
     let Members { owners, name, id, .. } = members;
+    let (owner, member) = (singular(owners.name), singular(name));
     let path = format!("/v2/{}/{{{}}}/{name}", owners.name, owners.id);
     let label = format!("/v2/{}/{{id}}/{{members}}", owners.name);
     let list = move |users: Users, Path(owner): Path<String>, body| async move {
         let directory = users.find(members.owners, &owner).and_then(|_| users.directory());
         search(members.entity(), body, directory.map(|directory| members.items(&directory, &owner)))
     };
-    routes.add(&format!("POST {path}/search"), Full(SystemRead), list, &format!("Search {name} of one of the {}", owners.name))
+    routes.add(&format!("POST {path}/search"), Full(SystemRead), list, &format!("Search the {member}s of a {owner}"))
         .metric_label(format!("{label}/search"));
-    for (method, operation) in [("PUT", Assign), ("DELETE", Unassign)] {
+    for (method, operation, preposition) in [("PUT", Assign, "to"), ("DELETE", Unassign, "from")] {
+        let summary = format!("{operation:?} a {member} {preposition} a {owner}");
         let change = move |users: Users, Path(names): Path<(String, String)>| async move {
             users.assign(members, names, operation == Assign).await.map(|()| Done)
         };
-        routes.add(&format!("{method} {path}/{{{id}}}"), Full(SystemChange), change, &format!("{operation:?} one of the {name}"))
+        routes.add(&format!("{method} {path}/{{{id}}}"), Full(SystemChange), change, &summary)
             .audit(AuditKind::new(owners.audited_as, operation).with_member(members.audited_as()))
             .metric_label(format!("{label}/{{member}}"));
     }
@@ -144,7 +147,7 @@ fn authorization_routes(routes: &mut Routes) {
     let audit = |operation| AuditKind::new(EntityType::Authorization, operation);
     let properties = || ["ownerId", "ownerType", "resourceId", "resourceType", "permissionTypes"].into_iter();
     routes.add("POST /v2/authentication/me/authorizations/search", Authenticated, own_authorizations,
-        "Search own authorizations");
+        "Search the current user's authorizations");
     routes.add("POST /v2/authorizations/search", Full(SystemRead), list, "Search authorizations");
     let route = routes.add("POST /v2/authorizations", Full(SystemChange), create, "Grant permissions to a role");
     document_body(route.audit(audit(Create)), properties());
