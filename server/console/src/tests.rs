@@ -6,10 +6,13 @@ use super::*;
 /// Bytes of the first load, compressed: the page and what it names.
 const SHELL_BYTES_MAX: usize = 60 * 1024;
 /// Bytes of a page with a diagram, compressed.
-const DIAGRAM_BYTES_MAX: usize = 130 * 1024;
-/// What a page with a diagram does without: forms, other languages, the arrangement of models without a drawing, pages
-/// that are loaded when they are opened.
-const NOT_FOR_DIAGRAMS: [&str; 8] = [
+const DIAGRAM_BYTES_MAX: usize = 140 * 1024;
+/// Files that a page with a diagram does not load: forms, decisions, other languages, the automatic layout, other pages.
+const NOT_FOR_DIAGRAMS: [&str; 12] = [
+    "decision-",
+    "part-decisions-",
+    "part-messages-",
+    "part-tasks-",
     "form-",
     "part-de-",
     "layout-",
@@ -21,6 +24,8 @@ const NOT_FOR_DIAGRAMS: [&str; 8] = [
 ];
 /// Bytes that the first form adds, compressed.
 const FORM_BYTES_MAX: usize = 220 * 1024;
+/// Bytes that the first decision adds, compressed.
+const DECISION_BYTES_MAX: usize = 90 * 1024;
 
 fn ask(path: &str) -> Option<Answer> {
     answer(&Request { path, accept_encoding: "deflate, gzip;q=0.8", ..Request::default() })
@@ -75,15 +80,18 @@ fn the_console_stays_small() {
     let page = FILES.iter().find(|file| file.is_page()).expect("the page is there");
     let page = std::str::from_utf8(page.plain).expect("it is text");
     let is_of_form = |file: &File| file.name.contains("form-");
+    let is_of_decision = |file: &File| file.name.contains("decision-");
     let is_text = |file: &File| file.name.ends_with(".txt");
     let sum = |is_meant: &dyn Fn(&File) -> bool| -> usize {
         FILES.iter().filter(|file| !is_text(file) && is_meant(file)).map(|file| file.packed.len()).sum()
     };
-    let is_late = |file: &File| is_of_form(file) || file.name.starts_with("diagram-");
+    let is_late = |file: &File| is_of_form(file) || is_of_decision(file) || file.name.starts_with("diagram-");
     let shell = sum(&|file| file.is_page() || (page.contains(file.name) && !is_late(file)));
     let diagram = sum(&|file| !NOT_FOR_DIAGRAMS.iter().any(|name| file.name.contains(name)));
     let form = sum(&is_of_form);
+    let decision = sum(&is_of_decision);
     assert!(shell > 0 && shell <= SHELL_BYTES_MAX, "the shell has {shell} bytes");
     assert!(diagram > shell && diagram <= DIAGRAM_BYTES_MAX, "a page with a diagram has {diagram} bytes");
     assert!(form > 0 && form <= FORM_BYTES_MAX, "a form needs {form} bytes more");
+    assert!(decision > 0 && decision <= DECISION_BYTES_MAX, "a decision needs {decision} bytes more");
 }

@@ -29,15 +29,17 @@ const options = {
 };
 
 /** Large libraries are built apart from the console, so that their files change with their versions alone. */
-const LIBRARIES = { forms: "form", diagrams: "diagram", layout: "layout" };
-const libraries = await build({
-  ...options,
-  entryPoints: Object.entries(LIBRARIES).map(([name, out]) => ({ in: `src/libraries/${name}.ts`, out })),
-});
+const LIBRARIES = { forms: "form", diagrams: "diagram", layout: "layout", decisions: "decision" };
+/** The libraries of one group share code. The decision viewer is on its own, so that it adds nothing to other pages. */
+const GROUPS = [["forms", "diagrams", "layout"], ["decisions"]];
+const libraries = await Promise.all(
+  GROUPS.map((names) => build({ ...options, entryPoints: names.map((name) => ({ in: `src/libraries/${name}.ts`, out: LIBRARIES[name] })) })),
+);
+const libraryFiles = libraries.flatMap(({ outputFiles }) => outputFiles);
 
 function fileOf(library) {
   const isIt = ({ path }) => relative(dist, path).startsWith(`${LIBRARIES[library]}-`);
-  return relative(dist, libraries.outputFiles.find(isIt).path);
+  return relative(dist, libraryFiles.find(isIt).path);
 }
 
 const own = await build({
@@ -45,9 +47,10 @@ const own = await build({
   entryPoints: [
     { in: "src/main.tsx", out: "main" },
     { in: "src/style.css", out: "main" },
-    // Loaded with the first diagram and the first form.
+    // Loaded with the first diagram, form or decision.
     { in: "src/diagram.css", out: "diagram" },
     { in: "src/form.css", out: "form" },
+    { in: "src/decision.css", out: "decision" },
   ],
   plugins: [
     {
@@ -60,8 +63,8 @@ const own = await build({
     },
   ],
 });
-const outputFiles = [...own.outputFiles, ...libraries.outputFiles];
-const inputs = Object.keys({ ...own.metafile.inputs, ...libraries.metafile.inputs });
+const outputFiles = [...own.outputFiles, ...libraryFiles];
+const inputs = [own, ...libraries].flatMap(({ metafile }) => Object.keys(metafile.inputs));
 
 /** The licences of all packages that are in the output. */
 function licences() {
@@ -104,6 +107,7 @@ const page = readFileSync(join(here, "src/index.html"), "utf8")
   .replace("main.css", named("main", ".css"))
   .replace("diagram.css", named("diagram", ".css"))
   .replace("form.css", named("form", ".css"))
+  .replace("decision.css", named("decision", ".css"))
   .replace('    <script type="module"', `${preloads.join("")}    <script type="module"`)
   .replace("main.js", main)
   .replace("licences.txt", licenceName);

@@ -172,6 +172,7 @@ export interface Instance {
   processDefinitionName: string | null;
   processDefinitionVersion: number;
   parentProcessInstanceKey: string | null;
+  businessId: string | null;
   startDate: string;
   endDate: string | null;
   state: "ACTIVE" | "COMPLETED" | "TERMINATED";
@@ -179,6 +180,8 @@ export interface Instance {
 }
 
 export interface Step {
+  processDefinitionKey: string;
+  processDefinitionId: string;
   elementInstanceKey: string;
   elementId: string;
   elementName: string;
@@ -204,6 +207,10 @@ export interface Incident {
   jobKey: string | null;
 }
 
+/** The job type of user tasks that are implemented as jobs. */
+export const USER_TASK_JOB = "io.camunda.zeebe:userTask";
+export const OPEN_JOB_STATES = ["CREATED", "FAILED", "TIMED_OUT", "RETRIES_UPDATED", "MIGRATED"];
+
 export interface Job {
   jobKey: string;
   type: string;
@@ -214,6 +221,11 @@ export interface Job {
   creationTime: string;
   lastUpdateTime: string | null;
   deadline: string | null;
+  endTime: string | null;
+  customHeaders: Record<string, string>;
+  businessId: string | null;
+  elementInstanceKey: string;
+  processDefinitionKey: string;
   processInstanceKey: string;
   processDefinitionId: string;
   elementId: string;
@@ -236,6 +248,9 @@ export interface UserTask {
   elementInstanceKey: string;
   assignee: string | null;
   candidateGroups: string[];
+  candidateUsers: string[];
+  businessId: string | null;
+  processDefinitionKey: string;
   processDefinitionId: string;
   processName: string | null;
   processInstanceKey: string;

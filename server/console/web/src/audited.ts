@@ -1,12 +1,10 @@
 // Which changes the address of the audit page asks for.
 
 import type { Json, Search } from "./api";
+import { contains, limitOf, sortOf } from "./query";
 
 const ROWS = 100;
-const ROWS_MAX = 1_000;
-
-/** Text that a search finds anywhere in another one. */
-const within = (words: string) => ({ $like: `*${words.replace(/[*?\\]/g, "\\$&")}*` });
+export const NEWEST_FIRST = "-timestamp";
 
 const dateOf = (written: string | undefined) =>
   written && !Number.isNaN(Date.parse(written)) ? new Date(written).toISOString() : undefined;
@@ -14,7 +12,7 @@ const dateOf = (written: string | undefined) =>
 /** What the address asks for. */
 export function asked(query: Record<string, string>): Search {
   const filter: { [name: string]: Json } = {};
-  if (query.who) filter.actorId = within(query.who);
+  if (query.who) filter.actorId = contains(query.who);
   if (query.operation) filter.operationType = query.operation;
   if (query.entity) filter.entityType = query.entity;
   if (query.result) filter.result = query.result;
@@ -23,6 +21,5 @@ export function asked(query: Record<string, string>): Search {
   if (key) filter.$or = [{ entityKey: key }, ...(/^\d{1,18}$/.test(key) ? [{ processInstanceKey: key }] : [])];
   const [since, until] = [dateOf(query.since), dateOf(query.until)];
   if (since || until) filter.timestamp = { $gte: since, $lte: until };
-  const limit = Math.min(Number(query.rows) || ROWS, ROWS_MAX);
-  return { filter, sort: [{ field: "timestamp", order: "DESC" }], limit };
+  return { filter, sort: sortOf(query.sort ?? NEWEST_FIRST), limit: limitOf(query.rows, ROWS) };
 }

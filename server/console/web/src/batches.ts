@@ -3,6 +3,7 @@
 import { signal } from "@preact/signals";
 
 import { type Call, type Json, ask } from "./api";
+import { type Named, withNames } from "./names";
 
 export type BatchState = "CREATED" | "ACTIVE" | "SUSPENDED" | "COMPLETED" | "CANCELED";
 
@@ -34,12 +35,15 @@ export interface BatchItem {
 /** What a batch would do. */
 export interface Plan {
   itemsCount: number;
-  groups: {
+  groups: (Named & {
     itemsCount: number;
     processDefinitionId: string;
+    processDefinitionKey: string;
     elementId: string | null;
     errorMessagePattern: string | null;
-  }[];
+  })[];
+  /** Items that are in none of the groups, because there were too many groups. */
+  otherItemsCount: number;
   examples: { itemKey: string; processInstanceKey: string }[];
 }
 
@@ -57,8 +61,10 @@ export const isOver = ({ state }: Batch) => state === "COMPLETED" || state === "
 export const passed = (batch: Batch) =>
   batch.operationsCompletedCount + batch.operationsFailedCount + batch.operationsSkippedCount;
 
-/** The request of an action; `what` is the last part of its route, such as `cancellation`. */
-export const batchCall = (what: string, body: Body): Call => ({ method: "POST", path: `process-instances/${what}`, body });
+/** The last part of the route of a batch operation. */
+export type BatchKind = "incident-resolution" | "cancellation" | "migration";
+
+export const batchCall = (what: BatchKind, body: Body): Call => ({ method: "POST", path: `process-instances/${what}`, body });
 
 export const changeCall = (key: string, change: "suspension" | "resumption" | "cancellation", body?: Body): Call => ({
   method: "POST", path: `batch-operations/${key}/${change}`, body,
@@ -68,7 +74,7 @@ export const changeCall = (key: string, change: "suspension" | "resumption" | "c
 export async function planned(call: Call): Promise<{ key: string; plan: Plan }> {
   const body = { ...(call.body as Body), planOnly: true };
   const { batchOperationKey: key, plan } = await ask<{ batchOperationKey: string; plan: Plan }>({ ...call, body });
-  return { key, plan };
+  return { key, plan: { ...plan, groups: await withNames(plan.groups) } };
 }
 
 /** The batch whose progress is shown on every page. */

@@ -5,7 +5,7 @@ import { useEffect, useState } from "preact/hooks";
 
 import { href } from "./address";
 import { type Call, type Problem, ask, get, problemOf } from "./api";
-import { type Batch, type Body, type Plan, batchCall, changeCall, isOver, passed, planned, watched } from "./batches";
+import { type Batch, type BatchKind, type Body, type Plan, batchCall, changeCall, isOver, passed, planned, watched } from "./batches";
 import { refresh, useData } from "./live";
 import { Act, CopyAs, Dialog, InstanceLink, Trouble } from "./parts";
 import { may } from "./session";
@@ -52,17 +52,23 @@ function usePlan(call?: Call): { planned: Planned; keep: () => void } {
 }
 
 function Planned({ plan }: { plan: Plan }) {
+  // The broker splits the items by message too, which can yield one line for each customer name.
+  const places = [...Map.groupBy(plan.groups, (group) => JSON.stringify([group.processDefinitionId, group.elementId])).values()];
   return (
     <>
       <ul class="groups">
-        {plan.groups.slice(0, GROUPS).map((group, at) => (
-          <li key={at}>
-            <strong>{formatted(group.itemsCount)}</strong> {group.processDefinitionId}
-            {group.elementId && ` · ${group.elementId}`}
-            {group.errorMessagePattern && <span class="hint"> {group.errorMessagePattern.replaceAll("*", "…")}</span>}
-          </li>
-        ))}
-        {plan.groups.length > GROUPS && <li class="hint">{text.common.shown(GROUPS, plan.groups.length, false)}</li>}
+        {places.slice(0, GROUPS).map((groups, at) => {
+          const { processName, elementName, errorMessagePattern: pattern } = groups[0]!;
+          return (
+            <li key={at}>
+              <strong>{formatted(groups.reduce((sum, group) => sum + group.itemsCount, 0))}</strong> {processName}
+              {elementName && ` · ${elementName}`}
+              {pattern && groups.length === 1 && <span class="hint"> {pattern.replaceAll("*", "…")}</span>}
+            </li>
+          );
+        })}
+        {places.length > GROUPS && <li class="hint">{text.common.shown(GROUPS, places.length, false)}</li>}
+        {plan.otherItemsCount > 0 && <li class="hint">{text.batches.others(plan.otherItemsCount)}</li>}
       </ul>
       {plan.itemsCount > 0 && (
         <p class="hint">
@@ -78,15 +84,17 @@ function Planned({ plan }: { plan: Plan }) {
   );
 }
 
-/** Shows what an action finds, and starts it; `call` is undefined until all is chosen. */
+/** Shows what an action finds, and starts it; `body` is undefined until all is chosen. */
 export function BatchDialog(props: {
   title: string;
-  call?: Call;
-  isDanger?: boolean;
+  what: BatchKind;
+  body?: Body;
+  onStart?: () => void;
   children?: ComponentChildren;
   onClose: () => void;
 }) {
-  const { title, call, onClose } = props;
+  const { title, what, onClose } = props;
+  const call = props.body && batchCall(what, props.body);
   const { planned, keep } = usePlan(call);
   const [isTried, setTried] = useState(true);
   const [rate, setRate] = useState(100);
@@ -99,6 +107,7 @@ export function BatchDialog(props: {
     await ask(changeCall(key, "resumption", { pace }));
     watched.value = key;
     onClose();
+    props.onStart?.();
   };
   return (
     <Dialog title={title} onClose={onClose}>
@@ -108,7 +117,7 @@ export function BatchDialog(props: {
       {plan && (
         <>
           <p>
-            <strong>{batches.found(count)}</strong>
+            <strong>{count > 0 ? `${batches.found[what](count)} ${batches.frozen}` : batches.nothing}</strong>
           </p>
           <Planned plan={plan} />
           <p class="actions">
@@ -136,7 +145,7 @@ export function BatchDialog(props: {
         <button type="button" onClick={onClose}>
           {common.close}
         </button>
-        <Act kind={props.isDanger ? "danger" : "main"} do={start} disabled={count === 0}>
+        <Act kind={what === "cancellation" ? "danger" : "main"} do={start} disabled={count === 0}>
           {batches.start}
         </Act>
       </p>
@@ -147,14 +156,12 @@ export function BatchDialog(props: {
 /** A button that opens such a dialog. */
 export function Bulk(props: {
   name: string;
-  what: string;
-  /** Says what will happen. */
-  effect: string;
+  what: "incident-resolution" | "cancellation";
   body: Body;
   /** The label of a box that has to be ticked before anything is planned. */
   consent?: string;
   kind?: "main";
-  isDanger?: boolean;
+  onStart?: () => void;
 }) {
   // The dialog keeps the selection that was on the page when it opened, while the page follows the broker.
   const [opened, setOpened] = useState<typeof props>();
@@ -171,12 +178,13 @@ export function Bulk(props: {
       </button>
       {opened && (
         <BatchDialog
-          title={opened.name}
-          call={hasConsent ? batchCall(opened.what, opened.body) : undefined}
-          isDanger={opened.isDanger}
+          title={opened.name.replace(/\s?…$/, "")}
+          what={opened.what}
+          body={hasConsent ? opened.body : undefined}
+          onStart={props.onStart}
           onClose={() => setOpened(undefined)}
         >
-          <p>{opened.effect}</p>
+          <p>{opened.what === "cancellation" ? text.batches.cancelEffect : text.batches.retryEffect}</p>
           {opened.consent && (
             <label class="inline">
               <input type="checkbox" checked={hasConsent} onChange={(event) => setConsent(event.currentTarget.checked)} />

@@ -1,134 +1,124 @@
-// A process as a diagram, with what happens at each element.
+// An interactive process diagram with zoom controls, full screen and drill-down into collapsed subprocesses.
 
-import { useEffect, useRef, useState } from "preact/hooks";
+import type { ComponentChildren } from "preact";
+import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 
-import type { ElementCount } from "./api";
-import { formatted, text } from "./text";
-import type { Viewer } from "./viewer";
+import { type Decoration, decorate } from "./decoration";
+import { isFlowNode, readModel } from "./model";
+import { text } from "./text";
+import type { View } from "./viewer";
 
-/** Elements with counts on them; more would only hide the diagram. */
-const BADGES_MAX = 300;
-
-/** Shades of the heat map. */
-const HEATS = 5;
-/** How much of the room a large drawing takes. */
-const EDGE = 0.95;
-/** Pixels around a drawing, and the least and most height that it gets. */
-const MARGIN = 96;
-const HEIGHT_MIN = 180;
-const HEIGHT_MAX = 420;
-
-export interface DiagramProps {
+export interface DiagramProps extends Decoration {
   xml: string;
-  counts: ElementCount[];
-  /** Sequence flows that were taken. */
-  flows?: string[];
-  /** Colours elements in place of the counts: how warm, from 0 to 1, and what stands on them. */
-  heat?: Record<string, { share: number; label: string }>;
-  /** Elements that changed between two versions, and how. */
-  marks?: Record<string, "added" | "removed" | "changed">;
-  chosen?: string;
+  /** Called with the id of the clicked element, or with an empty string for the background. */
   onChoose?: (element: string) => void;
+  /** A panel next to the canvas. It stays visible in full screen. */
+  children?: ComponentChildren;
 }
 
-/** The name of the class that an element gets. */
-function marker(count: ElementCount): string | undefined {
-  if (count.incidents > 0) return "has-incident";
-  if (count.active > 0) return "is-active";
-  return count.completed > 0 ? "is-passed" : count.canceled > 0 ? "is-cancelled" : undefined;
+/**
+ * The diagram covers the page, and the whole page goes into full screen, so that notices stay visible. Where the browser
+ * has no full screen, the diagram still fills the window.
+ */
+function useFullScreen(): [boolean, (isOn: boolean) => void] {
+  const [isOn, setOn] = useState(false);
+  useEffect(() => {
+    if (!isOn) return;
+    const onChange = () => document.fullscreenElement === null && setOn(false);
+    const onKey = (event: KeyboardEvent) => event.key === "Escape" && setOn(false);
+    addEventListener("fullscreenchange", onChange);
+    addEventListener("keydown", onKey);
+    document.documentElement.requestFullscreen?.().catch(() => undefined);
+    return () => {
+      removeEventListener("fullscreenchange", onChange);
+      removeEventListener("keydown", onKey);
+      if (document.fullscreenElement) document.exitFullscreen().catch(() => undefined);
+    };
+  }, [isOn]);
+  return [isOn, setOn];
 }
 
-function badge(kind: string, told: number | string): HTMLElement {
-  const element = document.createElement("span");
-  element.className = `badge ${kind}`;
-  element.textContent = typeof told === "number" ? formatted(told) : told;
-  return element;
-}
+const ICONS = {
+  zoomIn: "M8 3v10M3 8h10",
+  zoomOut: "M3 8h10",
+  fit: "M2 3.5h12v9H2zM5.5 6.5h5v3h-5z",
+  fullScreen: "M2 6V2h4M10 2h4v4M14 10v4h-4M6 14H2v-4",
+  exitFullScreen: "M6 2v4H2M14 6h-4V2M10 14v-4h4M2 10h4v4",
+};
 
-/** Gives the drawing the height that it needs, and shows all of it. */
-function fit(viewer: Viewer, container: HTMLElement): void {
-  const canvas = viewer.get("canvas");
-  const { width, height } = canvas.viewbox().inner;
-  const scale = Math.min(1, (container.clientWidth - MARGIN / 2) / Math.max(width, 1));
-  container.style.height = `${Math.min(Math.max(height * scale + MARGIN, HEIGHT_MIN), HEIGHT_MAX)}px`;
-  canvas.resized();
-  const fitted = canvas.zoom("fit-viewport", "auto");
-  // Lines at the edge are cut off otherwise.
-  if (fitted < 1) canvas.zoom(fitted * EDGE, "auto");
-}
-
-/** Marks elements and returns how to take the marks away. */
-function mark(viewer: Viewer, { counts, flows = [], heat, marks = {}, chosen }: DiagramProps): () => void {
-  const [canvas, overlays, registry] = [viewer.get("canvas"), viewer.get("overlays"), viewer.get("elementRegistry")];
-  const marked: [string, string][] = [];
-  const add = (id: string, name: string | undefined) => {
-    if (!name || !registry.get(id)) return;
-    canvas.addMarker(id, name);
-    marked.push([id, name]);
-  };
-  const put = (id: string, html: HTMLElement, position: object) => {
-    if (registry.get(id)) overlays.add(id, { position, html });
-  };
-  if (heat) {
-    for (const [id, { share, label }] of Object.entries(heat).slice(0, BADGES_MAX)) {
-      add(id, `heat-${Math.max(1, Math.ceil(HEATS * share))}`);
-      put(id, badge("passed", label), { bottom: 10, left: -8 });
-    }
-  } else {
-    for (const count of counts) add(count.elementId, marker(count));
-    for (const { elementId: id, active, incidents } of counts.slice(0, BADGES_MAX)) {
-      if (active > 0) put(id, badge("active", active), { bottom: 10, left: -8 });
-      if (incidents > 0) put(id, badge("incident", incidents), { top: -10, right: 12 });
-    }
-  }
-  flows.forEach((flow) => add(flow, "is-taken"));
-  for (const [id, kind] of Object.entries(marks)) add(id, `is-${kind}`);
-  add(chosen ?? "", "is-chosen");
-  return () => {
-    marked.forEach(([id, name]) => canvas.removeMarker(id, name));
-    overlays.clear();
-  };
+function Tool({ icon, label, onClick }: { icon: string; label: string; onClick: () => void }) {
+  return (
+    <button type="button" title={label} aria-label={label} onClick={onClick}>
+      <svg viewBox="0 0 16 16" aria-hidden="true">
+        <path d={icon} />
+      </svg>
+    </button>
+  );
 }
 
 export function Diagram(props: DiagramProps) {
+  const { xml, counts, flows, heat, marks, preview, chosen } = props;
   const container = useRef<HTMLDivElement>(null);
-  const choose = useRef(props.onChoose);
-  choose.current = props.onChoose;
-  const [drawn, setDrawn] = useState<{ viewer?: Viewer; note?: string }>({});
+  const model = useMemo(() => readModel(xml), [xml]);
+  const [isFullScreen, setFullScreen] = useFullScreen();
+  const [{ view, note }, setDrawn] = useState<{ view?: View; note?: string }>({});
+  const clicked = useRef("");
+  const onClick = useRef((id: string) => void id);
+  onClick.current = (id) => {
+    const element = model.elements.get(id);
+    clicked.current = element && isFlowNode(element) ? id : "";
+    props.onChoose?.(clicked.current);
+  };
 
   useEffect(() => {
-    let isWanted = true;
-    let viewer: Viewer | undefined;
-    const show = async () => {
+    let isCurrent = true;
+    let opened: View | undefined;
+    const open = async () => {
       try {
-        const { draw } = await import("./viewer");
-        const made = await draw(container.current!, props.xml);
-        viewer = made.viewer;
-        if (!isWanted) return viewer.destroy();
-        fit(viewer, container.current!);
-        viewer.get("eventBus").on("element.click", ({ element }) => choose.current?.(element.id));
-        setDrawn({ viewer, note: made.isArranged ? text.diagram.laidOut : undefined });
+        opened = await (await import("./viewer")).openView(container.current!, xml, (id) => onClick.current(id));
+        if (isCurrent) setDrawn({ view: opened, note: opened.isArranged ? text.diagram.laidOut : undefined });
+        else opened.destroy();
       } catch (error) {
-        setDrawn({ note: `${text.diagram.failed} ${error instanceof Error ? error.message : ""}` });
+        if (isCurrent) setDrawn({ note: `${text.diagram.failed} ${error instanceof Error ? error.message : ""}` });
       }
     };
-    void show();
+    void open();
     return () => {
-      isWanted = false;
-      viewer?.destroy();
+      isCurrent = false;
+      opened?.destroy();
     };
-  }, [props.xml]);
+  }, [xml]);
 
-  const { counts, flows, heat, marks, chosen } = props;
+  useEffect(() => view && decorate(view.viewer, model, props), [view, JSON.stringify([counts, flows, heat, marks, preview, chosen])]);
+
+  // An element that was selected outside the diagram may be out of sight, or inside a collapsed subprocess.
   useEffect(() => {
-    const { viewer } = drawn;
-    return viewer && mark(viewer, props);
-  }, [drawn.viewer, JSON.stringify([counts, flows, heat, marks, chosen])]);
+    if (chosen && chosen !== clicked.current) view?.reveal(chosen);
+    clicked.current = "";
+  }, [view, chosen]);
 
+  // The wheel scrolls the page. Otherwise a canvas that fills most of the window would trap it.
+  const onWheel = (event: WheelEvent) => !isFullScreen && !event.ctrlKey && !event.metaKey && event.stopPropagation();
+  const { diagram } = text;
   return (
-    <figure class="diagram">
-      <div ref={container} class="canvas" role="img" aria-label={text.diagram.label} />
-      {drawn.note && <figcaption class="hint">{drawn.note}</figcaption>}
+    <figure class={isFullScreen ? "diagram is-full-screen" : "diagram"}>
+      <div class="stage" onWheelCapture={onWheel}>
+        <div ref={container} class="canvas" role="group" aria-label={diagram.label} />
+        {view && (
+          <div class="diagram-tools">
+            <Tool icon={ICONS.zoomIn} label={diagram.zoomIn} onClick={() => view.zoom(1)} />
+            <Tool icon={ICONS.zoomOut} label={diagram.zoomOut} onClick={() => view.zoom(-1)} />
+            <Tool icon={ICONS.fit} label={diagram.fit} onClick={() => view.fit()} />
+            <Tool
+              icon={isFullScreen ? ICONS.exitFullScreen : ICONS.fullScreen}
+              label={isFullScreen ? diagram.exitFullScreen : diagram.fullScreen}
+              onClick={() => setFullScreen(!isFullScreen)}
+            />
+          </div>
+        )}
+      </div>
+      {props.children}
+      {note && <figcaption class="hint">{note}</figcaption>}
     </figure>
   );
 }

@@ -51,6 +51,15 @@ function parseExactly(json: string): Json {
   return untag(JSON.parse(tagged));
 }
 
+/** Whether a text is an integer that would lose digits as a JavaScript number. */
+export const isLongInteger = (value: unknown): value is string =>
+  typeof value === "string" && /^-?\d+$/.test(value) && !Number.isSafeInteger(Number(value));
+
+/** Parses a variable for the form library. Long integers become strings, so that they are displayed with all their digits. */
+export function parseForDisplay(json: string): unknown {
+  return JSON.parse(json.replace(/"(?:[^"\\]|\\.)*"|-?\d[\d.eE+-]*/g, (token) => (isLongInteger(token) ? `"${token}"` : token)));
+}
+
 /** Applies the difference between `initial` and `current` to a stored value. */
 function merged(stored: unknown, initial: unknown, current: unknown): Json {
   if (stored === undefined || stored === null) return current as Json;
@@ -105,8 +114,28 @@ export interface Component {
   key?: string;
   path?: string;
   disabled?: boolean;
+  serializeToString?: boolean;
   validate?: { required?: boolean };
   components?: Component[];
+}
+
+const pathOf = (component: Component, outer: string[]) => [...outer, ...((component.key ?? component.path) || "").split(".").filter(Boolean)];
+
+function numberPaths(component: Component, outer: string[]): string[] {
+  const path = pathOf(component, outer);
+  if (component.type === "number") return component.serializeToString ? [] : [path.join(".")];
+  return component.components?.flatMap((child) => numberPaths(child, path)) ?? [];
+}
+
+/** Turns the long integers in number fields, which the form holds as strings, back into numbers. */
+export function withExactNumbers(variables: { [name: string]: Json }, schema: Component): { [name: string]: Json } {
+  const paths = new Set(numberPaths(schema, []));
+  const convert = (value: unknown, path: string[]): unknown => {
+    if (Array.isArray(value)) return value.map((row) => convert(row, path));
+    if (isObject(value)) return Object.fromEntries(Object.entries(value).map(([name, member]) => [name, convert(member, [...path, name])]));
+    return isLongInteger(value) && paths.has(path.join(".")) ? new RawJson(BigInt(value).toString()) : value;
+  };
+  return convert(variables, []) as { [name: string]: Json };
 }
 
 /**
@@ -114,7 +143,7 @@ export interface Component {
  * field for a part of one is disabled, since a change would drop the other parts, and so is one that is computed from one.
  */
 export function guarded(component: Component, withheld: string[], inputsOf: (of: Component) => string[], outer: string[] = []): Component {
-  const path = [...outer, ...((component.key ?? component.path) || "").split(".").filter(Boolean)];
+  const path = pathOf(component, outer);
   const isWithheld = path.length > 0 && withheld.includes(path[0]!);
   const isComputed = component.type === "expression" && inputsOf(component).some((name) => withheld.includes(name));
   const copy = { ...component };

@@ -1,6 +1,6 @@
 // Camunda's forms; their library is loaded with the first one.
 
-import { type Component, type Filled, type FormData, changes, guarded, withoutMasks } from "./form-data";
+import { type Component, type Filled, type FormData, changes, guarded, isLongInteger, withoutMasks } from "./form-data";
 import { lateStyle } from "./late-style";
 import type * as Library from "./libraries/forms";
 import { named, text } from "./text";
@@ -17,8 +17,8 @@ export interface OpenForm {
   destroy(): void;
 }
 
-/** Characters that could start a tag or end an attribute, each with a private-use character that Markdown leaves alone. */
-const STAND_INS = [["<", "\uF8F0", "&lt;"], ['"', "\uF8F1", "&quot;"], ["'", "\uF8F2", "&#39;"]] as const;
+/** Text that could start a tag or an image, or end an attribute, each with a private-use character that Markdown leaves alone. */
+const STAND_INS = [["<", "\uF8F0", "&lt;"], ['"', "\uF8F1", "&quot;"], ["'", "\uF8F2", "&#39;"], ["![", "\uF8F3", "!["]] as const;
 
 /**
  * The library puts values into the Markdown of a text component unescaped. With these services they stay text. They are
@@ -40,6 +40,17 @@ function escapingServices({ FeelersTemplating, MarkdownRenderer }: typeof Librar
   return { templating: ["value", templating], markdownRenderer: ["value", markdown] };
 }
 
+let keepsDigits = false;
+
+/** The library converts the value of a number field to a JavaScript number, which would round a long integer. */
+function keepDigits({ Numberfield }: typeof Library): void {
+  if (keepsDigits) return;
+  keepsDigits = true;
+  const { config } = Numberfield;
+  const sanitize = config.sanitizeValue;
+  config.sanitizeValue = (options): unknown => (isLongInteger(options.value) ? options.value : sanitize(options));
+}
+
 export async function openForm(
   container: HTMLElement,
   schema: Component,
@@ -47,6 +58,7 @@ export async function openForm(
   onChange: (changes: FormData) => void,
 ): Promise<OpenForm> {
   const [library] = await Promise.all([import("./libraries/forms"), lateStyle("form-style")]);
+  keepDigits(library);
   const options = {
     container,
     additionalModules: [{ translate: ["value", translate], ...escapingServices(library) }],

@@ -4,7 +4,7 @@ import type { MutableRef } from "preact/hooks";
 import { useEffect, useRef, useState } from "preact/hooks";
 
 import type { Json } from "./api";
-import { type Component, type FormData, type LoadedVariables, submitted } from "./form-data";
+import { type Component, type FormData, type LoadedVariables, parseForDisplay, submitted, withExactNumbers } from "./form-data";
 import type { OpenForm } from "./form-library";
 import { language, text } from "./text";
 
@@ -37,7 +37,7 @@ export function TaskForm(props: {
       try {
         const { openForm } = await import("./form-library");
         if (!isWanted) return;
-        const values = Object.entries(loaded.known).map(([name, json]): [string, unknown] => [name, JSON.parse(json)]);
+        const values = Object.entries(loaded.known).map(([name, json]): [string, unknown] => [name, parseForDisplay(json)]);
         const start = { data: Object.fromEntries(values), withheld: loaded.withheld, draft: props.draft };
         opened = await openForm(container.current!, JSON.parse(schema) as Component, start, (data) => changed.current(data));
         if (isWanted) setForm(opened);
@@ -57,7 +57,7 @@ export function TaskForm(props: {
     const filled = form?.submit();
     if (!filled) container.current?.querySelector<HTMLElement>(".fjs-has-errors input, .fjs-has-errors textarea")?.focus();
     if (filled?.hasFiles) throw new Error(text.tasks.noFiles);
-    return filled && submitted(filled, loaded);
+    return filled && withExactNumbers(submitted(filled, loaded), JSON.parse(schema) as Component);
   };
   return (
     <>

@@ -4,6 +4,7 @@ import { useState } from "preact/hooks";
 
 import { type Call, type Job, RawJson, ask } from "./api";
 import { JsonField, fault } from "./json";
+import type { Named } from "./names";
 import { Act, Choice, CopyAs, Dialog, Field, tell } from "./parts";
 import { text } from "./text";
 
@@ -38,7 +39,7 @@ function callOf(job: Job, action: Action, { variables, retries, message, code }:
   }
 }
 
-export function JobDialog({ job, onClose }: { job: Job; onClose: () => void }) {
+export function JobDialog({ job, onClose }: { job: Job & Named; onClose: () => void }) {
   const [action, setAction] = useState<Action>();
   const [written, setWritten] = useState<Written>({ variables: "{}", retries: Math.max(job.retries, 1), message: "", code: "" });
   const write = (change: Partial<Written>) => setWritten({ ...written, ...change });
@@ -50,7 +51,7 @@ export function JobDialog({ job, onClose }: { job: Job; onClose: () => void }) {
     tell(words.done);
   };
   return (
-    <Dialog title={`${job.type}: ${job.elementId}`} onClose={onClose}>
+    <Dialog title={`${job.elementName} (${job.type})`} onClose={onClose}>
       <Choice
         label={words.action}
         value={action ?? ""}

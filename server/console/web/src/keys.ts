@@ -6,10 +6,11 @@ import { useEffect } from "preact/hooks";
 import { go } from "./address";
 import { isLive } from "./live";
 import { copy } from "./parts";
+import { isTasksOnly } from "./tasks-only";
 
 /** Pages by the letter that follows `g`. */
 const PAGES: Record<string, string[]> = {
-  o: [],
+  o: ["overview"],
   i: ["incidents"],
   n: ["instances"],
   p: ["processes"],
@@ -48,9 +49,9 @@ let isAfterG = false;
 
 function letter(key: string): boolean {
   const page = isAfterG ? PAGES[key] : undefined;
-  isAfterG = key === "g";
+  isAfterG = key === "g" && !isTasksOnly();
   if (page) go(page);
-  else if (key === "/") opened.value = "finder";
+  else if (key === "/" && !isTasksOnly()) opened.value = "finder";
   else if (key === "?") opened.value = "keys";
   else if (key === "j") step(1);
   else if (key === "k") step(-1);
@@ -63,7 +64,7 @@ function letter(key: string): boolean {
 
 function pressed(event: KeyboardEvent): void {
   const target = event.target as HTMLElement;
-  if ((event.ctrlKey || event.metaKey) && event.key === "k") {
+  if ((event.ctrlKey || event.metaKey) && event.key === "k" && !isTasksOnly()) {
     event.preventDefault();
     opened.value = "finder";
     return;

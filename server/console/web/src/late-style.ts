@@ -1,6 +1,6 @@
 // Styles of libraries: files of the page that browsers fetch when they are switched on.
 
-type Style = "diagram-style" | "form-style";
+type Style = "diagram-style" | "form-style" | "decision-style";
 
 const loaded = new Map<Style, Promise<void>>();
 

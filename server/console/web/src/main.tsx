@@ -3,7 +3,7 @@
 import { render } from "preact";
 import { useEffect } from "preact/hooks";
 
-import { address, href } from "./address";
+import { address, go, href } from "./address";
 import { get, isConnected } from "./api";
 import { Running } from "./bulk";
 import { DropZone } from "./deploy";
@@ -12,16 +12,14 @@ import { hasLetters, opened, toggleLetters, useKeys } from "./keys";
 import { late } from "./late";
 import { isLive, useData } from "./live";
 import { Login, SignedIn, isSignedInTab } from "./login";
-import { Decisions } from "./pages/decisions";
 import { Incidents } from "./pages/incidents";
 import { Instances } from "./pages/instances";
 import { Jobs } from "./pages/jobs";
-import { Messages } from "./pages/messages";
 import { Overview } from "./pages/overview";
 import { Processes } from "./pages/processes";
-import { Tasks } from "./pages/tasks";
 import { Act, Choice, Dialog, Empty, Languages, notice } from "./parts";
 import { isLoginAsked, lastName, loadSession, logOut, may, session } from "./session";
+import { isTasksOnly, setTasksOnly } from "./tasks-only";
 import { loadTexts, text } from "./text";
 import { chooseTopic, topic } from "./topic";
 
@@ -33,15 +31,19 @@ const BatchPage = late(async () => (await import("./pages/batches")).BatchPage);
 const Batches = late(async () => (await import("./pages/batches")).Batches);
 const Cluster = late(async () => (await import("./pages/cluster")).Cluster);
 const CompareVersions = late(async () => (await import("./pages/versions")).CompareVersions);
+const DecisionPage = late(async () => (await import("./pages/decision")).DecisionPage);
+const Decisions = late(async () => (await import("./pages/decisions")).Decisions);
 const Instance = late(async () => (await import("./pages/instance")).Instance);
 const Live = late(async () => (await import("./pages/live")).Live);
+const Messages = late(async () => (await import("./pages/messages")).Messages);
 const Process = late(async () => (await import("./pages/process")).Process);
+const Tasks = late(async () => (await import("./pages/tasks")).Tasks);
 
 type PageName = keyof typeof text.pages;
 const NAMES = Object.keys(text.pages) as PageName[];
+const TASK_PAGES: PageName[] = ["tasks"];
 
-/** Where one begins: people who only work on tasks have no use for an overview. */
-const home = (): PageName => (may("process:work") && !may("process:change") ? "tasks" : "overview");
+const home = (): PageName => (isTasksOnly() ? "tasks" : "overview");
 
 function Content() {
   const [page = home(), key, part] = address.value.path;
@@ -60,8 +62,11 @@ function Content() {
       return <Jobs />;
     case "tasks":
       return <Tasks />;
-    case "decisions":
-      return <Decisions />;
+    case "decisions": {
+      // Links from earlier releases have the key in a parameter.
+      const decision = key ?? address.value.query.decision;
+      return decision ? <DecisionPage key={decision} of={decision} /> : <Decisions />;
+    }
     case "messages":
       return <Messages />;
     case "batches":
@@ -81,7 +86,7 @@ function Keys() {
   return (
     <Dialog title={text.keys.title} onClose={() => (opened.value = undefined)}>
       <dl class="keys">
-        {text.keys.list.map(([key, what]) => (
+        {[...(isTasksOnly() ? [] : text.keys.operator), ...text.keys.list].map(([key, what]) => (
           <div key={key}>
             <dt>
               <kbd>{key}</kbd>
@@ -136,23 +141,32 @@ function Bar({ page }: { page: string }) {
   useEffect(() => {
     document.querySelector(".bar [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" });
   }, [page]);
+  const switchView = () => {
+    setTasksOnly(!isTasksOnly());
+    go([home()]);
+  };
   return (
-    <header class="bar">
+    <header class={isTasksOnly() ? "bar tasks-only" : "bar"}>
       <a class="product" href={href([])}>
         {text.product}
       </a>
       <nav>
-        {NAMES.map((name) => (
+        {(isTasksOnly() ? TASK_PAGES : NAMES).map((name) => (
           <a key={name} href={href([name])} aria-current={page === name ? "page" : undefined}>
             {text.pages[name]}
           </a>
         ))}
       </nav>
-      <button type="button" class="find" onClick={() => (opened.value = "finder")}>
-        {text.finder.label} <kbd>/</kbd>
-      </button>
+      {!isTasksOnly() && (
+        <button type="button" class="find" onClick={() => (opened.value = "finder")}>
+          {text.finder.label} <kbd>/</kbd>
+        </button>
+      )}
       <Topic />
       <Account />
+      <button type="button" class="quiet view" onClick={switchView}>
+        {isTasksOnly() ? text.tasks.fullConsole : text.tasks.tasksOnly}
+      </button>
       <div class="tools">
         <button type="button" class="quiet live" aria-pressed={isLive.value} onClick={() => (isLive.value = !isLive.value)}>
           {isLive.value ? text.common.live : text.common.paused}

@@ -32,6 +32,8 @@ export function MappingFields(props: {
 }) {
   const { mappings, from, to, onChoose } = props;
   const name = (model: Model, id: string) => model.elements.get(id)?.name ?? id;
+  const namesakes = Map.groupBy(to.elements.values(), (element) => element.name);
+  const label = (id: string) => (namesakes.get(name(to, id))!.length > 1 ? `${name(to, id)} (${id})` : name(to, id));
   const same = mappings.filter((one) => one.sourceElementId === one.targetElementId);
   const others = mappings.filter((one) => one.sourceElementId !== one.targetElementId);
   return (
@@ -45,7 +47,7 @@ export function MappingFields(props: {
             <option value="">{text.common.choose}</option>
             {targets(id, from, to).map((target) => (
               <option key={target} value={target} selected={target === targetElementId}>
-                {name(to, target)}
+                {label(target)}
               </option>
             ))}
           </select>

@@ -7,6 +7,8 @@ export interface ModelElement {
   type: string;
   /** The process or subprocess around it; empty for a process. */
   scope: string;
+  /** The id of the process that it belongs to. */
+  process: string;
 }
 
 export interface Model {
@@ -21,6 +23,18 @@ const REACHED_BY_FLOWS = /(task|gateway|subProcess|callActivity|transaction|endE
 export const SCOPES_AND_FLOWS = /^(process|transaction|sequenceFlow|callActivity|\w*(Event|Task|Gateway|SubProcess)|task)$/i;
 const SCOPES = "process, subProcess, adHocSubProcess, transaction";
 
+/** Ids that a modeler has generated, such as `Gateway_0bgtcqq` and `StartEvent_1`. */
+const GENERATED_ID = /^[A-Z][A-Za-z]+_([0-9a-z]{7}|1)$/;
+
+/** An element without a name is called by its id, or by its type if the id means nothing to a reader. */
+export function nameOf(element: Element): string {
+  const name = element.getAttribute("name")?.replace(/\s+/g, " ").trim();
+  if (name) return name;
+  if (element.localName === "process" || !GENERATED_ID.test(element.id)) return element.id;
+  const words = element.localName.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`).replace("sub process", "subprocess");
+  return words.charAt(0).toUpperCase() + words.slice(1);
+}
+
 export function readModel(xml: string): Model {
   const model: Model = { elements: new Map(), flows: [] };
   const document = new DOMParser().parseFromString(xml || "<none/>", "text/xml");
@@ -31,11 +45,23 @@ export function readModel(xml: string): Model {
       const target = element.getAttribute("targetRef");
       if (type === "sequenceFlow" && source && target) model.flows.push({ id, source, target });
       const scope = element === process ? "" : (element.parentElement?.closest(SCOPES)?.id ?? process.id);
-      model.elements.set(id, { id, type, scope, name: element.getAttribute("name")?.trim() || id });
+      model.elements.set(id, { id, type, scope, process: process.id, name: nameOf(element) });
     }
   }
   return model;
 }
+
+/** The ids of the subprocesses and the process around an element, innermost first. */
+export function scopesOf(model: Model, id: string): string[] {
+  const scopes: string[] = [];
+  for (let scope = model.elements.get(id)?.scope; scope && !scopes.includes(scope); scope = model.elements.get(scope)?.scope) {
+    scopes.push(scope);
+  }
+  return scopes;
+}
+
+/** Whether an element is an activity, an event or a gateway. */
+export const isFlowNode = ({ type }: ModelElement) => SCOPES_AND_FLOWS.test(type) && type !== "process" && type !== "sequenceFlow";
 
 /** Whether an instance can be moved there. */
 export function isReachable({ type }: ModelElement): boolean {

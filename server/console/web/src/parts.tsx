@@ -4,11 +4,12 @@ import { signal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 
-import { href } from "./address";
+import { href, refine } from "./address";
 import { type Call, type Coverage, type Problem, type Search, problemOf, searchCall } from "./api";
 import { curl } from "./command";
 import { type Format, download } from "./download";
 import { refresh } from "./live";
+import { ROWS_MAX } from "./query";
 import { type Permission, may } from "./session";
 import { LANGUAGES, type Language, choose, formatted, language, locale, named, text } from "./text";
 
@@ -177,7 +178,12 @@ const UNITS: [Intl.RelativeTimeFormatUnit, number][] = [
   ["second", 1_000],
 ];
 
+/** Components that show a relative time read this, so that they are rendered again as time passes. */
+const tick = signal(0);
+setInterval(() => document.hidden || (tick.value += 1), 5_000);
+
 export function ago(time: string): string {
+  void tick.value;
   const passed = Date.parse(time) - Date.now();
   const format = new Intl.RelativeTimeFormat(locale(), { numeric: "auto", style: "short" });
   const [unit, length] = UNITS.find(([, length]) => Math.abs(passed) >= length) ?? ["second", 1_000];
@@ -201,6 +207,7 @@ function span(count: number, unit: string): string {
 /** Until when something has to be done; marked when that has passed. */
 export function Due({ at }: { at: string | null }) {
   if (!at) return null;
+  void tick.value;
   const isLate = Date.parse(at) < Date.now();
   return (
     <span class={isLate ? "due late" : "due"}>
@@ -286,25 +293,48 @@ function Limits({ of: coverage }: { of?: Coverage }) {
   );
 }
 
-export function Table({ head, children }: { head: string[]; children: ComponentChildren }) {
+/** A column that can be sorted. `sort` is the order of the first click: a field, with a minus sign for descending. */
+interface Column {
+  label: string;
+  sort: string;
+}
+
+function Heading({ column, current }: { column: string | Column; current?: string }) {
+  // A column of buttons needs no heading, and screen readers would announce an empty one.
+  if (column === "") return <td />;
+  if (typeof column === "string" || current === undefined) return <th scope="col">{typeof column === "string" ? column : column.label}</th>;
+  const field = column.sort.replace(/^-/, "");
+  const order = current === field ? "ascending" : current === `-${field}` ? "descending" : undefined;
+  const next = order === undefined ? column.sort : order === "ascending" ? `-${field}` : field;
+  return (
+    <th scope="col" aria-sort={order}>
+      <button type="button" class="sort" onClick={() => refine({ sort: next })}>
+        {column.label}
+      </button>
+    </th>
+  );
+}
+
+export function Table(props: {
+  head: (string | Column)[];
+  /** The current order. Clicking a heading changes the URL parameter `sort`. Without it, no column can be sorted. */
+  sort?: string;
+  /** The checkbox that selects all rows. */
+  select?: ComponentChildren;
+  children: ComponentChildren;
+}) {
   return (
     <div class="scroll">
       <table>
         <thead>
           <tr>
-            {head.map((name) =>
-              name === "" ? (
-                // Buttons need no heading, and an empty one would be read out.
-                <td key={name} />
-              ) : (
-                <th scope="col" key={name}>
-                  {name}
-                </th>
-              ),
-            )}
+            {props.select && <td class="select">{props.select}</td>}
+            {props.head.map((column) => (
+              <Heading key={typeof column === "string" ? column : column.sort} column={column} current={props.sort} />
+            ))}
           </tr>
         </thead>
-        <tbody>{children}</tbody>
+        <tbody>{props.children}</tbody>
       </table>
     </div>
   );
@@ -314,7 +344,7 @@ export function Table({ head, children }: { head: string[]; children: ComponentC
 export function Row({ children, isChosen }: { children: ComponentChildren; isChosen?: boolean }) {
   const open = (event: MouseEvent) => {
     const target = event.target as HTMLElement;
-    if (target.closest("a, button, input, textarea") || getSelection()?.toString()) return;
+    if (target.closest("a, button, input, textarea, label, .select") || getSelection()?.toString()) return;
     (event.currentTarget as HTMLElement).querySelector<HTMLElement>("a, button")?.click();
   };
   return (
@@ -324,19 +354,21 @@ export function Row({ children, isChosen }: { children: ComponentChildren; isCho
   );
 }
 
-export function More({ shown, page, onMore }: {
-  shown: number;
-  page: { totalItems: number; hasMoreTotalItems: boolean };
-  onMore: () => void;
-}) {
+const MORE_ROWS = 200;
+
+/** The number of rows in a list, and a button that raises the URL parameter `rows`. */
+export function More({ shown, page }: { shown: number; page: { totalItems: number; hasMoreTotalItems: boolean } }) {
   return (
     <p class="more">
-      {text.common.shown(shown, page.totalItems, page.hasMoreTotalItems)}
-      {shown < page.totalItems && (
-        <button type="button" onClick={onMore}>
-          {text.common.more}
-        </button>
-      )}
+      <span>{text.common.shown(shown, page.totalItems, page.hasMoreTotalItems)}</span>
+      {shown < page.totalItems &&
+        (shown < ROWS_MAX ? (
+          <button type="button" onClick={() => refine({ rows: String(shown + MORE_ROWS) })}>
+            {text.common.more}
+          </button>
+        ) : (
+          <span>{text.common.narrow}</span>
+        ))}
     </p>
   );
 }

@@ -12,6 +12,7 @@ export type Permission =
   | "process:start"
   | "process:work"
   | "process:change"
+  | "decision:read"
   | "decision:evaluate"
   | "topic:read"
   | "system:read"

@@ -1,6 +1,6 @@
 // What changed between two versions of a model.
 
-import { SCOPES_AND_FLOWS } from "./model";
+import { SCOPES_AND_FLOWS, nameOf } from "./model";
 
 export interface ElementChange {
   id: string;
@@ -51,12 +51,11 @@ function elementsOf(xml: string): Map<string, Element> {
 /** In the order of the newer file, then what it no longer has. */
 export function changesBetween(before: string, after: string): ElementChange[] {
   const [old, young] = [elementsOf(before), elementsOf(after)];
-  const name = (element: Element) => element.getAttribute("name")?.trim() || element.id;
   const changes: ElementChange[] = [];
   for (const [id, element] of young) {
     const former = old.get(id);
     if (!former) {
-      changes.push({ id, name: name(element), kind: "added", facts: [] });
+      changes.push({ id, name: nameOf(element), kind: "added", facts: [] });
       continue;
     }
     const [was, is] = [facts(former), facts(element)];
@@ -65,10 +64,10 @@ export function changesBetween(before: string, after: string): ElementChange[] {
     const different = [...new Set([...was.keys(), ...is.keys()])]
       .filter((fact) => was.get(fact) !== is.get(fact))
       .map((fact) => ({ name: fact, before: was.get(fact), after: is.get(fact) }));
-    if (different.length > 0) changes.push({ id, name: name(element), kind: "changed", facts: different });
+    if (different.length > 0) changes.push({ id, name: nameOf(element), kind: "changed", facts: different });
   }
   for (const [id, element] of old) {
-    if (!young.has(id)) changes.push({ id, name: name(element), kind: "removed", facts: [] });
+    if (!young.has(id)) changes.push({ id, name: nameOf(element), kind: "removed", facts: [] });
   }
   return changes;
 }

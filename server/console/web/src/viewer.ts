@@ -1,6 +1,17 @@
 // Diagrams of BPMN; their libraries are loaded with the first one.
 
 import { lateStyle } from "./late-style";
+import { text } from "./text";
+
+/** The space around a fitted diagram, in pixels. */
+const MARGIN = 48;
+/** The height of the canvas is between these pixels and this share of the window. */
+const HEIGHT_MIN = 360;
+const HEIGHT_SHARE_MAX = 0.75;
+const FIT_SCALE_MAX = 1.25;
+/** The smallest scale at which labels are easy to read. */
+const READABLE_SCALE = 0.7;
+const ZOOM = { step: 1.3, min: 0.05, max: 4 };
 
 const MODEL = "http://www.omg.org/spec/BPMN/20100524/MODEL";
 
@@ -23,39 +34,143 @@ function withFlows(xml: string): string {
   return new XMLSerializer().serializeToString(model);
 }
 
-export async function draw(container: HTMLElement, xml: string): Promise<{ viewer: Viewer; isArranged: boolean }> {
+export interface View {
+  viewer: Viewer;
+  /** Whether the model had no diagram information and was laid out automatically. */
+  isArranged: boolean;
+  fit(): void;
+  zoom(steps: number): void;
+  /** Opens the subprocess that contains an element, and moves to the element if it is out of sight or too small. */
+  reveal(id: string): void;
+  destroy(): void;
+}
+
+/** The width of the lowercase alphabet in Arial at 100 pixels. */
+const ARIAL_ALPHABET_WIDTH = 1_273;
+
+/** Modelers size each label to fit its text in Arial. A wider substitute would break words, so it is scaled down. */
+function fontSize(): number {
+  const context = document.createElement("canvas").getContext("2d");
+  if (!context) return 12;
+  context.font = "100px Arial, sans-serif";
+  const ratio = ARIAL_ALPHABET_WIDTH / context.measureText("abcdefghijklmnopqrstuvwxyz").width;
+  return ratio > 0.98 ? 12 : 12 * ratio * 0.96;
+}
+
+async function load(container: HTMLElement, xml: string): Promise<{ viewer: Viewer; isArranged: boolean }> {
   const [{ NavigatedViewer }] = await Promise.all([import("./libraries/diagrams"), lateStyle("diagram-style")]);
+  const isArranged = !/<(\w+:)?BPMNShape\b/.test(xml);
+  const drawn = isArranged ? await (await import("./libraries/layout")).layoutProcess(withFlows(xml)) : xml;
   const bpmnRenderer = {
     defaultFillColor: "var(--shape)",
     defaultStrokeColor: "var(--line-strong)",
     defaultLabelColor: "var(--text)",
   };
-  const viewer = new NavigatedViewer({ container, bpmnRenderer } as object) as unknown as Viewer;
-  const isArranged = !/<(\w+:)?BPMNShape\b/.test(xml);
-  let drawn = xml;
-  if (isArranged) {
-    const { layoutProcess } = await import("./libraries/layout");
-    drawn = await layoutProcess(withFlows(xml));
-  }
+  const translate = (template: string, values?: { element?: string }) =>
+    template === "Open {element}" ? text.diagram.open(values?.element ?? "") : template;
+  // Drill-down buttons stay large enough to click when the diagram is zoomed out.
+  const overlays = { defaults: { scale: { min: 0.8 } } };
+  const textRenderer = { defaultStyle: { fontSize: fontSize() } };
+  const options = { container, bpmnRenderer, textRenderer, overlays, additionalModules: [{ translate: ["value", translate] }] };
+  const viewer = new NavigatedViewer(options as object) as unknown as Viewer;
   await viewer.importXML(drawn);
   return { viewer, isArranged };
 }
 
-/** What is used of the library. */
+export async function openView(container: HTMLElement, xml: string, onClick: (id: string) => void): Promise<View> {
+  const { viewer, isArranged } = await load(container, xml);
+  const [canvas, registry, events] = [viewer.get("canvas"), viewer.get("elementRegistry"), viewer.get("eventBus")];
+  const center = ({ x, y, width, height }: Box, scale: number) => {
+    const { outer } = canvas.viewbox(false);
+    const size = { width: outer.width / scale, height: outer.height / scale };
+    canvas.viewbox({ x: x + (width - size.width) / 2, y: y + (height - size.height) / 2, ...size });
+  };
+  let fittedScale = 0;
+  const fit = () => {
+    const { inner, outer } = canvas.viewbox(false);
+    if (outer.width <= 2 * MARGIN || outer.height <= 2 * MARGIN) return;
+    center(inner, Math.min(FIT_SCALE_MAX, (outer.width - MARGIN) / inner.width, (outer.height - 2 * MARGIN) / inner.height));
+    fittedScale = canvas.viewbox(false).scale;
+  };
+
+  // A diagram that is too wide to read gets the full height, which leaves room for zooming in.
+  const { inner } = canvas.viewbox(false);
+  const scale = Math.min(FIT_SCALE_MAX, (container.clientWidth - MARGIN) / inner.width);
+  const needed = scale < READABLE_SCALE ? container.clientWidth * 0.6 : 0;
+  const height = Math.min(Math.max(needed, inner.height * scale + 2 * MARGIN), innerHeight * HEIGHT_SHARE_MAX);
+  container.closest("figure")?.style.setProperty("--canvas-height", `${Math.max(height, HEIGHT_MIN)}px`);
+  canvas.resized();
+  fit();
+
+  // After a resize, the diagram is fitted again unless the user has zoomed it.
+  const observer = new ResizeObserver(() => {
+    canvas.resized();
+    if (canvas.viewbox(false).scale === fittedScale) fit();
+  });
+  observer.observe(container);
+  // The low priority makes this run after the library has switched to the subprocess.
+  events.on("root.set", 1, fit);
+  events.on("element.click", 1, ({ element }) => onClick((element.labelTarget ?? element).id));
+  events.on("element.dblclick", 1, ({ element }) => {
+    const plane = element.collapsed && canvas.findRoot(`${element.id}_plane`);
+    if (plane) canvas.setRootElement(plane);
+  });
+  return {
+    viewer,
+    isArranged,
+    fit,
+    zoom: (steps) => canvas.zoom(Math.min(Math.max(canvas.viewbox(false).scale * ZOOM.step ** steps, ZOOM.min), ZOOM.max), "auto"),
+    reveal(id) {
+      const shape = registry.get(id);
+      if (!shape?.parent) return;
+      const root = canvas.findRoot(id);
+      if (root && root !== canvas.getRootElement()) canvas.setRootElement(root);
+      const { x, y, width, height, scale } = canvas.viewbox(false);
+      const isVisible = shape.x >= x && shape.y >= y && shape.x + shape.width <= x + width && shape.y + shape.height <= y + height;
+      if (!isVisible || scale < READABLE_SCALE) center(shape, Math.max(scale, READABLE_SCALE));
+    },
+    destroy() {
+      observer.disconnect();
+      viewer.destroy();
+    },
+  };
+}
+
+interface Box {
+  x: number;
+  y: number;
+  width: number;
+  height: number;
+}
+
+interface Shape extends Box {
+  id: string;
+  /** Undefined for the root of a diagram. */
+  parent?: Shape;
+  /** For a label, the element that it belongs to. */
+  labelTarget?: Shape;
+  collapsed?: boolean;
+}
+
+/** The parts of bpmn-js that the console uses. */
 export interface Viewer {
   importXML(xml: string): Promise<unknown>;
   destroy(): void;
   get(name: "canvas"): {
-    zoom(to: "fit-viewport" | number, center?: "auto"): number;
+    zoom(to: number, center: "auto"): void;
     resized(): void;
-    viewbox(): { inner: { width: number; height: number } };
+    /** Sets the visible area. With `false`, only measures it, bypassing the cache. */
+    viewbox(box: Box | false): Box & { scale: number; inner: Box; outer: Box };
+    findRoot(id: string): Shape | undefined;
+    getRootElement(): Shape;
+    setRootElement(root: Shape): void;
     addMarker(id: string, name: string): void;
     removeMarker(id: string, name: string): void;
   };
   get(name: "overlays"): {
-    add(id: string, overlay: { position: object; html: HTMLElement }): string;
-    clear(): void;
+    add(id: string, type: string, overlay: { position: object; html: HTMLElement; scale: object }): string;
+    remove(filter: { type: string }): void;
   };
-  get(name: "elementRegistry"): { get(id: string): object | undefined };
-  get(name: "eventBus"): { on(name: string, listener: (event: { element: { id: string } }) => void): void };
+  get(name: "elementRegistry"): { get(id: string): Shape | undefined };
+  get(name: "eventBus"): { on(name: string, priority: number, listener: (event: { element: Shape }) => void): void };
 }

@@ -8,7 +8,10 @@
 import assert from "node:assert/strict";
 
 import { atProvider } from "./at-provider.mjs";
+import { clerk } from "./clerk.mjs";
 import { developer } from "./developer.mjs";
+import { lists } from "./lists.mjs";
+import { models } from "./models.mjs";
 import { night } from "./night.mjs";
 import { people } from "./people.mjs";
 import { targets } from "./targets.mjs";
@@ -101,7 +104,7 @@ async function operator() {
     await see("30 open incidents, 1 cause");
     await page().locator(".cause .summary").click();
     await button("Retry all 30").click();
-    await see("30 items will be processed");
+    await see("30 incidents will be retried");
     await page().locator("dialog select").selectOption("500");
     await page().getByLabel("Try 10 first").uncheck();
     await button("Start").click();
@@ -152,6 +155,6 @@ async function withoutHistory() {
   });
 }
 
-const TESTS = { operator, withoutHistory, night, targets, developer, people, atProvider };
+const TESTS = { operator, withoutHistory, night, targets, developer, models, lists, clerk, people, atProvider };
 const chosen = process.env.ONLY?.split(",") ?? Object.keys(TESTS);
 await run(chosen.map((name) => TESTS[name]));

@@ -84,9 +84,10 @@ export async function developer() {
 
   await step("its token is moved past the step", async () => {
     await button("Modify").click();
-    await page().getByLabel("Activate").selectOption("ship");
+    await page().locator(".djs-shape[data-element-id=ship]").click();
+    await button("Move token here").click();
     await shoot("developer-move");
-    await page().locator("dialog").getByRole("button", { name: "Modify", exact: true }).click();
+    await button("Apply").click();
     await page().locator(".is-active[data-element-id=ship]").waitFor();
     await work(call, "ship", 1, complete);
     await page().locator("h1 .pill.completed").waitFor();
@@ -100,13 +101,15 @@ export async function developer() {
     await button("Migrate").click();
     await see("Mapped automatically: Ship it");
     await page().locator("dialog").getByRole("button", { name: "Migrate", exact: true }).click();
-    await see("order v2");
+    await see("Version 2");
     await work(call, "ship", 1, complete);
   });
 
   await step("the process owner sees where time goes, and what a new version changes", async () => {
     await page().goto(`${url}#/processes/order`);
     await page().getByLabel("Version").selectOption({ label: "v1" });
+    const label = await page().locator(".head .field > span").evaluate((span) => span.clientHeight / parseFloat(getComputedStyle(span).lineHeight));
+    assert.equal(Math.round(label), 1, "the label is not broken into lines");
     await button("Duration").click();
     await page().locator(".diagram [class*=heat-]").first().waitFor();
     await shoot("owner-heat");

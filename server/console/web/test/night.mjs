@@ -89,7 +89,7 @@ export async function night() {
     faults.charge = () => undefined;
     await act(cause("payment service").locator(".summary").click());
     await act(button("Retry all 1,200").click());
-    await see("1,200 items will be processed");
+    await see("1,200 incidents will be retried");
     await shoot("night-plan");
     await page().locator("dialog select").selectOption("500");
     await act(button("Start").click());
@@ -99,7 +99,7 @@ export async function night() {
   await step("the carrier still refuses: the first ones fail again, and the others are left alone", async () => {
     await act(cause("carrier refused").locator(".summary").click());
     await act(button("Retry all 600").click());
-    await see("600 items will be processed");
+    await see("600 incidents will be retried");
     await act(button("Start").click());
     await page().locator(".run").getByText("Suspended").waitFor();
     await shoot("night-suspended");
@@ -112,7 +112,7 @@ export async function night() {
     await page().reload();
     await cause("carrier refused").locator(".summary").click();
     await act(button("Retry all 600").click());
-    await see("600 items will be processed");
+    await see("600 incidents will be retried");
     await act(page().getByLabel("Try 10 first").uncheck());
     await act(button("Start").click());
     await isMended("carrier refused");
@@ -123,7 +123,7 @@ export async function night() {
     await act(page().locator("dialog").getByRole("button", { name: "Deploy files" }).click());
     await act(cause("wrapping").locator(".summary").click());
     await act(button("Retry all 200").click());
-    await see("200 items will be processed");
+    await see("200 incidents will be retried");
     await act(page().getByLabel("Try 10 first").uncheck());
     await act(button("Start").click());
     await see("No open incident");

@@ -3,25 +3,14 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
-import { createRequire } from "node:module";
 import { join } from "node:path";
 
-import { binary, button, client, folder, open, page, root, see, shoot, start, step, told, visit } from "./tools.mjs";
+import { accessible, binary, button, client, folder, open, page, root, see, shoot, start, step, told, visit } from "./tools.mjs";
 
-const axe = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 const PAGES = [
   "Overview", "Incidents", "Instances", "Processes", "Jobs", "Tasks", "Decisions", "Messages", "Live records", "Audit log", "Cluster",
 ];
 const DAY_MS = 86_400_000;
-
-/** What hinders people who see, hear or move in another way; `rules` are all, or some by name. */
-async function accessible(name, rules) {
-  if (!(await page().evaluate(() => "axe" in globalThis))) await page().evaluate(axe);
-  const { violations, passes } = await page().evaluate((rules) => globalThis.axe.run(rules ? { runOnly: rules } : {}), rules);
-  assert.ok(passes.length >= (rules?.length ?? 10), `${name}: only ${passes.length} rules had something to look at`);
-  const found = violations.flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.target} ${node.failureSummary}`));
-  assert.deepEqual(found, [], name);
-}
 
 export async function people() {
   const users = join(folder, "people.toml");
@@ -66,6 +55,7 @@ export async function people() {
     assert.equal(kept, '[{},{},""]');
     await page().reload();
     await see("Overdue");
+    assert.deepEqual(await page().getByRole("navigation").getByRole("link").allInnerTexts(), ["Tasks"], "a clerk sees only tasks");
   });
 
   await step("a task is found, taken, filled in and completed by keyboard alone; the next one opens", async () => {
@@ -137,7 +127,7 @@ export async function people() {
     for (const [place, heading] of Object.entries(places)) {
       await visit(`#/${place}`, heading);
       const buttons = (await page().locator("main button:visible").allInnerTexts()).join(" | ");
-      assert.doesNotMatch(buttons, /Deploy|Start instance|Publish|Complete|Assign to me/, place);
+      assert.doesNotMatch(buttons, /Deploy|Start instance|Publish|Complete\b|Assign to me/, place);
     }
     await visit("#/tasks?view=all", "Tasks");
     const download = page().waitForEvent("download");

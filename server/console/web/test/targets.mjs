@@ -38,7 +38,7 @@ export async function targets() {
 
   await step("a cause's count, retry, instances, export and cancellation agree", async () => {
     await open(url);
-    for (const [shown, count] of [["'billingAddress'", 3], ["no stock for …", 4]]) {
+    for (const [shown, count] of [["'billingAddress'", 3], ["no stock for 'shoes'", 4]]) {
       await visit("#/incidents", "Incidents");
       await page().locator(".cause .summary", { hasText: shown }).click();
       assert.equal(await planned(`Retry all ${count}`), count);
@@ -61,22 +61,23 @@ export async function targets() {
     await see("This cannot be undone");
     assert.ok(await button("Start").isDisabled());
     await page().getByLabel("Apply this to all running instances").check();
-    await see("9 items will be processed");
+    await see("9 instances will be canceled");
     await shoot("targets-everything");
     await close();
   });
 
-  await step("Move and a job's dialog do nothing until something is chosen", async () => {
+  await step("Modify and a job's dialog do nothing until something is chosen", async () => {
     await visit(`#/instances/${await begin("shop", {})}?tab=jobs`, "Web shop");
     await button("Manage").click();
     assert.ok(await dialog().getByRole("button", { name: "Manage", exact: true }).isDisabled());
     await page().keyboard.press("Escape");
     await button("Modify").click();
-    assert.ok(await dialog().getByRole("button", { name: "Modify", exact: true }).isDisabled());
-    await page().getByLabel("Activate").selectOption({ label: "None" });
+    assert.ok(await button("Apply").isDisabled());
+    await page().locator(".djs-shape[data-element-id=charge]").click();
+    await button("Cancel token").click();
     await see("the whole instance will be canceled");
     await shoot("targets-move");
-    await dialog().getByRole("button", { name: "Cancel instance" }).click();
+    await page().locator(".modify").getByRole("button", { name: "Cancel instance" }).click();
     await page().locator("h1 .pill.terminated").waitFor();
   });
 

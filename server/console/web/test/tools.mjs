@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { createServer as createProxy, request } from "node:http";
+import { createRequire } from "node:module";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { basename, join, resolve } from "node:path";
@@ -55,6 +56,12 @@ function freePort() {
 const TYPES = { js: "text/javascript", css: "text/css", html: "text/html" };
 const proxies = [];
 
+/** The content security policy in the broker's source, which may be newer than that of the binary. */
+function policy() {
+  const source = readFileSync(join(root, "server/console/src/lib.rs"), "utf8");
+  return /CONTENT_SECURITY_POLICY: &str = "([^"]*)"/.exec(source)[1].replace(/\\\n\s*/g, "");
+}
+
 /** The address of a server that takes the page's files from ../dist, and everything else from the broker. */
 async function fromDisk(url) {
   const proxy = createProxy((asked, answer) => {
@@ -64,8 +71,7 @@ async function fromDisk(url) {
     const forwarded = request(new URL(asked.url, url), { method: asked.method, headers: asked.headers }, (got) => {
       if (!isFile) return got.pipe(answer.writeHead(got.statusCode, got.headers));
       got.resume();
-      const policy = got.headers["content-security-policy"] ?? "";
-      const headers = { "content-type": TYPES[name.split(".").at(-1)], "content-security-policy": policy };
+      const headers = { "content-type": TYPES[name.split(".").at(-1)], "content-security-policy": policy() };
       return answer.writeHead(200, headers).end(readFileSync(file));
     });
     forwarded.on("error", () => answer.destroy());
@@ -162,6 +168,17 @@ export async function visit(place, heading) {
 }
 export const button = (name) => current.getByRole("button", { name, exact: true });
 export const shoot = (name) => shots && current.screenshot({ path: join(shots, `${name}.png`) });
+
+const axe = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
+
+/** Fails on accessibility violations. `rules` limits the check to the named rules of axe. */
+export async function accessible(name, rules) {
+  if (!(await current.evaluate(() => "axe" in globalThis))) await current.evaluate(axe);
+  const { violations, passes } = await current.evaluate((rules) => globalThis.axe.run(rules ? { runOnly: rules } : {}), rules);
+  assert.ok(passes.length >= (rules?.length ?? 10), `${name}: only ${passes.length} rules had something to look at`);
+  const found = violations.flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.target} ${node.failureSummary}`));
+  assert.deepEqual(found, [], name);
+}
 
 export async function step(name, act) {
   const began = Date.now();

@@ -5,6 +5,9 @@ import { test } from "node:test";
 
 import { build } from "esbuild";
 
+// Browsers have this function, but Node 20 does not.
+Map.groupBy ??= (items, keyOf) => [...items].reduce((map, item) => map.set(keyOf(item), [...(map.get(keyOf(item)) ?? []), item]), new Map());
+
 async function load(path) {
   const options = { entryPoints: [path], bundle: true, write: false, format: "esm", jsx: "automatic" };
   const { outputFiles } = await build({ ...options, jsxImportSource: "preact", target: "node20" });
@@ -26,6 +29,37 @@ test("incidents with one cause stand together", async () => {
   const messages = ["no", "late by 7 min", "late by 12 min"];
   const found = groups(messages.map((errorMessage) => ({ ...incident, errorMessage })));
   assert.deepEqual(found.map((group) => group.incidents.length), [2, 1]);
+});
+
+test("messages are merged only if enough of them differ in just a name or one word", async () => {
+  const { causeOf, groups } = await load("src/cause.ts");
+  const incidents = (messages, jobKey = "1") => messages.map((errorMessage) => ({ errorType: "E", elementId: "a", jobKey, errorMessage }));
+  const causes = (...args) => groups(incidents(...args)).map(({ message }) => message);
+  const names = ["Ann", "J. R. Smith", "Émile van der Berg"];
+  const declined = names.map((name) => `Card declined for ${name} at checkout`);
+  assert.deepEqual(causes([...declined, "Card declined for 'x' at checkout"]), ["Card declined for … at checkout"]);
+  assert.deepEqual(causes(names.map((name) => `${name} has no credit`)), ["… has no credit"]);
+  assert.deepEqual(causes(["ann", "bob", "cy", "dee", "eve"].map((user) => `user ${user} is locked`)), ["user … is locked"]);
+  assert.deepEqual(causes(["ann@a.example", "bob@b.example"].map((to) => `cannot write to ${to}`)), ["cannot write to …"]);
+  const distinct = [
+    declined.slice(0, 2),
+    ["refused", "reset", "closed", "aborted"].map((word) => `the connection was ${word}`),
+    ["Timeout", "Parse", "Null", "Io", "Auth"].map((kind) => `call failed with ${kind}Exception`),
+    ["Timeout", "Forbidden", "Conflict", "Gone", "Locked"],
+  ];
+  for (const messages of distinct) assert.deepEqual(causes(messages), messages);
+  assert.deepEqual(causes(declined, null), declined, "the broker's own messages");
+  const [{ id }] = groups(incidents(declined));
+  assert.equal(causeOf(incidents([declined[0], "no stock"]), id).incidents.length, 1, "a link outlives the other incidents");
+});
+
+test("long integers keep their digits in forms, and are submitted as numbers only from number fields", async () => {
+  const { parseForDisplay, withExactNumbers } = await load("src/form-data.ts");
+  const long = "12345678901234567890";
+  assert.deepEqual(parseForDisplay(`{"a":[${long},7,1.5],"b":"x ${long}"}`), { a: [long, 7, 1.5], b: `x ${long}` });
+  const row = [{ type: "number", key: "id" }, { type: "textfield", key: "code" }, { type: "number", key: "text", serializeToString: true }];
+  const { rows } = withExactNumbers({ rows: [{ id: `0${long}`, code: long, text: long }] }, { components: [{ path: "rows", components: row }] });
+  assert.deepEqual([rows[0].id.text, rows[0].code, rows[0].text], [long, long, long]);
 });
 
 const START = Date.parse("2026-12-22T10:00:00.000Z");

@@ -1,13 +1,12 @@
-// What can be done with a running instance: cancel it, move it to another step, take it to another version.
+// What can be done with a running instance: cancel it, or migrate it to another version.
 
 import { useState } from "preact/hooks";
 
-import { type Call, type Definition, type Instance, RawJson, type Step, ask, getText, search } from "../api";
+import { type Call, type Definition, type Instance, type Step, ask, getText, search } from "../api";
 import { tidemill } from "../command";
-import { JsonField, fault } from "../json";
 import { useData } from "../live";
 import { MappingFields, isWhole, mapped } from "../mapping";
-import { type Model, isReachable, readModel } from "../model";
+import { type Model, readModel } from "../model";
 import { Act, Choice, CopyAs, Dialog, Loaded, tell } from "../parts";
 import { may } from "../session";
 import { text } from "../text";
@@ -54,64 +53,6 @@ function Cancel({ instance: { processInstanceKey: key }, onClose }: Change) {
         isDanger
         onClose={onClose}
       />
-    </Dialog>
-  );
-}
-
-/** The value of a choice that explicitly ends or starts no step. It is neither a key nor an element id. */
-const NOTHING = "-";
-
-/** Ends a step and begins another one, or does one of both. */
-function Move({ instance: { processInstanceKey: key }, steps, model, onClose }: Change) {
-  const open = running(steps);
-  const scopes = new Map(open.map((step) => [step.elementInstanceKey, step.elementInstanceScopeKey]));
-  const isInside = (inner: string | undefined, outer: string): boolean =>
-    inner !== undefined && (inner === outer || isInside(scopes.get(inner), outer));
-  const parents = new Set(scopes.values());
-  const leaves = open.filter((step) => !parents.has(step.elementInstanceKey));
-  const [from, setFrom] = useState(leaves.length === 1 ? leaves[0]!.elementInstanceKey : "");
-  const [to, setTo] = useState("");
-  const [variables, setVariables] = useState("{}");
-  const name = (id: string) => model.elements.get(id)?.name ?? id;
-  const { move } = text;
-  const reachable = [...model.elements.values()].filter(isReachable);
-  const ended = open.find((step) => step.elementInstanceKey === from);
-  const started = to === NOTHING ? "" : to;
-  const isChosen = (ended !== undefined || from === NOTHING) && to !== "" && (ended !== undefined || started !== "");
-  const terminates = isChosen && !started && leaves.every((step) => isInside(step.elementInstanceKey, from));
-  const variableInstructions = variables.trim() === "{}" ? undefined : [{ variables: new RawJson(variables) }];
-  const call: Call | undefined =
-    isChosen && !(started && fault(variables, true))
-      ? {
-          method: "POST",
-          path: `process-instances/${key}/modification`,
-          body: {
-            activateInstructions: started ? [{ elementId: started, variableInstructions }] : [],
-            terminateInstructions: ended ? [{ elementInstanceKey: from }] : [],
-          },
-        }
-      : undefined;
-  const choices = (options: [string, string][]): [string, string][] => [["", text.common.choose], ...options, [NOTHING, move.nothing]];
-  const [action, told] = terminates ? [text.instance.cancel, text.instance.cancelled] : started ? [move.title, move.done] : [move.end, move.ended];
-  return (
-    <Dialog title={move.title} onClose={onClose}>
-      <p class="hint">{move.hint}</p>
-      <Choice
-        label={move.from}
-        value={ended || from === NOTHING ? from : ""}
-        options={choices(open.map((step) => [step.elementInstanceKey, step.elementName]))}
-        onValue={setFrom}
-      />
-      <Choice label={move.to} value={to} options={choices(reachable.map(({ id }) => [id, name(id)]))} onValue={setTo} />
-      {started && <JsonField label={move.variables} value={variables} isObject onValue={setVariables} />}
-      {isChosen && (
-        <p class={terminates ? "trouble" : undefined} role="status">
-          {[ended && move.ends(ended.elementName), started && move.starts(name(started)), terminates && move.terminates]
-            .filter(Boolean)
-            .join(" ")}
-        </p>
-      )}
-      <Buttons call={call} name={isChosen ? action : move.title} told={told} isDanger={isChosen && !started} onClose={onClose} />
     </Dialog>
   );
 }
@@ -187,14 +128,13 @@ function Migrate(change: Change) {
   );
 }
 
-const DIALOGS = { move: Move, migrate: Migrate, cancel: Cancel };
+const DIALOGS = { migrate: Migrate, cancel: Cancel };
 type Name = keyof typeof DIALOGS;
 
-/** Buttons for all that changes a running instance. */
+/** The buttons that open these dialogs. */
 export function Changes(props: Omit<Change, "onClose">) {
   const [open, setOpen] = useState<Name>();
   const names: Record<Name, string> = {
-    move: text.move.title,
     migrate: text.migrate.title,
     cancel: text.instance.cancel,
   };

@@ -4,6 +4,7 @@ import { address, refine } from "../address";
 import { type Instance, type Step, type Variable, get, search, searchAll } from "../api";
 import { tidy } from "../json";
 import { useData } from "../live";
+import { withNames } from "../names";
 import { Empty, InstanceLink, Loaded, Pill, Table, Typed, duration } from "../parts";
 import { text } from "../text";
 import { differentValues, firstDifference } from "./difference";
@@ -37,7 +38,7 @@ async function load(instance: Instance, wanted: string) {
   const [theirs, values, theirValues] = await Promise.all([
     stepsOf(other.processInstanceKey), variablesOf(key), variablesOf(other.processInstanceKey),
   ]);
-  return { other, theirs: theirs.items, values: differentValues(values.items, theirValues.items) };
+  return { other, theirs: await withNames(theirs.items), values: differentValues(values.items, theirValues.items) };
 }
 
 function Side({ title, step }: { title: string; step?: Step }) {

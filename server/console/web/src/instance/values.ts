@@ -25,7 +25,7 @@ export interface Changed {
 const member = (record: LogRecord, name: string) => String(record.value[name] ?? "");
 
 /** What the command was that led to a record. */
-function originOf(command: LogRecord | undefined): string {
+function originOf(command: LogRecord | undefined, name: (id: string) => string): string {
   const { variables } = text;
   switch (command?.valueType) {
     case "PROCESS_INSTANCE_CREATION":
@@ -35,18 +35,18 @@ function originOf(command: LogRecord | undefined): string {
     case "VARIABLE_DOCUMENT":
       return variables.outside;
     case "USER_TASK":
-      return variables.task(member(command, "elementId"));
+      return variables.task(name(member(command, "elementId")));
     case "PROCESS_MESSAGE_SUBSCRIPTION":
       return variables.message(member(command, "messageName"));
     case "PROCESS_INSTANCE":
-      return variables.element(member(command, "elementId"));
+      return variables.element(name(member(command, "elementId")));
     default:
       return "";
   }
 }
 
 /** All variables with all their values, by the key of the variable. */
-export function changesOf(records: LogRecord[]): Map<string, Changed> {
+export function changesOf(records: LogRecord[], name = (id: string) => id): Map<string, Changed> {
   const byPosition = new Map(records.map((record) => [record.position, record]));
   const found = new Map<string, Changed>();
   for (const record of records) {
@@ -55,7 +55,7 @@ export function changesOf(records: LogRecord[]): Map<string, Changed> {
       key: record.keyText, name: member(record, "name"), scope: member(record, "scopeKeyText"), values: [],
     };
     found.set(record.keyText, changed);
-    const origin = originOf(byPosition.get(record.sourceRecordPosition));
+    const origin = originOf(byPosition.get(record.sourceRecordPosition), name);
     changed.values.push({ at: record.timestamp, value: member(record, "value"), origin });
   }
   return found;

@@ -1,42 +1,50 @@
-// What a running instance waits for, as the broker knows it now.
+// Explains what a running instance is waiting for.
 
 import { href } from "../address";
-import { get } from "../api";
-import { useData } from "../live";
+import { USER_TASK_JOB } from "../api";
 import { InstanceLink, Time } from "../parts";
 import { text } from "../text";
+import { WorkerWarning } from "../workers";
+import type { EngineState, Wait } from "./engine-state";
 
-/** Reasons that are listed; an instance with many branches has more. */
+/** The number of reasons that are listed. An instance with many branches can have more. */
 const SHOWN = 5;
-
-interface Wait {
-  type: string;
-  jobType?: string;
-  worker?: string;
-  messageName?: string;
-  correlationKey?: string;
-  signalName?: string;
-  assignee?: string;
-  bpmnProcessId?: string;
-  processInstanceKeyText?: string;
-  dueDate?: number;
-  deadline?: number;
-  recurringTime?: number;
-}
 
 const date = (at: number) => <Time at={new Date(at).toISOString()} />;
 
-/** One reason in words. */
+const task = (key = "", assignee = "") => (
+  <>
+    {text.waits.task(assignee)} · <a href={href(["tasks", key], { view: "all" })}>{text.waits.openTask}</a>
+  </>
+);
+
+function job({ jobType = "", jobKeyText, worker, recurringTime, state }: Wait) {
+  if (jobType === USER_TASK_JOB) {
+    return (
+      <>
+        {text.waits.jobTask} · <a href={href(["tasks", jobKeyText ?? ""], { view: "all" })}>{text.waits.openTask}</a>
+      </>
+    );
+  }
+  return (
+    <>
+      {state === "ACTIVATED" ? text.waits.worker(worker ?? "") : text.waits.job}{" "}
+      <a href={href(["jobs"], { type: jobType })}>{jobType}</a>
+      {recurringTime && (
+        <>
+          {" "}
+          · {text.waits.retry} {date(recurringTime)}
+        </>
+      )}
+    </>
+  );
+}
+
 function reason(wait: Wait) {
   const { waits } = text;
   switch (wait.type) {
     case "JOB":
-      return (
-        <>
-          {waits.job} <a href={href(["jobs"], { type: wait.jobType ?? "" })}>{wait.jobType}</a>
-          {wait.worker && ` ${waits.worker(wait.worker)}`} {wait.recurringTime && date(wait.recurringTime)}
-        </>
-      );
+      return job(wait);
     case "MESSAGE":
       return waits.message(wait.messageName ?? "", wait.correlationKey ?? "");
     case "SIGNAL":
@@ -48,11 +56,11 @@ function reason(wait: Wait) {
         </>
       );
     case "USER_TASK":
-      return waits.task(wait.assignee ?? "");
+      return task(wait.userTaskKeyText, wait.assignee);
     case "CALLED_PROCESS_INSTANCE":
       return (
         <>
-          {waits.called(wait.bpmnProcessId ?? "")} <InstanceLink of={wait.processInstanceKeyText ?? ""} />
+          {waits.called} <InstanceLink of={wait.processInstanceKeyText ?? ""} />
         </>
       );
     case "JOIN":
@@ -62,22 +70,26 @@ function reason(wait: Wait) {
   }
 }
 
-export function Waits({ of, names }: { of: string; names: (id: string) => string }) {
-  const data = useData(() => get<{ elements: { elementId: string; waitsFor?: Wait[] }[] }>(`/query/instance/${of}`), [of]);
-  // Where an incident stops an element, its page tells that first, and nothing else matters.
-  const waiting = (data.value?.elements ?? []).filter(({ waitsFor = [] }) => !waitsFor.some((wait) => wait.type === "INCIDENT"));
-  const all = waiting.flatMap(({ elementId, waitsFor = [] }) =>
-    waitsFor.map((wait) => ({ elementId, told: reason(wait) })).filter((one) => one.told !== undefined),
-  );
+export function Waits({ state, names }: { state: EngineState; names: (id: string) => string }) {
+  // An element with an incident has its own card on the page.
+  const waiting = state.elements.filter(({ waitsFor = [] }) => !waitsFor.some((wait) => wait.type === "INCIDENT"));
+  const waits = waiting.flatMap(({ elementId, waitsFor = [] }) => waitsFor.map((wait) => ({ elementId, ...wait })));
+  const all = waits.filter((wait) => reason(wait) !== undefined);
+  const unclaimed = waits.filter(({ state, jobType }) => state === "ACTIVATABLE" && jobType !== USER_TASK_JOB);
   if (all.length === 0) return null;
   return (
     <ul class="waits">
-      {all.slice(0, SHOWN).map(({ elementId, told }, at) => (
+      {all.slice(0, SHOWN).map((wait, at) => (
         <li key={at}>
-          <strong>{names(elementId)}</strong> {told}
+          <strong>{names(wait.elementId)}</strong> {reason(wait)}
         </li>
       ))}
       {all.length > SHOWN && <li class="hint">{text.common.shown(SHOWN, all.length, false)}</li>}
+      {[...new Set(unclaimed.map(({ jobType }) => jobType!))].slice(0, SHOWN).map((type) => (
+        <li key={type}>
+          <WorkerWarning type={type} />
+        </li>
+      ))}
     </ul>
   );
 }

@@ -1,1 +1,1 @@
-export { FeelersTemplating, Form, MarkdownRenderer, getSchemaVariables } from "@bpmn-io/form-js-viewer";
+export { FeelersTemplating, Form, MarkdownRenderer, Numberfield, getSchemaVariables } from "@bpmn-io/form-js-viewer";

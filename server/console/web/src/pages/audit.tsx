@@ -1,10 +1,11 @@
 // Who changed what, on all brokers, found by what is in the address.
 
-import { address, href, refine } from "../address";
+import { address, refine } from "../address";
 import { type Page, search } from "../api";
-import { asked } from "../audited";
+import { NEWEST_FIRST, asked } from "../audited";
+import { ClearFilters, DateFilter } from "../list";
 import { useData } from "../live";
-import { Choice, Empty, Field, InstanceLink, Loaded, More, Row, Table, Take, Time, Typed } from "../parts";
+import { Choice, Empty, InstanceLink, Loaded, More, Row, Table, Take, Time, Typed } from "../parts";
 import { named, text } from "../text";
 
 interface Change {
@@ -61,8 +62,16 @@ function Thing({ of: change }: { of: Change }) {
 
 function Changes({ items }: { items: Change[] }) {
   const { audit, columns } = text;
+  const head = [
+    { label: text.records.when, sort: NEWEST_FIRST },
+    { label: audit.who, sort: "actorId" },
+    { label: audit.kind, sort: "actorType" },
+    { label: audit.operation, sort: "operationType" },
+    { label: audit.entity, sort: "entityType" },
+    { label: columns.result, sort: "result" },
+  ];
   return (
-    <Table head={[text.records.when, audit.who, audit.kind, audit.operation, audit.entity, columns.result]}>
+    <Table head={head} sort={address.value.query.sort ?? NEWEST_FIRST}>
       {items.map((change) => (
         <Row key={change.auditLogKey}>
           <td>
@@ -87,12 +96,6 @@ function Changes({ items }: { items: Change[] }) {
 function Filters({ query }: { query: Record<string, string> }) {
   const { audit, common, columns } = text;
   const choices = (names: Record<string, string>): [string, string][] => [["", common.all], ...Object.entries(names)];
-  const moment = (name: "since" | "until") => (
-    <Field label={audit[name]}>
-      <input type="datetime-local" value={query[name] ?? ""} onChange={(event) => refine({ [name]: event.currentTarget.value })} />
-    </Field>
-  );
-  const isFiltered = Object.keys(query).some((name) => name !== "rows");
   return (
     <div class="filters">
       <Typed label={audit.who} value={query.who ?? ""} onValue={(who) => refine({ who })} />
@@ -115,9 +118,9 @@ function Filters({ query }: { query: Record<string, string> }) {
         options={choices(audit.results)}
         onValue={(result) => refine({ result })}
       />
-      {moment("since")}
-      {moment("until")}
-      {isFiltered && <a href={href(["audit"])}>{common.clear}</a>}
+      <DateFilter label={audit.since} name="since" />
+      <DateFilter label={audit.until} name="until" />
+      <ClearFilters />
     </div>
   );
 }
@@ -150,7 +153,7 @@ export function Audit() {
             ) : (
               <>
                 <Changes items={items} />
-                <More shown={items.length} page={page} onMore={() => refine({ rows: String(items.length + 200) })} />
+                <More shown={items.length} page={page} />
               </>
             )}
           </>

@@ -1,12 +1,13 @@
 // Actions on many instances: how far they are, what failed and why.
 
-import { address, href, refine } from "../address";
+import { address, href } from "../address";
 import { ask, get, search, searchAll } from "../api";
 import { type Batch, type BatchItem, changeCall, isOver, passed } from "../batches";
 import { told } from "../bulk";
 import { common } from "../cause";
 import { useData } from "../live";
 import { Act, CopyAs, Empty, InstanceLink, Loaded, More, Row, Table, Time, duration } from "../parts";
+import { limitOf, sortOf } from "../query";
 import { formatted, named, text } from "../text";
 
 const ROWS = 50;
@@ -30,13 +31,18 @@ function Gauge({ batch }: { batch: Batch }) {
 }
 
 export function Batches() {
-  const { rows = String(ROWS) } = address.value.query;
-  const data = useData(() => {
-    const sort = [{ field: "startDate", order: "DESC" as const }];
-    const filter = { state: { $neq: "CREATED" } };
-    return search<Batch>("batch-operations", { filter, sort, limit: Math.min(Number(rows) || ROWS, 1_000) });
-  }, [rows]);
+  const { rows, sort = "-startDate" } = address.value.query;
+  const asked = { filter: { state: { $neq: "CREATED" } }, sort: sortOf(sort), limit: limitOf(rows, ROWS) };
+  const data = useData(() => search<Batch>("batch-operations", asked), [asked]);
   const { batches, columns } = text;
+  const head = [
+    { label: batches.action, sort: "operationType" },
+    { label: columns.state, sort: "state" },
+    batches.done,
+    { label: columns.started, sort: "-startDate" },
+    columns.duration,
+    { label: batches.by, sort: "actorId" },
+  ];
   return (
     <>
       <h1>{text.pages.batches}</h1>
@@ -46,7 +52,7 @@ export function Batches() {
             <Empty title={batches.empty} hint={batches.emptyHint} />
           ) : (
             <>
-              <Table head={[batches.action, columns.state, batches.done, columns.started, columns.duration, batches.by]}>
+              <Table head={head} sort={sort}>
                 {items.map((batch) => (
                   <Row key={batch.batchOperationKey}>
                     <td>
@@ -66,7 +72,7 @@ export function Batches() {
                   </Row>
                 ))}
               </Table>
-              <More shown={items.length} page={page} onMore={() => refine({ rows: String(items.length + 200) })} />
+              <More shown={items.length} page={page} />
             </>
           )
         }

@@ -18,6 +18,7 @@ export function leaderless({ brokers, partitionsCount }: Topology): number[] {
 }
 
 interface ClusterState {
+  brokers: { nodeId: number; version: string | null }[];
   partitions: {
     partition: number;
     topic: string | null;
@@ -55,17 +56,18 @@ interface HistoryUse {
   daysMax: number;
 }
 
-function Brokers({ topology }: { topology: Topology }) {
-  const { broker, address, partition } = text.columns;
+/** The version in the topology is that of the emulated Zeebe API, so the real one comes from the cluster state. */
+function Brokers({ topology, state }: { topology: Topology; state?: ClusterState }) {
+  const { broker, address } = text.columns;
   return (
-    <Table head={[broker, address, text.cluster.version, partition]}>
+    <Table head={[broker, address, text.cluster.version, text.cluster.partitions]}>
       {topology.brokers.map((broker) => (
         <tr key={broker.nodeId} data-row>
           <th scope="row">{broker.nodeId}</th>
           <td class="key">
             {broker.host}:{broker.port}
           </td>
-          <td>{broker.version}</td>
+          <td>{state?.brokers.find(({ nodeId }) => nodeId === broker.nodeId)?.version ?? text.common.none}</td>
           <td>
             <span class="partitions">
               {broker.partitions.map(({ partitionId, role, health }) => (
@@ -240,7 +242,7 @@ export function Cluster() {
             <>
               <p>{text.cluster.summary(brokers.length, partitionsCount, replicationFactor)}</p>
               {lost.length > 0 && <p class="trouble">{text.cluster.leaderless(lost.join(", "))}</p>}
-              <Brokers topology={topology} />
+              <Brokers topology={topology} state={more.value?.state} />
             </>
           );
         }}

@@ -1,117 +1,58 @@
-// Decisions that are deployed, their latest evaluations, and a place to try them.
+// The deployed decisions and their recent evaluations.
 
-import { useState } from "preact/hooks";
-
-import { address, refine } from "../address";
-import { type Call, RawJson, type Search, ask, search } from "../api";
-import { JsonField, fault, tidy } from "../json";
-import { useData } from "../live";
-import { Act, CopyAs, Empty, InstanceLink, Loaded, Row, Table, Take, Time } from "../parts";
-import { text } from "../text";
+import { address, href } from "../address";
+import { search } from "../api";
+import { type Evaluation, EvaluationRows } from "../decision/evaluations";
 import { DeployButton } from "../deploy";
+import { DateFilter } from "../list";
+import { useData } from "../live";
+import { Empty, Loaded, More, Row, Table, Take } from "../parts";
+import { ROWS_MAX, between, isInvalidDate, limitOf, sortOf } from "../query";
+import { text } from "../text";
 
-const LATEST: Search = { sort: [{ field: "evaluationDate", order: "DESC" }] };
+const ROWS = 50;
 
-interface Decision {
+export interface Decision {
   decisionDefinitionKey: string;
   decisionDefinitionId: string;
   name: string;
   version: number;
 }
 
-interface Evaluation {
-  decisionEvaluationInstanceKey: string;
-  decisionDefinitionName: string;
-  evaluationDate: string;
-  evaluationFailure: string | null;
-  result: string;
-  processInstanceKey: string | null;
-}
-
-interface Evaluated {
-  output: string;
-  failureMessage: string | null;
-  evaluatedDecisions: {
-    decisionDefinitionName: string;
-    output: string;
-    evaluatedInputs: { inputId: string; inputName: string; inputValue: string }[];
-    matchedRules: {
-      ruleId: string;
-      ruleIndex: number;
-      evaluatedOutputs: { outputId: string; outputName: string; outputValue: string }[];
-    }[];
-  }[];
-}
-
-function Outcome({ evaluated }: { evaluated: Evaluated }) {
+/** The evaluations of one decision definition, or of all. */
+export function Evaluations({ decision, chosen }: { decision?: string; chosen?: string }) {
+  const { sort = "-evaluationDate", since, until, rows } = address.value.query;
+  const isInvalid = [since, until].some(isInvalidDate);
+  const filter = { decisionDefinitionKey: decision, evaluationDate: isInvalid ? undefined : between(since, until) };
+  const asked = { filter, sort: sortOf(sort), limit: limitOf(rows, ROWS) };
+  const data = useData(() => search<Evaluation>("decision-instances", asked), [asked]);
   return (
     <>
-      <h3>{text.decisions.output}</h3>
-      {evaluated.failureMessage ? (
-        <p class="trouble">{evaluated.failureMessage}</p>
-      ) : (
-        <pre class="output">{tidy(evaluated.output)}</pre>
-      )}
-      <h3>{text.decisions.rules}</h3>
-      {evaluated.evaluatedDecisions.map((decision) => (
-        <section key={decision.decisionDefinitionName}>
-          <p>
-            <strong>{decision.decisionDefinitionName}</strong>{" "}
-            <span class="hint">
-              {decision.evaluatedInputs.map((input) => `${input.inputName} = ${input.inputValue}`).join(", ")}
-            </span>
-          </p>
-          {decision.matchedRules.length === 0 && <p class="hint">{text.decisions.noRule}</p>}
-          <ul>
-            {decision.matchedRules.map((rule) => (
-              <li key={rule.ruleId}>
-                {rule.ruleIndex}:{" "}
-                {rule.evaluatedOutputs.map((output) => `${output.outputName} = ${output.outputValue}`).join(", ")}
-              </li>
-            ))}
-          </ul>
-        </section>
-      ))}
+      <h2>{text.decisions.latest}</h2>
+      <div class="filters">
+        <DateFilter label={text.decisions.since} name="since" />
+        <DateFilter label={text.decisions.until} name="until" />
+        <Take what="decision-instances" search={asked} />
+      </div>
+      {isInvalid && <p class="trouble">{text.instances.sinceWrong}</p>}
+      <Loaded data={data}>
+        {({ items, page }) =>
+          items.length === 0 ? (
+            <p class="hint">{text.decisions.none}</p>
+          ) : (
+            <>
+              <EvaluationRows items={items} sort={sort} chosen={chosen} />
+              <More shown={items.length} page={page} />
+            </>
+          )
+        }
+      </Loaded>
     </>
   );
 }
 
-function Try({ decision }: { decision: Decision }) {
-  const [variables, setVariables] = useState("{}");
-  const [evaluated, setEvaluated] = useState<Evaluated>();
-  const isRight = !fault(variables, true);
-  const { decisionDefinitionKey } = decision;
-  const call: Call = {
-    method: "POST",
-    path: "decision-definitions/evaluation",
-    body: { decisionDefinitionKey, variables: new RawJson(isRight ? variables : "{}") },
-  };
-  return (
-    <section class="panel" aria-label={decision.name}>
-      <h2>{decision.name}</h2>
-      <JsonField label={text.decisions.inputs} value={variables} isObject onValue={setVariables} />
-      <p class="actions end">
-        {isRight && <CopyAs calls={[call]} />}
-        <Act kind="main" needs="decision:evaluate" disabled={!isRight} do={async () => setEvaluated(await ask<Evaluated>(call))}>
-          {text.decisions.evaluate}
-        </Act>
-      </p>
-      {evaluated && <Outcome evaluated={evaluated} />}
-    </section>
-  );
-}
-
 export function Decisions() {
-  const { decision: asked = "" } = address.value.query;
-  const data = useData(async () => {
-    const filter = { isLatestVersion: true };
-    const [decisions, evaluations] = await Promise.all([
-      search<Decision>("decision-definitions", { filter, limit: 1_000 }),
-      search<Evaluation>("decision-instances", { ...LATEST, limit: 50 }),
-    ]);
-    return { decisions: decisions.items, evaluations: evaluations.items };
-  });
-  const { name, version, result, instance, created } = text.columns;
+  const data = useData(() => search<Decision>("decision-definitions", { filter: { isLatestVersion: true }, sort: sortOf("name"), limit: ROWS_MAX }));
   return (
     <>
       <header class="head">
@@ -119,61 +60,27 @@ export function Decisions() {
         <DeployButton />
       </header>
       <Loaded data={data}>
-        {({ decisions, evaluations }) => {
-          const chosen = decisions.find((decision) => decision.decisionDefinitionKey === asked);
-          if (decisions.length === 0) return <Empty title={text.decisions.empty} hint={text.decisions.emptyHint} />;
-          return (
-            <div class="halves">
-              <div>
-                <Table head={[name, version]}>
-                  {decisions.map((decision) => (
-                    <Row key={decision.decisionDefinitionKey} isChosen={decision === chosen}>
-                      <td>
-                        <button
-                          type="button"
-                          class="link"
-                          onClick={() => refine({ decision: decision.decisionDefinitionKey })}
-                        >
-                          {decision.name}
-                        </button>{" "}
-                        <span class="hint">{decision.decisionDefinitionId}</span>
-                      </td>
-                      <td class="numeric">{decision.version}</td>
-                    </Row>
-                  ))}
-                </Table>
-                <header class="head">
-                  <h2>{text.decisions.latest}</h2>
-                  <Take what="decision-instances" search={LATEST} />
-                </header>
-                {evaluations.length === 0 && <p class="hint">{text.decisions.none}</p>}
-                {evaluations.length > 0 && (
-                  <Table head={[name, result, instance, created]}>
-                    {evaluations.map((evaluation) => (
-                      <Row key={evaluation.decisionEvaluationInstanceKey}>
-                        <td class="name">{evaluation.decisionDefinitionName}</td>
-                        <td class="message">
-                          {evaluation.evaluationFailure ? (
-                            <span class="bad">{evaluation.evaluationFailure}</span>
-                          ) : (
-                            <code>{evaluation.result}</code>
-                          )}
-                        </td>
-                        <td>
-                          {evaluation.processInstanceKey && <InstanceLink of={evaluation.processInstanceKey} />}
-                        </td>
-                        <td>
-                          <Time at={evaluation.evaluationDate} />
-                        </td>
-                      </Row>
-                    ))}
-                  </Table>
-                )}
-              </div>
-              {chosen && <Try key={chosen.decisionDefinitionKey} decision={chosen} />}
-            </div>
-          );
-        }}
+        {({ items, page }) =>
+          items.length === 0 ? (
+            <Empty title={text.decisions.empty} hint={text.decisions.emptyHint} />
+          ) : (
+            <>
+              <Table head={[text.decisions.decision, text.columns.version]}>
+                {items.map((decision) => (
+                  <Row key={decision.decisionDefinitionKey}>
+                    <td class="name">
+                      <a href={href(["decisions", decision.decisionDefinitionKey])}>{decision.name}</a>{" "}
+                      <span class="hint">{decision.decisionDefinitionId}</span>
+                    </td>
+                    <td class="numeric">{decision.version}</td>
+                  </Row>
+                ))}
+              </Table>
+              {items.length < page.totalItems && <p class="more">{text.common.shown(items.length, page.totalItems, false)}</p>}
+              <Evaluations />
+            </>
+          )
+        }
       </Loaded>
     </>
   );

@@ -1,38 +1,47 @@
-// Open incidents, grouped by what has caused them.
+// Open incidents, grouped by cause or as a list.
 
-import { useState } from "preact/hooks";
+import { useMemo, useState } from "preact/hooks";
 
 import { type Query, address, href, refine } from "../address";
 import { type Filter, type Incident, type Page, search, searchAll } from "../api";
 import { Bulk } from "../bulk";
-import { type Group, containing, filterOf, groups } from "../cause";
+import { type Group, type NamedIncident, containing, filterOf, groups } from "../cause";
 import { tidemill } from "../command";
+import { ClearFilters, DateFilter, ProcessFilter, SelectionBar, useSelection } from "../list";
 import { useData } from "../live";
-import { Act, CopyAs, Empty, InstanceLink, Loaded, Take, Time, Typed, ago, tell } from "../parts";
+import { pageWithNames } from "../names";
+import { Act, CopyAs, Empty, InstanceLink, Loaded, More, Row, Table, Take, Time, Typed, ago, tell } from "../parts";
+import { between, isInvalidDate, limitOf, sortOf } from "../query";
 import { retry, retryCalls } from "../retry";
+import { may } from "../session";
 import { formatted, text } from "../text";
 
-/** Incidents that are grouped; the newest count. */
+/** The number of incidents that are grouped, newest first. */
 const INCIDENTS_MAX = 5_000;
+const ROWS = 50;
 const EXAMPLE_COUNT = 5;
 const CURVE_BARS = 32;
 
-/** How long an answer stands while neither the newest incident nor their number changes. */
-const KEPT_MS = 30_000;
-let kept: { for: string; at: number; found: Page<Incident> } | undefined;
+/** How long the incidents are cached while neither the newest one nor their number changes. */
+const CACHE_MS = 30_000;
+let cache: { for: string; at: number; found: Page<NamedIncident> } | undefined;
 
-const openFilter = (process: string): Filter => ({ processDefinitionId: process || undefined, state: "ACTIVE" });
+/** `raisedAfter` and `raisedBefore` have their own names, because links to the instance list carry them along. */
+const openFilter = ({ process, raisedAfter, raisedBefore }: Query): Filter => ({
+  state: "ACTIVE",
+  processDefinitionId: process || undefined,
+  creationTime: between(raisedAfter, raisedBefore),
+});
 
-/** The open incidents of one process or of all, the newest first. Thousands of them are only asked for anew when something has changed. */
-export async function openIncidents(process = ""): Promise<Page<Incident>> {
-  const sort = [{ field: "creationTime", order: "DESC" as const }];
-  const asked = { filter: openFilter(process), sort };
+/** The open incidents that match the process and date filters, newest first. */
+export async function openIncidents(query: Query = {}): Promise<Page<NamedIncident>> {
+  const asked = { filter: openFilter(query), sort: sortOf("-creationTime") };
   const newest = await search<Incident>("incidents", { ...asked, limit: 1 });
-  const mark = JSON.stringify([process, newest.items[0]?.incidentKey, newest.page.totalItems]);
-  if (kept?.for !== mark || Date.now() - kept.at > KEPT_MS) {
-    kept = { for: mark, at: Date.now(), found: await searchAll<Incident>("incidents", asked, INCIDENTS_MAX) };
-  }
-  return kept.found;
+  const version = JSON.stringify([asked.filter, newest.items[0]?.incidentKey, newest.page.totalItems]);
+  if (cache?.for === version && Date.now() - cache.at < CACHE_MS) return cache.found;
+  const found = await pageWithNames(searchAll<Incident>("incidents", asked, INCIDENTS_MAX));
+  cache = { for: version, at: Date.now(), found };
+  return found;
 }
 
 /** When incidents began, from the first one until now. */
@@ -72,19 +81,20 @@ export function retryCommand({ incidentKey, jobKey, errorType }: Incident): stri
   return tidemill("resolve", incidentKey, ...job);
 }
 
-/** `scope` has the filters of the list that the group is a part of. */
+/** `scope` has the filters of the list that the group belongs to. */
 function Cause({ group, from, scope }: { group: Group; from: number; scope: Query }) {
   const [isOpen, setOpen] = useState(false);
   const { incidents } = group;
   const latest = incidents[0]!;
+  const isUniform = incidents.every(({ errorMessage }) => errorMessage === latest.errorMessage);
   return (
     <li class="cause">
       <button type="button" class="summary" data-row aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
         <span class="number">{formatted(incidents.length)}</span>
         <span class="what">
-          <span class="message clamped">{incidents.length === 1 ? latest.errorMessage : group.message}</span>
+          <span class="message clamped">{isUniform ? latest.errorMessage : group.message}</span>
           <span class="hint">
-            {group.processDefinitionId} · {group.elementId} · {text.incidents.latest} {ago(latest.creationTime)}
+            {latest.processName} · {latest.elementName} · {text.incidents.latest} {ago(latest.creationTime)}
           </span>
         </span>
         <Curve times={incidents.map((incident) => incident.creationTime)} from={from} />
@@ -92,16 +102,8 @@ function Cause({ group, from, scope }: { group: Group; from: number; scope: Quer
       {isOpen && (
         <div class="details">
           <p class="actions">
-            <Bulk
-              name={text.incidents.retryAll(incidents.length)}
-              what="incident-resolution"
-              effect={text.batches.retryEffect}
-              body={{ incidentFilter: filterOf(incidents) }}
-              kind="main"
-            />
-            <a href={href(["instances"], { ...scope, state: "INCIDENT", cause: group.id })}>
-              {text.incidents.allInstances}
-            </a>
+            <Bulk name={text.incidents.retryAll(incidents.length)} what="incident-resolution" body={{ incidentFilter: filterOf(incidents) }} kind="main" />
+            <a href={href(["instances"], { ...scope, state: "INCIDENT", cause: group.id })}>{text.incidents.allInstances}</a>
           </p>
           <h3>{text.incidents.examples}</h3>
           <ul class="examples">
@@ -120,57 +122,132 @@ function Cause({ group, from, scope }: { group: Group; from: number; scope: Quer
   );
 }
 
-export function Causes({ incidents, count, scope = {} }: { incidents: Incident[]; count?: number; scope?: Query }) {
-  const from = Math.min(...incidents.map((incident) => Date.parse(incident.creationTime)));
+export function Causes({ causes, scope = {} }: { causes: Group[]; scope?: Query }) {
+  const from = Math.min(...causes.map(({ incidents }) => Date.parse(incidents.at(-1)!.creationTime)));
   return (
     <ul class="causes">
-      {groups(incidents)
-        .slice(0, count)
-        .map((group) => (
-          <Cause key={group.id} group={group} from={from} scope={scope} />
-        ))}
+      {causes.map((group) => (
+        <Cause key={group.id} group={group} from={from} scope={scope} />
+      ))}
     </ul>
   );
 }
 
+function IncidentList({ filter }: { filter: Filter }) {
+  const { sort = "-creationTime", rows } = address.value.query;
+  const asked = { filter, sort: sortOf(sort), limit: limitOf(rows, ROWS) };
+  const data = useData(() => pageWithNames(search<Incident>("incidents", asked)), [asked]);
+  const selection = useSelection(data.value?.items ?? [], (incident) => incident.incidentKey);
+  const canSelect = may("process:change");
+  const { columns } = text;
+  const head = [
+    { label: columns.instance, sort: "processInstanceKey" },
+    { label: columns.process, sort: "processDefinitionId" },
+    { label: columns.step, sort: "elementId" },
+    columns.error,
+    { label: columns.created, sort: "-creationTime" },
+  ];
+  return (
+    <Loaded data={data}>
+      {({ page }) => (
+        <>
+          <Table head={head} sort={sort} select={canSelect ? selection.head : undefined}>
+            {selection.rows.map((incident) => (
+              <Row key={incident.incidentKey}>
+                {canSelect && selection.cell(incident)}
+                <td>
+                  <InstanceLink of={incident.processInstanceKey} />
+                </td>
+                <td class="name">{incident.processName}</td>
+                <td class="name">{incident.elementName}</td>
+                <td class="message">
+                  <span class="clamped">{incident.errorMessage}</span>
+                </td>
+                <td>
+                  <Time at={incident.creationTime} />
+                </td>
+              </Row>
+            ))}
+          </Table>
+          <SelectionBar of={selection}>
+            <Bulk
+              name={text.selection.retry}
+              what="incident-resolution"
+              body={{ incidentFilter: { incidentKey: { $in: selection.keys } } }}
+              kind="main"
+              onStart={selection.clear}
+            />
+          </SelectionBar>
+          <More shown={selection.rows.length} page={page} />
+        </>
+      )}
+    </Loaded>
+  );
+}
+
 export function Incidents() {
-  const { search = "", process = "" } = address.value.query;
-  const data = useData(async () => ({ ...(await openIncidents(process)), loadedFor: process }), [process]);
+  const { search = "", process = "", raisedAfter = "", raisedBefore = "", view = "" } = address.value.query;
+  const scope = { process, raisedAfter, raisedBefore };
+  const isInvalid = [raisedAfter, raisedBefore].some(isInvalidDate);
+  const data = useData(async () => (isInvalid ? undefined : { ...(await openIncidents(scope)), scope }), [scope]);
+  const items = data.value?.items;
+  // The text is searched for here, so that it also matches names and ignores case.
+  const shown = useMemo(() => containing(items ?? [], search), [items, search]);
+  const causes = useMemo(() => groups(shown), [shown]);
+  // The previous list stays on the page until the new one is loaded, but nothing may act on it.
+  const isCurrent = JSON.stringify(data.value?.scope) === JSON.stringify(scope);
+  const filter = search === "" ? openFilter(data.value?.scope ?? {}) : filterOf(shown);
+  const isFiltered = [search, ...Object.values(scope)].some(Boolean);
+  const { incidents } = text;
   return (
     <>
-      <h1>{text.pages.incidents}</h1>
-      <Loaded data={data}>
-        {({ items, page, loadedFor }) => {
-          const shown = containing(items, search);
-          // The text is searched for here, not by the broker.
-          const filter = search === "" ? openFilter(loadedFor) : filterOf(shown);
-          const isFiltered = search !== "" || process !== "";
-          return (
+      <header class="head">
+        <h1>{text.pages.incidents}</h1>
+        {isCurrent && (
+          <p class="actions">
+            <Take what="incidents" search={{ filter }} command={isFiltered ? undefined : tidemill("incidents")} />
+            {shown.length > 0 && <Bulk name={text.instances.retryAll} what="incident-resolution" body={{ incidentFilter: filter }} />}
+          </p>
+        )}
+      </header>
+      {(shown.length > 0 || isFiltered) && (
+        <div class="filters">
+          <div class="switch" role="group" aria-label={text.steps.view}>
+            <button type="button" aria-pressed={view !== "list"} onClick={() => refine({ view: "" })}>
+              {incidents.byCause}
+            </button>
+            <button type="button" aria-pressed={view === "list"} onClick={() => refine({ view: "list" })}>
+              {text.steps.views.list}
+            </button>
+          </div>
+          <Typed label={incidents.search} value={search} onValue={(search) => refine({ search })} />
+          <ProcessFilter />
+          <DateFilter label={incidents.since} name="raisedAfter" />
+          <DateFilter label={incidents.until} name="raisedBefore" />
+          <ClearFilters />
+        </div>
+      )}
+      {isInvalid ? (
+        <p class="trouble">{text.instances.sinceWrong}</p>
+      ) : (
+        <Loaded data={data}>
+          {({ items, page, scope }) => (
             <>
-              {(items.length > 0 || isFiltered) && (
-                <div class="filters">
-                  <Typed label={text.incidents.search} value={search} onValue={(search) => refine({ search })} />
-                  <Typed label={text.columns.process} value={process} onValue={(process) => refine({ process })} />
-                  <Take what="incidents" search={{ filter }} command={isFiltered ? undefined : tidemill("incidents")} />
-                </div>
-              )}
-              {shown.length > 0 && (
-                <p class="hint">
-                  {text.incidents.grouped(groups(shown).length, shown.length)}{" "}
-                  {items.length < page.totalItems || page.hasMoreTotalItems ? text.incidents.newest(items.length) : ""}
-                </p>
-              )}
-              {shown.length > 0 ? (
-                <Causes incidents={shown} scope={{ search, process: loadedFor }} />
-              ) : isFiltered ? (
-                <Empty title={text.incidents.calmFiltered} />
+              <p class="hint">
+                {shown.length > 0 && incidents.grouped(causes.length, shown.length)}{" "}
+                {(items.length < page.totalItems || page.hasMoreTotalItems) && incidents.newest(items.length)}
+              </p>
+              {shown.length === 0 ? (
+                <Empty title={isFiltered ? incidents.calmFiltered : incidents.calm} hint={isFiltered ? undefined : incidents.calmHint} />
+              ) : view === "list" ? (
+                <IncidentList filter={filter} />
               ) : (
-                <Empty title={text.incidents.calm} hint={text.incidents.calmHint} />
+                <Causes causes={causes} scope={{ ...scope, search }} />
               )}
             </>
-          );
-        }}
-      </Loaded>
+          )}
+        </Loaded>
+      )}
     </>
   );
 }

@@ -7,10 +7,15 @@ import {
   type Call, type ElementCount, type Incident, type Instance as InstanceItem, type Job, type Step, type Variable, ask, get,
   getText, search, searchAll,
 } from "../api";
+import { type Evaluation, EvaluationRows } from "../decision/evaluations";
+import type { NamedIncident } from "../cause";
 import { Diagram } from "../diagram";
 import { isMasked } from "../form-data";
 import { Changes } from "../instance/changes";
 import { Compare } from "../instance/compare";
+import { engineState } from "../instance/engine-state";
+import { tokensOf } from "../instance/modification";
+import { type Draft, ModifyPanel, previewOf, withSelection } from "../instance/modify";
 import { countsOf, flowsAt, moments, stepsAt } from "../instance/moments";
 import { Steps } from "../instance/steps";
 import { stoppedAt, useRecords } from "../instance/log";
@@ -19,11 +24,12 @@ import { changesOf } from "../instance/values";
 import { Waits } from "../instance/waits";
 import { tidy } from "../json";
 import { useData } from "../live";
-import { readModel } from "../model";
+import { type Model, readModel } from "../model";
+import { withNames } from "../names";
 import { CopyAs, Empty, InstanceLink, Loaded, May, Message, Pill, Row, Table, Time, duration } from "../parts";
 import { type LogRecord, RecordRows } from "../records";
 import { retryCalls } from "../retry";
-import { session } from "../session";
+import { may, session } from "../session";
 import { Start } from "../start";
 import { text } from "../text";
 import { RetryButton, retryCommand } from "./incidents";
@@ -32,9 +38,11 @@ import { Variables } from "./variables";
 
 const STEPS_MAX = 5_000;
 const INCIDENTS_MAX = 50;
+/** More incident cards than this would push the diagram off the screen. */
+const INCIDENTS_SHOWN = 2;
 const RECORDS_SHOWN = 200;
 
-const TABS = ["steps", "variables", "jobs", "calls", "records", "compare"] as const;
+const TABS = ["steps", "variables", "jobs", "decisions", "calls", "records", "compare"] as const;
 type Tab = (typeof TABS)[number];
 
 /** All that the page shows of an instance, asked for together. */
@@ -46,7 +54,7 @@ async function load(key: string) {
     path: `process-instances/${key}/incidents/search`,
     body: { filter: { state: "ACTIVE" }, page: { limit: INCIDENTS_MAX } },
   };
-  const [counts, flows, steps, incidents, past, jobs, callers, called] = await Promise.all([
+  const [counts, flows, steps, incidents, past, jobs, callers, called, decisions] = await Promise.all([
     get<{ items: ElementCount[] }>(`process-instances/${key}/statistics/element-instances`),
     get<{ items: { elementId: string }[] }>(`process-instances/${key}/sequence-flows`),
     searchAll<Step>("element-instances", { filter, sort: [{ field: "startDate", order: "ASC" }] }, STEPS_MAX),
@@ -55,15 +63,17 @@ async function load(key: string) {
     search<Job>("jobs", { filter, sort: [{ field: "creationTime", order: "DESC" }] }),
     get<{ processInstanceKey: string; processDefinitionName: string }[]>(`process-instances/${key}/call-hierarchy`),
     search<InstanceItem>("process-instances", { filter: { parentProcessInstanceKey: key } }),
+    may("decision:read") ? search<Evaluation>("decision-instances", { filter }) : { items: [] },
   ]);
   return {
     instance,
     counts: counts.items,
     flows: flows.items.map((flow) => flow.elementId),
-    steps: steps.items,
-    incidents: incidents.items,
+    steps: await withNames(steps.items),
+    incidents: await withNames(incidents.items),
     past: past.items,
-    jobs: jobs.items,
+    jobs: await withNames(jobs.items),
+    decisions: decisions.items,
     callers: callers.filter((caller) => caller.processInstanceKey !== key),
     called: called.items,
   };
@@ -71,14 +81,21 @@ async function load(key: string) {
 
 type Found = Awaited<ReturnType<typeof load>>;
 
-function Stopped({ incident, instance, steps }: { incident: Incident; instance: string; steps: Step[] }) {
+function Stopped({ incident, instance }: { incident: NamedIncident; instance: string }) {
   const isHere = incident.processInstanceKey === instance;
-  const name = steps.find((step) => step.elementId === incident.elementId)?.elementName ?? incident.elementId;
+  const reveal = () => {
+    refine({ step: incident.elementId });
+    document.querySelector(".diagram")?.scrollIntoView({ block: "nearest" });
+  };
+  const editVariables = () => {
+    refine({ tab: "variables" });
+    document.querySelector(".tabs")?.scrollIntoView({ block: "center" });
+  };
   return (
     <section class="incident-card" aria-label={text.states.INCIDENT}>
       <div>
         <h2>
-          {name} <code class="hint">{incident.errorType}</code>
+          {incident.elementName} <code class="hint">{incident.errorType}</code>
         </h2>
         <Message of={incident.errorMessage} />
         <p class="hint">
@@ -93,13 +110,36 @@ function Stopped({ incident, instance, steps }: { incident: Incident; instance: 
       <p class="actions">
         <RetryButton incident={incident} />
         {isHere && (
-          <button type="button" onClick={() => refine({ tab: "variables" })}>
-            {text.instance.mend}
-          </button>
+          <>
+            <button type="button" onClick={editVariables}>
+              {text.instance.mend}
+            </button>
+            <button type="button" onClick={reveal}>
+              {text.instance.reveal}
+            </button>
+          </>
         )}
         <CopyAs command={retryCommand(incident)} calls={retryCalls(incident)} />
       </p>
     </section>
+  );
+}
+
+function IncidentCards({ incidents, instance }: { incidents: NamedIncident[]; instance: string }) {
+  const [isExpanded, setExpanded] = useState(false);
+  return (
+    <>
+      {incidents.slice(0, isExpanded ? undefined : INCIDENTS_SHOWN).map((incident) => (
+        <Stopped key={incident.incidentKey} incident={incident} instance={instance} />
+      ))}
+      {incidents.length > INCIDENTS_SHOWN && (
+        <p>
+          <button type="button" class="link" aria-expanded={isExpanded} onClick={() => setExpanded(!isExpanded)}>
+            {isExpanded ? text.common.less : text.instance.moreIncidents}
+          </button>
+        </p>
+      )}
+    </>
   );
 }
 
@@ -168,7 +208,7 @@ function StartAlike({ instance, records, onClose }: { instance: InstanceItem; re
   );
 }
 
-function Head({ found, records, model }: { found: Found; records: LogRecord[]; model: ReturnType<typeof readModel> }) {
+function Head({ found, records, model, onModify }: { found: Found; records: LogRecord[]; model: Model; onModify?: () => void }) {
   const [isStarting, setStarting] = useState(false);
   const { instance, callers, steps } = found;
   const { processDefinitionId: id, processDefinitionVersion: version } = instance;
@@ -190,11 +230,19 @@ function Head({ found, records, model }: { found: Found; records: LogRecord[]; m
           {instance.processDefinitionName ?? id} <Pill state={instance.state} hasIncident={instance.hasIncident} />
         </h1>
         <p class="hint">
+          {instance.businessId && (
+            <>
+              <span class="business-id" title={text.columns.businessId}>
+                {instance.businessId}
+              </span>{" "}
+            </>
+          )}
           <span class="key">{instance.processInstanceKey}</span> ·{" "}
           <a href={href(["processes", id], { version: instance.processDefinitionKey })}>
-            {id} v{version}
+            {text.columns.version} {version}
           </a>{" "}
-          · <Time at={instance.startDate} /> · {duration(instance.startDate, instance.endDate)}
+          · {text.columns.started} <Time at={instance.startDate} />
+          {instance.endDate && ` · ${text.columns.duration}: ${duration(instance.startDate, instance.endDate)}`}
           {session.value.name && (
             <May do="system:read">
               {" · "}
@@ -204,6 +252,13 @@ function Head({ found, records, model }: { found: Found; records: LogRecord[]; m
         </p>
       </div>
       <p class="actions">
+        {instance.state === "ACTIVE" && (
+          <May do="process:change">
+            <button type="button" disabled={!onModify} onClick={onModify}>
+              {text.move.title}
+            </button>
+          </May>
+        )}
         {instance.state === "ACTIVE" && <Changes instance={instance} steps={steps} model={model} />}
         <May do="process:start">
           <button type="button" onClick={() => setStarting(true)}>
@@ -217,7 +272,7 @@ function Head({ found, records, model }: { found: Found; records: LogRecord[]; m
 }
 
 function Page({ found, xml }: { found: Found; xml: string }) {
-  const { instance, steps, incidents, past, jobs, called } = found;
+  const { instance, steps, incidents, past, jobs, called, decisions } = found;
   const key = instance.processInstanceKey;
   const { step: chosen = "", tab: asked = "", at: time = "" } = address.value.query;
   const at = time === "" || Number.isNaN(Number(time)) ? undefined : Number(time);
@@ -229,28 +284,41 @@ function Page({ found, xml }: { found: Found; xml: string }) {
   const counts = isPast ? countsOf(then, stoppedAt(past, records, at)) : found.counts;
   const flows = isPast ? flowsAt(then, model) : found.flows;
   const numbers: Partial<Record<Tab, number>> = {
-    steps: then.length, jobs: jobs.length, calls: called.length, records: records.length,
+    steps: then.length, jobs: jobs.length, decisions: decisions.length, calls: called.length, records: records.length,
   };
   const tabs = TABS.filter((tab) => numbers[tab] !== 0 || tab === "steps");
   const tab: Tab = tabs.find((tab) => tab === asked) ?? "steps";
   const name = (id: string) => model.elements.get(id)?.name ?? id;
+  const isActive = instance.state === "ACTIVE";
+  const state = useData(async () => (isActive ? engineState(key) : undefined), [key, isActive], !isActive).value;
+  const [edited, setDraft] = useState<Draft>();
+  const draft = isActive && state ? edited : undefined;
+  const modify = () => {
+    refine({ at: "" });
+    setDraft({ changes: [], selected: chosen, moving: [] });
+  };
+  const onChoose = (id: string) => (draft ? setDraft(withSelection(draft, id, model)) : refine({ step: id === chosen ? "" : id }));
   return (
     <>
-      <Head found={found} records={records} model={model} />
-      {!isPast &&
-        incidents.map((incident) => <Stopped key={incident.incidentKey} incident={incident} instance={key} steps={steps} />)}
-      {!isPast && instance.state === "ACTIVE" && <Waits of={key} names={name} />}
+      <Head found={found} records={records} model={model} onModify={state && xml && !draft ? modify : undefined} />
+      {!isPast && !draft && <IncidentCards incidents={incidents} instance={key} />}
+      {!isPast && !draft && isActive && state && <Waits state={state} names={name} />}
       {xml && (
-        <Diagram
-          xml={xml}
-          counts={counts}
-          flows={flows}
-          chosen={chosen}
-          onChoose={(step) => refine({ step: step === chosen ? "" : step })}
-        />
+        <Diagram xml={xml} counts={counts} flows={flows} preview={draft && previewOf(draft)} chosen={draft?.selected ?? chosen} onChoose={onChoose}>
+          {draft && state && (
+            <ModifyPanel
+              instance={key}
+              model={model}
+              tokens={tokensOf(state, key)}
+              hasAllTokens={!state.incomplete.includes("elements")}
+              draft={draft}
+              onDraft={setDraft}
+            />
+          )}
+        </Diagram>
       )}
-      <Travel all={all} at={at} names={name} onMove={(at) => refine({ at: at === undefined ? "" : String(at) })} />
-      <nav class="tabs">
+      {!draft && <Travel all={all} at={at} names={name} onMove={(at) => refine({ at: at === undefined ? "" : String(at) })} />}
+      <nav class="tabs" aria-label={text.instance.tabs}>
         {tabs.map((name) => (
           <button key={name} type="button" aria-current={name === tab ? "true" : undefined} onClick={() => refine({ tab: name })}>
             {text.instance[name]} {numbers[name] !== undefined && <span class="hint">{numbers[name]}</span>}
@@ -264,9 +332,10 @@ function Page({ found, xml }: { found: Found; xml: string }) {
       </nav>
       {tab === "steps" && <Steps steps={then} chosen={chosen} at={at} />}
       {tab === "variables" && (
-        <Variables instance={instance} steps={steps} chosen={chosen} changes={changesOf(records)} at={at} />
+        <Variables instance={instance} steps={steps} chosen={chosen} changes={changesOf(records, name)} at={at} />
       )}
       {tab === "jobs" && <JobRows jobs={jobs.filter((job) => chosen === "" || job.elementId === chosen)} />}
+      {tab === "decisions" && <EvaluationRows items={decisions} />}
       {tab === "calls" && <Calls called={called} />}
       {tab === "records" && <Records records={records.filter((record) => at === undefined || record.timestamp <= at)} />}
       {tab === "compare" && <Compare instance={instance} steps={steps} />}

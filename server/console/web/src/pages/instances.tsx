@@ -1,127 +1,147 @@
-// Process instances, found by what is in the address.
+// The list of process instances. Its filters are in the URL.
 
-import { type Query, address, href, refine } from "../address";
-import { type Definition, type Filter, type Instance, type Search, search } from "../api";
+import { type Query, address, refine } from "../address";
+import { type Definition, type Filter, type Instance, type Search, get, search } from "../api";
 import { Bulk } from "../bulk";
-import { type Group, containing, filterOf, groups } from "../cause";
+import { type Group, causeOf, containing, filterOf } from "../cause";
+import { ClearFilters, DateFilter, ProcessFilter, SelectionBar, useSelection } from "../list";
 import { useData } from "../live";
-import {
-  Choice, Empty, Field, InstanceLink, Loaded, More, Pill, Row, Table, Take, Time, Typed, duration,
-} from "../parts";
+import { withNames } from "../names";
+import { Choice, Empty, InstanceLink, Loaded, More, Pill, Row, Table, Take, Time, Typed, duration } from "../parts";
+import { between, contains, containsAnywhere, isInvalidDate, limitOf, sortOf, variableOf } from "../query";
+import { may } from "../session";
 import { text } from "../text";
 import { openIncidents } from "./incidents";
 
 const ROWS = 50;
-const ROWS_MAX = 1_000;
+const NEWEST_FIRST = "-startDate";
+const DATES = ["since", "until", "endedAfter", "endedBefore", "raisedAfter", "raisedBefore"];
 
-/** `name = value`, the value as JSON; a value that is none is text. */
-export function variableOf(written: string): { name: string; value: string } | undefined {
-  const at = written.indexOf("=");
-  const [name, value] = [written.slice(0, at).trim(), written.slice(at + 1).trim()];
-  if (at < 1 || name === "" || value === "") return undefined;
-  try {
-    JSON.parse(value);
-    return { name, value };
-  } catch {
-    return { name, value: JSON.stringify(value) };
-  }
-}
-
-/** What the address selects. The list, its count, its export and its actions all use it. */
-interface Selection {
+/** The instances that the URL describes. The list, its count, its export and its actions all use this. */
+interface Matches {
   search: Search;
   /** Which incidents of these instances a retry resolves. */
   incidentFilter: Filter;
   cause?: Group;
 }
 
-/** Why the address cannot be turned into a filter. Ignoring a part of it would select too much. */
+/** Why the URL cannot be turned into a filter. Ignoring a part of it would match too much. */
 function faultOf(query: Query): string | undefined {
   if (query.variable && !variableOf(query.variable)) return text.instances.variableWrong;
-  if (query.since && Number.isNaN(Date.parse(query.since))) return text.instances.sinceWrong;
+  if (DATES.some((name) => isInvalidDate(query[name]))) return text.instances.sinceWrong;
   return undefined;
 }
 
-async function select(query: Query): Promise<Selection> {
+async function matchesOf(query: Query): Promise<Matches> {
   const filter: Filter = {};
   const incidentFilter: Filter = {};
-  const isStopped = query.state === "INCIDENT";
-  if (isStopped) Object.assign(filter, { state: "ACTIVE", hasIncident: true });
+  const hasIncident = query.state === "INCIDENT";
+  if (hasIncident) Object.assign(filter, { state: "ACTIVE", hasIncident: true });
   else if (query.state) filter.state = query.state;
   if (query.process) filter.processDefinitionId = query.process;
   if (query.definition) filter.processDefinitionKey = query.definition;
   if (query.element) {
     Object.assign(filter, { elementId: query.element, elementInstanceState: "ACTIVE" });
-    if (isStopped) filter.hasElementInstanceIncident = true;
-    if (isStopped) incidentFilter.elementId = query.element;
+    if (hasIncident) filter.hasElementInstanceIncident = true;
+    if (hasIncident) incidentFilter.elementId = query.element;
   }
-  if (query.error) {
-    incidentFilter.errorMessage = filter.errorMessage = { $like: `*${query.error.replace(/[*?\\]/g, "\\$&")}*` };
-  }
-  if (query.since) filter.startDate = { $gte: new Date(query.since).toISOString() };
+  if (query.businessId?.trim()) filter.$or = containsAnywhere(["businessId"], query.businessId.trim());
+  if (query.error) incidentFilter.errorMessage = filter.errorMessage = contains(query.error);
+  if (query.since || query.until) filter.startDate = between(query.since, query.until);
+  if (query.endedAfter || query.endedBefore) filter.endDate = between(query.endedAfter, query.endedBefore);
   if (query.variable) filter.variables = [variableOf(query.variable)];
   let cause: Group | undefined;
   if (query.cause) {
-    const open = await openIncidents(query.process);
-    cause = groups(containing(open.items, query.search ?? "")).find(({ id }) => id === query.cause);
+    cause = causeOf(containing((await openIncidents(query)).items, query.search ?? ""), query.cause);
     const incidents = cause?.incidents ?? [];
     filter.processInstanceKey = { $in: [...new Set(incidents.map((incident) => incident.processInstanceKey))] };
     Object.assign(incidentFilter, filterOf(incidents));
   }
-  const limit = Math.min(Number(query.rows) || ROWS, ROWS_MAX);
-  return { search: { filter, sort: [{ field: "startDate", order: "DESC" }], limit }, incidentFilter, cause };
+  return { search: { filter, sort: sortOf(query.sort ?? NEWEST_FIRST), limit: limitOf(query.rows, ROWS) }, incidentFilter, cause };
 }
 
 async function load(query: Query) {
-  const selection = await select(query);
-  return { ...(await search<Instance>("process-instances", selection.search)), selection, loadedFor: JSON.stringify(query) };
+  const matches = await matchesOf(query);
+  return { ...(await search<Instance>("process-instances", matches.search)), matches, loadedFor: JSON.stringify(query) };
 }
 
-export function InstanceRows({ items }: { items: Instance[] }) {
-  const { key, process, state, started, duration: lasted } = text.columns;
+/** `matches` is undefined while the rows still belong to the previous filters. */
+function InstanceRows({ items, matches }: { items: Instance[]; matches?: Matches }) {
+  const selection = useSelection(items, ({ processInstanceKey, state }) => (matches && state === "ACTIVE" ? processInstanceKey : undefined));
+  const canSelect = may("process:change");
+  const hasBusinessIds = selection.rows.some((instance) => instance.businessId);
+  const filter = { processInstanceKey: { $in: selection.keys } };
+  const { columns } = text;
+  const head = [
+    { label: columns.key, sort: "processInstanceKey" },
+    ...(hasBusinessIds ? [{ label: columns.businessId, sort: "businessId" }] : []),
+    { label: columns.process, sort: "processDefinitionName" },
+    { label: columns.state, sort: "state" },
+    { label: columns.started, sort: "-startDate" },
+    { label: columns.ended, sort: "-endDate" },
+    columns.duration,
+  ];
   return (
-    <Table head={[key, process, state, started, lasted]}>
-      {items.map((instance) => (
-        <Row key={instance.processInstanceKey}>
-          <td>
-            <InstanceLink of={instance.processInstanceKey} />
-          </td>
-          <td class="name">
-            {instance.processDefinitionName ?? instance.processDefinitionId}{" "}
-            <span class="hint">v{instance.processDefinitionVersion}</span>
-          </td>
-          <td>
-            <Pill state={instance.state} hasIncident={instance.hasIncident} />
-          </td>
-          <td>
-            <Time at={instance.startDate} />
-          </td>
-          <td>{duration(instance.startDate, instance.endDate)}</td>
-        </Row>
-      ))}
-    </Table>
+    <>
+      <Table head={head} sort={address.value.query.sort ?? NEWEST_FIRST} select={canSelect ? selection.head : undefined}>
+        {selection.rows.map((instance) => (
+          <Row key={instance.processInstanceKey}>
+            {canSelect && selection.cell(instance)}
+            <td>
+              <InstanceLink of={instance.processInstanceKey} />
+            </td>
+            {hasBusinessIds && <td class="name">{instance.businessId ?? text.common.none}</td>}
+            <td class="name">
+              {instance.processDefinitionName ?? instance.processDefinitionId}{" "}
+              <span class="hint">v{instance.processDefinitionVersion}</span>
+            </td>
+            <td>
+              <Pill state={instance.state} hasIncident={instance.hasIncident} />
+            </td>
+            <td>
+              <Time at={instance.startDate} />
+            </td>
+            <td>
+              <Time at={instance.endDate} />
+            </td>
+            <td class="numeric">{duration(instance.startDate, instance.endDate)}</td>
+          </Row>
+        ))}
+      </Table>
+      <SelectionBar of={selection}>
+        <Bulk name={text.selection.retry} what="incident-resolution" body={{ filter, incidentFilter: matches?.incidentFilter }} onStart={selection.clear} />
+        <Bulk name={text.selection.cancel} what="cancellation" body={{ filter }} onStart={selection.clear} />
+      </SelectionBar>
+    </>
   );
 }
 
-/** Actions on all running instances that the filters find. */
-function Actions({ selection: { search, incidentFilter } }: { selection: Selection }) {
+/** Actions on all running instances that match the filters. */
+function Actions({ matches: { search, incidentFilter } }: { matches: Matches }) {
   const isEverything = Object.keys(search.filter ?? {}).length === 0;
   const filter = isEverything ? { state: "ACTIVE" } : search.filter!;
   if (filter.state === "COMPLETED" || filter.state === "TERMINATED") return null;
-  const { instances, batches } = text;
+  const { instances } = text;
   const consent = isEverything ? instances.everything : undefined;
   return (
     <>
-      <Bulk
-        name={instances.retryAll}
-        what="incident-resolution"
-        effect={batches.retryEffect}
-        body={{ filter, incidentFilter }}
-        consent={consent}
-      />
-      <Bulk name={instances.cancelAll} what="cancellation" effect={batches.cancelEffect} body={{ filter }} consent={consent} isDanger />
+      <Bulk name={instances.retryAll} what="incident-resolution" body={{ filter, incidentFilter }} consent={consent} />
+      <Bulk name={instances.cancelAll} what="cancellation" body={{ filter }} consent={consent} />
     </>
   );
+}
+
+/** Names the version and the element that a link from a diagram has filtered by. */
+function Location({ definition, element }: { definition: string; element: string }) {
+  const load = async () => {
+    if (!definition) return undefined;
+    const found = await get<Definition>(`process-definitions/${encodeURIComponent(definition)}`);
+    return (await withNames([{ ...found, elementId: element }]))[0];
+  };
+  const found = useData(load, [definition, element], true).value;
+  const { version, step } = text.columns;
+  const parts = [definition && `${version}: ${found?.version ?? definition}`, element && `${step}: ${found?.elementName ?? element}`];
+  return <p class="hint">{parts.filter(Boolean).join(" · ")}</p>;
 }
 
 export function Instances() {
@@ -129,23 +149,15 @@ export function Instances() {
   const fault = faultOf(query);
   const found = useData(() => (fault ? Promise.resolve(undefined) : load(query)), [query]);
   // The previous list stays on the page until the new one is loaded, but nothing may act on it.
-  const selection = found.value?.loadedFor === JSON.stringify(query) ? found.value.selection : undefined;
-  const processes = useData(async () => {
-    const filter = { isLatestVersion: true };
-    return (await search<Definition>("process-definitions", { filter, limit: 1_000 })).items;
-  });
-  const options = (processes.value ?? []).map(({ processDefinitionId: id, name }): [string, string] => [id, name ?? id]);
-  options.sort(([, one], [, other]) => one.localeCompare(other));
-  const states = Object.entries(text.states);
-  const filters = Object.entries(query).filter(([name]) => name !== "rows");
-  const { instances, common } = text;
+  const matches = found.value?.loadedFor === JSON.stringify(query) ? found.value.matches : undefined;
+  const { instances, common, columns } = text;
   return (
     <>
       <header class="head">
         <h1>{text.pages.instances}</h1>
         <p class="actions">
-          {selection && <Take what="process-instances" search={selection.search} />}
-          {selection && <Actions selection={selection} />}
+          {matches && <Take what="process-instances" search={matches.search} />}
+          {matches && <Actions matches={matches} />}
         </p>
       </header>
       {!found.problem?.lacksHistory && (
@@ -153,15 +165,11 @@ export function Instances() {
           <Choice
             label={instances.state}
             value={query.state ?? ""}
-            options={[["", common.all], ...states]}
+            options={[["", common.all], ...Object.entries(text.states)]}
             onValue={(state) => refine({ state })}
           />
-          <Choice
-            label={instances.process}
-            value={query.process ?? ""}
-            options={[["", common.all], ...options]}
-            onValue={(process) => refine({ process, definition: "", element: "" })}
-          />
+          <ProcessFilter resets={["definition", "element"]} />
+          <Typed label={columns.businessId} value={query.businessId ?? ""} onValue={(businessId) => refine({ businessId })} />
           <Typed label={instances.error} value={query.error ?? ""} onValue={(error) => refine({ error })} />
           <Typed
             label={instances.variable}
@@ -169,28 +177,20 @@ export function Instances() {
             hint={instances.variableHint}
             onValue={(variable) => refine({ variable })}
           />
-          <Field label={instances.since}>
-            <input
-              type="datetime-local"
-              value={query.since ?? ""}
-              onChange={(event) => refine({ since: event.currentTarget.value })}
-            />
-          </Field>
-          {filters.length > 0 && <a href={href(["instances"])}>{common.clear}</a>}
+          <DateFilter label={instances.since} name="since" />
+          <DateFilter label={instances.until} name="until" />
+          <DateFilter label={instances.endedAfter} name="endedAfter" />
+          <DateFilter label={instances.endedBefore} name="endedBefore" />
+          <ClearFilters />
         </div>
       )}
       {fault && <p class="trouble">{fault}</p>}
-      {query.cause && selection && (
+      {query.cause && matches && (
         <p class="hint">
-          {selection.cause ? instances.cause(selection.cause.elementId, selection.cause.message) : instances.causeGone}
+          {matches.cause ? instances.cause(matches.cause.incidents[0]!.elementName, matches.cause.message) : instances.causeGone}
         </p>
       )}
-      {(query.element || query.definition) && (
-        <p class="hint">
-          {query.element && `${text.columns.step}: ${query.element} `}
-          {query.definition && `${text.columns.version}: ${query.definition}`}
-        </p>
-      )}
+      {(query.element || query.definition) && <Location definition={query.definition ?? ""} element={query.element ?? ""} />}
       {!fault && (
         <Loaded data={found}>
           {({ items, page }) =>
@@ -198,8 +198,8 @@ export function Instances() {
               <Empty title={instances.empty} hint={instances.emptyHint} />
             ) : (
               <>
-                <InstanceRows items={items} />
-                <More shown={items.length} page={page} onMore={() => refine({ rows: String(items.length + 200) })} />
+                <InstanceRows items={items} matches={matches} />
+                <More shown={items.length} page={page} />
               </>
             )
           }

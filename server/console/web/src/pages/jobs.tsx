@@ -3,53 +3,71 @@
 import { useState } from "preact/hooks";
 
 import { address, refine } from "../address";
-import { type Job, search, searchAll } from "../api";
+import { type Filter, type Job, OPEN_JOB_STATES, USER_TASK_JOB, search, searchAll } from "../api";
 import { tidemill } from "../command";
 import { JobDialog } from "../job";
+import { ClearFilters, ProcessFilter } from "../list";
 import { useData } from "../live";
-import { CopyAs, Empty, InstanceLink, Loaded, Message, Row, Table, Time, ago } from "../parts";
+import { type Named, pageWithNames } from "../names";
+import { Choice, CopyAs, Empty, InstanceLink, Loaded, Message, More, Row, Table, Take, Time, ago } from "../parts";
+import { limitOf, sortOf } from "../query";
 import { may } from "../session";
-import { named, text } from "../text";
+import { formatted, named, text } from "../text";
+import { WorkerWarning, handledJobs } from "../workers";
 
-/** Jobs that are counted; the oldest ones. */
+/** The number of jobs that the tiles count, oldest first. */
 const JOBS_MAX = 5_000;
-const ROWS_MAX = 200;
-/** The latest jobs in which workers are looked for. */
+const ROWS = 50;
+/** The number of recent jobs from which the list of workers is built. */
 const SEEN_JOBS_MAX = 500;
-/** Jobs that the broker keeps for user tasks; those have a page of their own. */
-const OF_USER_TASKS = "io.camunda.zeebe:userTask";
-const OPEN = ["CREATED", "FAILED", "TIMED_OUT", "RETRIES_UPDATED", "MIGRATED"];
 
-function openJobs() {
-  const sort = [{ field: "creationTime", order: "ASC" as const }];
-  const open = { state: { $in: OPEN }, type: { $neq: OF_USER_TASKS } };
-  return searchAll<Job>("jobs", { filter: open, sort }, JOBS_MAX);
-}
+/** Jobs of user tasks are on the Tasks page instead. */
+const OPEN: Filter = { state: { $in: OPEN_JOB_STATES }, type: { $neq: USER_TASK_JOB } };
+/** Jobs whose last attempt failed, with or without retries left. The overview counts the same jobs. */
+export const FAILED: Filter = { ...OPEN, state: "FAILED" };
+const WAITING: Filter = { ...OPEN, state: { $in: OPEN_JOB_STATES.filter((state) => state !== "FAILED") } };
 
-export function JobRows({ jobs }: { jobs: Job[] }) {
-  const [open, setOpen] = useState<Job>();
+/** Whether a worker has activated a job and its timeout has not expired. */
+const isActivated = ({ state, deadline }: Job) =>
+  OPEN_JOB_STATES.includes(state) && state !== "FAILED" && deadline !== null && Date.parse(deadline) > Date.now();
+
+export function JobRows({ jobs, sort }: { jobs: (Job & Named)[]; sort?: string }) {
+  const [open, setOpen] = useState<Job & Named>();
   const { type, step, state, retries, worker, error, instance, created } = text.columns;
+  const head = [
+    { label: instance, sort: "processInstanceKey" },
+    { label: type, sort: "type" },
+    step,
+    { label: state, sort: "state" },
+    { label: retries, sort: "retries" },
+    { label: worker, sort: "worker" },
+    { label: created, sort: "creationTime" },
+    ...(jobs.some((job) => job.errorMessage) ? [error] : []),
+    "",
+  ];
   return (
     <>
-      <Table head={[instance, type, step, state, retries, worker, created, error, ""]}>
+      <Table head={head} sort={sort}>
         {jobs.map((job) => (
           <Row key={job.jobKey}>
             <td>
               <InstanceLink of={job.processInstanceKey} />
             </td>
             <td class="name">{job.type}</td>
-            <td class="name hint">{job.elementId}</td>
-            <td>{named(text.jobStates, job.state)}</td>
+            <td class="name">{job.elementName}</td>
+            <td>{named(text.jobStates, job.state === "CREATED" && isActivated(job) ? "ACTIVATED" : job.state)}</td>
             <td class="numeric">{job.retries}</td>
             <td class="name">{job.worker || text.common.none}</td>
             <td>
               <Time at={job.creationTime} />
             </td>
-            <td class="message">
-              <Message of={job.errorMessage} />
-            </td>
+            {head.includes(error) && (
+              <td class="message">
+                <Message of={job.errorMessage} />
+              </td>
+            )}
             <td class="actions end">
-              {OPEN.includes(job.state) && may("process:work") && (
+              {OPEN_JOB_STATES.includes(job.state) && may("process:work") && (
                 <button type="button" class="quiet" onClick={() => setOpen(job)}>
                   {text.job.act}
                 </button>
@@ -73,7 +91,7 @@ interface Seen {
 /** Who worked on jobs of a type lately. */
 async function workers(type: string): Promise<Seen[]> {
   const sort = [{ field: "lastUpdateTime", order: "DESC" as const }];
-  const { items } = await search<Job>("jobs", { filter: { type, worker: { $neq: "" } }, sort, limit: SEEN_JOBS_MAX });
+  const { items } = await search<Job>("jobs", { filter: handledJobs(type), sort, limit: SEEN_JOBS_MAX });
   return [...Map.groupBy(items, (job) => job.worker)].map(([worker, jobs]) => ({
     worker,
     latest: jobs[0]!.lastUpdateTime ?? jobs[0]!.creationTime,
@@ -85,28 +103,25 @@ async function workers(type: string): Promise<Seen[]> {
 function Workers({ type }: { type: string }) {
   const data = useData(() => workers(type), [type]);
   const { columns, jobs } = text;
+  if (data.value?.length === 0) return null;
   return (
     <>
       <h2>{jobs.workers}</h2>
       <Loaded data={data}>
-        {(items) =>
-          items.length === 0 ? (
-            <p>{jobs.noWorkers(type)}</p>
-          ) : (
-            <Table head={[columns.worker, jobs.seen, columns.completed, jobs.failures]}>
-              {items.map((item) => (
-                <tr key={item.worker} data-row>
-                  <th scope="row">{item.worker}</th>
-                  <td>
-                    <Time at={item.latest} />
-                  </td>
-                  <td class="numeric">{item.completed}</td>
-                  <td class={item.failed > 0 ? "numeric bad" : "numeric"}>{item.failed}</td>
-                </tr>
-              ))}
-            </Table>
-          )
-        }
+        {(items) => (
+          <Table head={[columns.worker, jobs.seen, columns.completed, jobs.failures]}>
+            {items.map((item) => (
+              <tr key={item.worker} data-row>
+                <th scope="row">{item.worker || text.common.none}</th>
+                <td>
+                  <Time at={item.latest} />
+                </td>
+                <td class="numeric">{item.completed}</td>
+                <td class={item.failed > 0 ? "numeric bad" : "numeric"}>{item.failed}</td>
+              </tr>
+            ))}
+          </Table>
+        )}
       </Loaded>
     </>
   );
@@ -129,10 +144,10 @@ function Types({ jobs, chosen }: { jobs: Job[]; chosen: string }) {
             >
               <strong>{type}</strong>
               <span>
-                {jobs.length - failed} {text.jobs.waiting}
+                {formatted(jobs.length - failed)} {text.jobs.waiting}
                 {failed > 0 && (
                   <span class="bad">
-                    , {failed} {text.jobs.failed}
+                    , {formatted(failed)} {text.jobs.failed}
                   </span>
                 )}
               </span>
@@ -147,27 +162,61 @@ function Types({ jobs, chosen }: { jobs: Job[]; chosen: string }) {
   );
 }
 
+function JobList() {
+  const { type = "", state = "", process = "", sort = "creationTime", rows } = address.value.query;
+  const base = state === "FAILED" ? FAILED : state === "WAITING" ? WAITING : OPEN;
+  const filter = { ...base, ...(type && { type }), processDefinitionId: process || undefined };
+  const asked = { filter, sort: sortOf(sort), limit: limitOf(rows, ROWS) };
+  const data = useData(() => pageWithNames(search<Job>("jobs", asked)), [asked]);
+  const { jobStates, common } = text;
+  return (
+    <>
+      <h2>{type || text.jobs.open}</h2>
+      <div class="filters">
+        <Choice
+          label={text.columns.state}
+          value={state}
+          options={[["", common.all], ["WAITING", text.jobs.notFailed], ["FAILED", jobStates.FAILED]]}
+          onValue={(state) => refine({ state })}
+        />
+        <ProcessFilter />
+        <ClearFilters />
+        <Take what="jobs" search={asked} />
+        {type && <CopyAs command={tidemill("worker", type, "--jobs", "1")} />}
+      </div>
+      <Loaded data={data}>
+        {({ items, page }) =>
+          items.length === 0 ? (
+            <p class="hint">{text.jobs.noneFound}</p>
+          ) : (
+            <>
+              <JobRows jobs={items} sort={sort} />
+              <More shown={items.length} page={page} />
+            </>
+          )
+        }
+      </Loaded>
+    </>
+  );
+}
+
 export function Jobs() {
   const { type = "" } = address.value.query;
-  const data = useData(() => openJobs());
+  const data = useData(() => searchAll<Job>("jobs", { filter: OPEN, sort: sortOf("creationTime") }, JOBS_MAX));
   return (
     <>
       <h1>{text.pages.jobs}</h1>
       <Loaded data={data}>
         {({ items, page }) => {
-          const shown = items.filter((job) => type === "" || job.type === type);
           if (items.length === 0) return <Empty title={text.jobs.empty} hint={text.jobs.emptyHint} />;
+          const needsWorker = items.some((job) => job.type === type && job.state !== "FAILED" && !isActivated(job));
           return (
             <>
-              {(items.length < page.totalItems || page.hasMoreTotalItems) && (
-                <p class="hint">{text.jobs.newest(items.length)}</p>
-              )}
+              {(items.length < page.totalItems || page.hasMoreTotalItems) && <p class="hint">{text.jobs.newest(items.length)}</p>}
               <Types jobs={items} chosen={type} />
+              {needsWorker && <WorkerWarning type={type} />}
               {type && <Workers type={type} />}
-              <h2>{type || text.jobs.open}</h2>
-              {type && <CopyAs command={tidemill("worker", type, "--jobs", "1")} />}
-              <JobRows jobs={shown.slice(0, ROWS_MAX)} />
-              {shown.length > ROWS_MAX && <p class="more">{text.common.shown(ROWS_MAX, shown.length, false)}</p>}
+              <JobList />
             </>
           );
         }}

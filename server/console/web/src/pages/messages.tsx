@@ -2,21 +2,19 @@
 
 import { useState } from "preact/hooks";
 
-import { address, refine } from "../address";
-import { type Call, RawJson, type Search, ask, search } from "../api";
+import { address } from "../address";
+import { type Call, RawJson, ask, search } from "../api";
 import { tidemill } from "../command";
 import { JsonField, fault } from "../json";
 import { useData } from "../live";
+import { pageWithNames } from "../names";
 import { Act, CopyAs, Dialog, Empty, Field, InstanceLink, Loaded, May, More, Row, Table, Take, Time, tell } from "../parts";
+import { limitOf, sortOf } from "../query";
 import { may } from "../session";
 import { text } from "../text";
 import { Timers } from "./timers";
 
 const ROWS = 100;
-const WAITING: Search = {
-  filter: { messageSubscriptionState: "CREATED" },
-  sort: [{ field: "lastUpdatedDate", order: "DESC" }],
-};
 
 interface Subscription {
   messageSubscriptionKey: string;
@@ -24,6 +22,7 @@ interface Subscription {
   messageSubscriptionType: string;
   correlationKey: string | null;
   processDefinitionId: string;
+  processDefinitionKey: string;
   processInstanceKey: string | null;
   elementId: string;
   lastUpdatedDate: string;
@@ -86,18 +85,24 @@ function Publish({ message, onClose }: { message: Message; onClose: () => void }
 
 export function Messages() {
   const [message, setMessage] = useState<Message>();
-  const { rows = String(ROWS) } = address.value.query;
-  const data = useData(() => {
-    const limit = Math.min(Number(rows) || ROWS, 1_000);
-    return search<Subscription>("message-subscriptions", { ...WAITING, limit });
-  }, [rows]);
-  const { message: name, correlation, instance, process, step } = text.columns;
+  const { rows, sort = "-lastUpdatedDate" } = address.value.query;
+  const asked = { filter: { messageSubscriptionState: "CREATED" }, sort: sortOf(sort), limit: limitOf(rows, ROWS) };
+  const data = useData(() => pageWithNames(search<Subscription>("message-subscriptions", asked)), [asked]);
+  const { columns } = text;
+  const head = [
+    { label: columns.message, sort: "messageName" },
+    { label: columns.correlation, sort: "correlationKey" },
+    { label: columns.instance, sort: "processInstanceKey" },
+    { label: columns.process, sort: "processDefinitionName" },
+    columns.step,
+    { label: text.common.since, sort: "-lastUpdatedDate" },
+  ];
   return (
     <>
       <header class="head">
         <h1>{text.pages.messages}</h1>
         <p class="actions">
-          <Take what="message-subscriptions" search={WAITING} />
+          <Take what="message-subscriptions" search={asked} />
           <May do="process:start">
             <button type="button" onClick={() => setMessage({ name: "", correlationKey: "" })}>
               {text.messages.publish}
@@ -111,7 +116,7 @@ export function Messages() {
             <Empty title={text.messages.empty} hint={text.messages.emptyHint} />
           ) : (
             <>
-              <Table head={[name, correlation, instance, process, step, text.common.since]}>
+              <Table head={head} sort={sort}>
                 {items.map((item) => {
                   const { messageName: name, correlationKey } = item;
                   return (
@@ -135,8 +140,8 @@ export function Messages() {
                           <span class="hint">{text.messages.start}</span>
                         )}
                       </td>
-                      <td class="name">{item.processDefinitionId}</td>
-                      <td class="name hint">{item.elementId}</td>
+                      <td class="name">{item.processName}</td>
+                      <td class="name">{item.elementName}</td>
                       <td>
                         <Time at={item.lastUpdatedDate} />
                       </td>
@@ -144,7 +149,7 @@ export function Messages() {
                   );
                 })}
               </Table>
-              <More shown={items.length} page={page} onMore={() => refine({ rows: String(items.length + 200) })} />
+              <More shown={items.length} page={page} />
             </>
           )
         }

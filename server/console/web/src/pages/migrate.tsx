@@ -3,7 +3,6 @@
 import { useState } from "preact/hooks";
 
 import { type Definition, type ElementCount, ask, getText } from "../api";
-import { batchCall } from "../batches";
 import { BatchDialog } from "../bulk";
 import { useData } from "../live";
 import { MappingFields, isWhole, mapped } from "../mapping";
@@ -31,7 +30,8 @@ export function MigrateVersion({ from, to, onClose }: { from: Definition; to: De
   return (
     <BatchDialog
       title={text.versions.migrate(`v${from.version}`, `v${to.version}`)}
-      call={isReady ? batchCall("migration", { filter, migrationPlan }) : undefined}
+      what="migration"
+      body={isReady ? { filter, migrationPlan } : undefined}
       onClose={onClose}
     >
       {value && (

@@ -1,32 +1,39 @@
 // Is all well? If not, what first?
 
 import { href } from "../address";
-import { type Job, type UserTask, search } from "../api";
+import { type Job, OPEN_JOB_STATES, type Page, USER_TASK_JOB, type UserTask, search } from "../api";
+import { groups } from "../cause";
 import { useData } from "../live";
 import { Empty, Loaded } from "../parts";
 import { formatted, text } from "../text";
 import { DeployButton } from "../deploy";
 import { Causes, openIncidents } from "./incidents";
+import { FAILED } from "./jobs";
 import { ProcessRows, processes } from "./processes";
 
 const CAUSES = 5;
 const PROCESSES = 10;
 
 async function load() {
-  const [found, incidents, tasks, failing] = await Promise.all([
+  const [found, incidents, tasks, jobTasks, failing] = await Promise.all([
     processes(),
     openIncidents(),
     search<UserTask>("user-tasks", { filter: { state: "CREATED" }, limit: 1 }),
-    search<Job>("jobs", { filter: { hasFailedWithRetriesLeft: true }, limit: 1 }),
+    search<Job>("jobs", { filter: { type: USER_TASK_JOB, state: { $in: OPEN_JOB_STATES } }, limit: 1 }),
+    search<Job>("jobs", { filter: FAILED, limit: 1 }),
   ]);
-  return { processes: found, incidents, tasks: tasks.page.totalItems, failing: failing.page.totalItems };
+  const total = (...pages: Page<unknown>[]) => ({
+    number: pages.reduce((sum, { page }) => sum + page.totalItems, 0),
+    isMore: pages.some(({ page }) => page.hasMoreTotalItems),
+  });
+  return { processes: found, causes: groups(incidents.items), tasks: total(tasks, jobTasks), failing: total(failing) };
 }
 
-function Tile({ name, number, to, isBad }: { name: string; number: number; to: string; isBad?: boolean }) {
+function Tile({ name, number, isMore, to, isBad }: { name: string; number: number; isMore?: boolean; to: string; isBad?: boolean }) {
   return (
     <li>
       <a class="tile" href={to}>
-        <strong class={isBad && number > 0 ? "figure bad" : "figure"}>{formatted(number)}</strong>
+        <strong class={isBad && number > 0 ? "figure bad" : "figure"}>{`${formatted(number)}${isMore ? "+" : ""}`}</strong>
         <span>{name}</span>
       </a>
     </li>
@@ -43,7 +50,7 @@ export function Overview() {
         <DeployButton />
       </header>
       <Loaded data={data}>
-        {({ processes, incidents, tasks, failing }) => {
+        {({ processes, causes, tasks, failing }) => {
           if (processes.length === 0) {
             return <Empty title={overview.empty} hint={overview.emptyHint} command={overview.emptyCommand} />;
           }
@@ -53,13 +60,13 @@ export function Overview() {
               <ul class="tiles">
                 <Tile name={overview.running} number={sum("running")} to={href(["instances"], { state: "ACTIVE" })} />
                 <Tile name={overview.stopped} number={sum("incidents")} to={href(["incidents"])} isBad />
-                <Tile name={overview.tasks} number={tasks} to={href(["tasks"])} />
-                <Tile name={overview.failing} number={failing} to={href(["jobs"])} />
+                <Tile name={overview.tasks} {...tasks} to={href(["tasks"], { view: "all" })} />
+                <Tile name={overview.failing} {...failing} to={href(["jobs"], { state: "FAILED" })} isBad />
               </ul>
               <h2>{overview.trouble}</h2>
-              {incidents.items.length > 0 ? (
+              {causes.length > 0 ? (
                 <>
-                  <Causes incidents={incidents.items} count={CAUSES} />
+                  <Causes causes={causes.slice(0, CAUSES)} />
                   <p class="more">
                     <a href={href(["incidents"])}>{overview.allIncidents}</a>
                   </p>

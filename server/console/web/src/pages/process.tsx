@@ -1,6 +1,6 @@
 // One process: what runs of a version, how often and how long its elements take, and what can be done with it.
 
-import { useState } from "preact/hooks";
+import { useMemo, useState } from "preact/hooks";
 
 import { address, go, href, refine } from "../address";
 import { type Call, type Definition, type ElementCount, type Page, type ProcessCount, ask, getText, search } from "../api";
@@ -93,6 +93,7 @@ function Version({ definition }: { definition: Definition }) {
   const counts = useData(() => ask<{ items: ElementCount[] }>({ method: "POST", path, body: {} }), [key]);
   const passed = useData(() => durations(key, span), [key, span]);
   const xml = useData(() => getText(`process-definitions/${key}/xml`), [key], true);
+  const model = useMemo(() => readModel(xml.value ?? ""), [xml.value]);
   const isHeat = view === "often" || view === "long";
   const items = passed.value?.items ?? [];
   return (
@@ -114,7 +115,8 @@ function Version({ definition }: { definition: Definition }) {
           heat={isHeat ? heatOf(items, view as View, id) : undefined}
           onChoose={(element) => {
             const isCounted = counts.value?.items.some((item) => item.elementId === element && item.active + item.incidents > 0);
-            if (isCounted) go(["instances"], { process: id, definition: key, element, state: "ACTIVE" });
+            // A double click opens a collapsed subprocess, so its first click must not leave the page.
+            if (isCounted && model.elements.get(element)?.type !== "subProcess") go(["instances"], { process: id, definition: key, element, state: "ACTIVE" });
           }}
         />
       )}
@@ -125,7 +127,7 @@ function Version({ definition }: { definition: Definition }) {
             counts={counted}
             passed={new Map(items.map((one) => [one.elementId, one]))}
             definition={definition}
-            model={readModel(xml.value ?? "")}
+            model={model}
           />
         )}
       </Loaded>
@@ -174,7 +176,7 @@ export function Process({ of }: { of: string }) {
     <Loaded data={data}>
       {(items) => {
         const definition = items.find((item) => item.processDefinitionKey === version) ?? items[0];
-        if (!definition) return <Empty title={text.finder.nothing} />;
+        if (!definition) return <Empty title={text.processes.gone} />;
         const options = items.map((item): [string, string] => [item.processDefinitionKey, `v${item.version}`]);
         const other = items[items.indexOf(definition) + 1] ?? items[items.indexOf(definition) - 1];
         const [a, b] = [definition, other].map((one) => one?.version ?? 0).sort((one, other) => one - other);

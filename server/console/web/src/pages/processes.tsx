@@ -1,10 +1,11 @@
 // Deployed processes with what runs of them.
 
-import { href } from "../address";
+import { address, href } from "../address";
 import { type Definition, type Page, type ProcessCount, ask, searchAll } from "../api";
 import { DeployButton } from "../deploy";
 import { useData } from "../live";
 import { Empty, Loaded, Row, Table } from "../parts";
+import { comparator, sortOf } from "../query";
 import { text } from "../text";
 
 const PROCESSES_MAX = 10_000;
@@ -20,15 +21,22 @@ export async function processes() {
   const found = definitions.items.map((definition) => {
     const count = counted.get(definition.processDefinitionId);
     const incidents = count?.activeInstancesWithIncidentCount ?? 0;
-    return { ...definition, incidents, running: incidents + (count?.activeInstancesWithoutIncidentCount ?? 0) };
+    const sortName = (definition.name ?? definition.processDefinitionId).toLowerCase();
+    return { ...definition, sortName, incidents, running: incidents + (count?.activeInstancesWithoutIncidentCount ?? 0) };
   });
   return found.sort((one, other) => other.incidents - one.incidents || other.running - one.running);
 }
 
-export function ProcessRows({ items }: { items: Awaited<ReturnType<typeof processes>> }) {
+export function ProcessRows({ items, sort }: { items: Awaited<ReturnType<typeof processes>>; sort?: string }) {
   const { process, version, running, incidents } = text.columns;
+  const head = [
+    { label: process, sort: "sortName" },
+    { label: version, sort: "-version" },
+    { label: running, sort: "-running" },
+    { label: incidents, sort: "-incidents" },
+  ];
   return (
-    <Table head={[process, version, running, incidents]}>
+    <Table head={head} sort={sort}>
       {items.map(({ processDefinitionId: id, processDefinitionKey, name, ...item }) => (
         <Row key={processDefinitionKey}>
           <td class="name">
@@ -55,6 +63,7 @@ export function ProcessRows({ items }: { items: Awaited<ReturnType<typeof proces
 
 export function Processes() {
   const data = useData(processes);
+  const { sort = "-incidents" } = address.value.query;
   return (
     <>
       <header class="head">
@@ -66,7 +75,7 @@ export function Processes() {
           items.length === 0 ? (
             <Empty title={text.processes.empty} hint={text.overview.emptyHint} command={text.overview.emptyCommand} />
           ) : (
-            <ProcessRows items={items} />
+            <ProcessRows items={items.toSorted(comparator(sortOf(sort)))} sort={sort} />
           )
         }
       </Loaded>

@@ -2,54 +2,21 @@
 
 import { useEffect, useRef, useState } from "preact/hooks";
 
-import { type Call, type Page, type UserTask, type Variable, ask, get, problemOf } from "../api";
+import { type Call, ask } from "../api";
 import { draftOf, dropDraft, keepDraft } from "../draft";
 import { Fields, type Written } from "../fields";
 import { type Answer, TaskForm } from "../form";
-import { type FormData, loadedOf } from "../form-data";
+import type { FormData } from "../form-data";
 import { useData } from "../live";
 import { Act, CopyAs, Due, Empty, InstanceLink, Loaded, Time, tell } from "../parts";
 import { may } from "../session";
+import { loadContent, loadTask } from "../task/content";
+import type { Task } from "../task/job-tasks";
+import { isTasksOnly } from "../tasks-only";
 import { text } from "../text";
 import { me } from "./tasks";
 
-const VARIABLES_MAX = 500;
-
-interface InstanceState {
-  elements: { elementInstanceKeyText: string; flowScopeKeyText?: string }[];
-  variables: { scopeKeyText: string; name: string }[];
-  incomplete: string[];
-}
-
-/** The names of the variables that a task sees, from the engine; undefined if it cannot list all of them. */
-async function existingNames(key: string): Promise<string[] | undefined> {
-  const task = await get<UserTask>(`user-tasks/${key}`);
-  const state = await get<InstanceState>(`/query/instance/${task.processInstanceKey}`).catch((error: unknown) => {
-    // The instance has ended, or the role may not ask. After any other error the page tries again.
-    if ([403, 404].includes(problemOf(error).status)) return undefined;
-    throw error;
-  });
-  const parents = new Map(state?.elements.map((element) => [element.elementInstanceKeyText, element.flowScopeKeyText]));
-  if (!state || !parents.has(task.elementInstanceKey) || state.incomplete.includes("variables")) return undefined;
-  const scopes = new Set<string>();
-  for (let scope: string | undefined = task.elementInstanceKey; scope && !scopes.has(scope); scope = parents.get(scope)) {
-    scopes.add(scope);
-  }
-  return state.variables.filter(({ scopeKeyText }) => scopes.has(scopeKeyText)).map(({ name }) => name);
-}
-
-/** What stays as it is while one works on a task. */
-async function contentOf(key: string) {
-  const body = { page: { limit: VARIABLES_MAX }, sort: [{ field: "name", order: "ASC" }] };
-  const [form, variables, existing] = await Promise.all([
-    get<{ schema: string } | undefined>(`user-tasks/${key}/form`),
-    ask<Page<Variable>>({ method: "POST", path: `user-tasks/${key}/effective-variables/search`, body }),
-    existingNames(key),
-  ]);
-  return { schema: form?.schema, loaded: loadedOf(variables.items, existing) };
-}
-
-function HandOver({ path, onDone }: { path: string; onDone: (assignee: string) => void }) {
+function HandOver({ path, label, onDone }: { path: string; label: string; onDone: (assignee: string) => void }) {
   const [name, setName] = useState("");
   const hand = async () => {
     await ask({ method: "POST", path: `${path}/assignment`, body: { assignee: name.trim() } });
@@ -57,11 +24,11 @@ function HandOver({ path, onDone }: { path: string; onDone: (assignee: string) =
   };
   return (
     <details class="hand-over">
-      <summary>{text.tasks.handOver}</summary>
+      <summary>{label}</summary>
       <p class="actions">
         <input aria-label={text.tasks.toWhom} placeholder={text.tasks.toWhom} value={name} onInput={(event) => setName(event.currentTarget.value)} />
         <Act do={hand} disabled={name.trim() === ""}>
-          {text.tasks.handOver}
+          {label}
         </Act>
       </p>
     </details>
@@ -69,7 +36,7 @@ function HandOver({ path, onDone }: { path: string; onDone: (assignee: string) =
 }
 
 /** Who has the task, and how that changes. */
-function Owner({ task, owner, onOwner }: { task: UserTask; owner: string; onOwner: (name: string) => void }) {
+function Owner({ task, owner, onOwner }: { task: Task; owner: string; onOwner: (name: string) => void }) {
   const path = `user-tasks/${task.userTaskKey}`;
   const isMine = owner !== "" && owner === me();
   const claim = async () => {
@@ -83,7 +50,8 @@ function Owner({ task, owner, onOwner }: { task: UserTask; owner: string; onOwne
   return (
     <div class="owner">
       <span>{isMine ? text.tasks.isMine : owner ? text.tasks.isOf(owner) : text.tasks.isFree}</span>
-      {may("process:work") && (
+      {task.job && <span class="hint">{text.tasks.fixedAssignee}</span>}
+      {may("process:work") && !task.job && (
         <>
           {!isMine && me() !== "" && (
             <Act kind={owner ? undefined : "main"} do={claim}>
@@ -91,7 +59,7 @@ function Owner({ task, owner, onOwner }: { task: UserTask; owner: string; onOwne
             </Act>
           )}
           {isMine && <Act do={release}>{text.tasks.release}</Act>}
-          <HandOver path={path} onDone={onOwner} />
+          <HandOver path={path} label={owner ? text.tasks.handOver : text.tasks.assign} onDone={onOwner} />
         </>
       )}
     </div>
@@ -99,8 +67,8 @@ function Owner({ task, owner, onOwner }: { task: UserTask; owner: string; onOwne
 }
 
 function Work({ task, content, isReadOnly, onDone }: {
-  task: UserTask;
-  content: Awaited<ReturnType<typeof contentOf>>;
+  task: Task;
+  content: Awaited<ReturnType<typeof loadContent>>;
   isReadOnly: boolean;
   onDone: () => void;
 }) {
@@ -109,7 +77,7 @@ function Work({ task, content, isReadOnly, onDone }: {
   const answer: Answer = useRef(() => ({}));
   const completion = (): Call => ({
     method: "POST",
-    path: `user-tasks/${key}/completion`,
+    path: `${task.job ? "jobs" : "user-tasks"}/${key}/completion`,
     body: { variables: answer.current() ?? {} },
   });
   const complete = async () => {
@@ -138,15 +106,16 @@ function Work({ task, content, isReadOnly, onDone }: {
         <TaskForm
           {...common}
           schema={schema}
-          draft={draftOf<FormData>(key)}
+          draft={task.completionDate ? undefined : draftOf<FormData>(key)}
           onChange={(data) => !isReadOnly && keepDraft(key, data)}
         />
       ) : (
-        <Fields {...common} draft={draftOf<Written>(key)} onChange={(written) => keepDraft(key, written)} />
+        <Fields {...common} draft={task.completionDate ? undefined : draftOf<Written>(key)} onChange={(written) => keepDraft(key, written)} />
       )}
-      {may("process:work") && (
+      {may("process:work") && !task.completionDate && (
         <p class="actions end">
-          {may("process:change") && <CopyAs calls={() => [completion()]} />}
+          {isReadOnly && !task.job && <span class="hint">{text.tasks.assignFirst}</span>}
+          {!isTasksOnly() && may("process:change") && <CopyAs calls={() => [completion()]} />}
           <Act kind="main" do={complete} disabled={isReadOnly}>
             {text.tasks.complete}
           </Act>
@@ -156,9 +125,9 @@ function Work({ task, content, isReadOnly, onDone }: {
   );
 }
 
-export function Task({ of, onDone }: { of: string; onDone: () => void }) {
-  const data = useData(() => get<UserTask>(`user-tasks/${encodeURIComponent(of)}`), [of]);
-  const content = useData(() => contentOf(encodeURIComponent(of)), [of], true);
+export function TaskDetails({ of, onDone }: { of: string; onDone: () => void }) {
+  const data = useData(() => loadTask(of), [of]);
+  const content = useData(async () => loadContent(await loadTask(of)), [of], true);
   // Who has it now, until the history tells the same.
   const [owner, setOwner] = useState<string>();
   const title = useRef<HTMLHeadingElement>(null);
@@ -171,8 +140,9 @@ export function Task({ of, onDone }: { of: string; onDone: () => void }) {
       {(task) => {
         const isOpen = !task.completionDate && !["COMPLETED", "CANCELED"].includes(task.state);
         const current = owner ?? task.assignee ?? "";
-        // Without a name nobody can have a task, so everybody works on each.
-        const isReadOnly = !isOpen || !may("process:work") || (me() !== "" && current !== me());
+        // Anonymous users can work on any task. A job cannot be assigned, so it is only locked if it belongs to someone else.
+        const isOthers = task.job ? current !== "" && current !== me() && !may("process:change") : current !== me();
+        const isReadOnly = !isOpen || !may("process:work") || (me() !== "" && isOthers);
         return (
           <section class="panel task" aria-labelledby="task-title">
             <header>
@@ -180,8 +150,15 @@ export function Task({ of, onDone }: { of: string; onDone: () => void }) {
                 {task.name || task.elementId}
               </h2>
               <p class="hint">
+                {task.businessId && (
+                  <>
+                    <span class="business-id" title={text.columns.businessId}>
+                      {task.businessId}
+                    </span>{" "}
+                  </>
+                )}
                 {task.processName || task.processDefinitionId} · {text.tasks.created} <Time at={task.creationDate} />
-                {may("process:change") && (
+                {!isTasksOnly() && (
                   <>
                     {" "}
                     · <InstanceLink of={task.processInstanceKey} />
@@ -201,7 +178,7 @@ export function Task({ of, onDone }: { of: string; onDone: () => void }) {
               />
             ) : (
               <p class="calm">
-                {task.state === "CANCELED" ? text.tasks.cancelled : text.tasks.doneBy(task.assignee ?? "")}{" "}
+                {task.state === "CANCELED" ? text.tasks.cancelled : text.tasks.doneBy(task.job ? "" : (task.assignee ?? ""))}{" "}
                 <Time at={task.completionDate} />
               </p>
             )}

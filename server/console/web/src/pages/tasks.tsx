@@ -1,114 +1,101 @@
-// What people have to do, the most urgent first, and one task to work on beside it.
+// The task list, with the selected task next to it.
 
 import { signal } from "@preact/signals";
 
-import { address, go, href, refine } from "../address";
-import { type Filter, type Page, type Search, type UserTask, type Variable, search, searchAll } from "../api";
+import { type Query, address, go, href, refine } from "../address";
+import { type Variable, searchAll } from "../api";
+import { ProcessFilter } from "../list";
 import { useData } from "../live";
-import { Due, Empty, Loaded, More, Take, Typed, tell } from "../parts";
+import { Choice, Due, Empty, Loaded, More, Take, Time, Typed, tell } from "../parts";
+import { limitOf, sortOf } from "../query";
 import { may, session } from "../session";
+import { JOB_TASKS_MAX, type Task } from "../task/job-tasks";
+import { ORDERS, type Order, type TaskQuery, VIEWS, type View, findTasks, searchOf } from "../task/search";
+import { isTasksOnly } from "../tasks-only";
 import { formatted, text } from "../text";
-import { variableOf } from "./instances";
-import { Task } from "./task";
+import { TaskDetails } from "./task";
 
 const ROWS = 50;
-const ROWS_MAX = 1_000;
-/** Variables that are looked at for what tells tasks apart, and how many of each are shown. */
+/** The number of variables that are loaded for the summaries of all rows, and the number of values in one summary. */
 const VARIABLES_MAX = 2_000;
-const MARKS = 3;
+const SUMMARY_VALUES = 3;
 const STORED = "tidemill-name";
-/** How long a task that was completed here is left out of lists which still have it. */
+/** How long a task that was just completed is hidden from the lists of open tasks, which may still contain it. */
 const LAG_MS = 10_000;
 
 const typedName = signal(localStorage.getItem(STORED) ?? "");
-/** The name under which one works: of the login, or the one that was typed where there are none. */
+/** The signed-in user or, without authentication, the name that was entered. */
 export const me = () => session.value.name ?? typedName.value;
 
 const done = signal<ReadonlySet<string>>(new Set());
 
-function finish(key: string): void {
+function hide(key: string): void {
   done.value = new Set([...done.value, key]);
   setTimeout(() => (done.value = new Set([...done.value].filter((other) => other !== key))), LAG_MS);
 }
 
-/** Those that wait for who looks: his own, and those that are offered to him; then his own alone, those of nobody, all. */
-const VIEWS = {
-  todo: (): Filter => {
-    const free = { assignee: { $exists: false } };
-    const offered: Filter[] = [{ assignee: me() }, { ...free, candidateUser: me() }];
-    if (session.value.groups.length > 0) offered.push({ ...free, candidateGroup: { $in: session.value.groups } });
-    return { $or: offered };
-  },
-  mine: (): Filter => ({ assignee: me() }),
-  free: (): Filter => ({ assignee: { $exists: false } }),
-  all: (): Filter => ({}),
-};
-type View = keyof typeof VIEWS;
-
-function asked(view: View, wanted: string): Search {
-  const variable = variableOf(wanted);
-  const filter: Filter = { state: "CREATED", ...VIEWS[view]() };
-  if (variable) filter.processInstanceVariables = [variable];
-  else if (wanted) filter.name = { $like: `*${wanted.replace(/[*?\\]/g, "\\$&")}*` };
-  return { filter, sort: [{ field: "priority", order: "DESC" }, { field: "creationDate", order: "ASC" }] };
+/** A few short values of each instance, which help to tell tasks with the same name apart. */
+async function summariesOf(tasks: Task[]): Promise<Map<string, string>> {
+  const businessIds = new Map(tasks.map((task) => [task.processInstanceKey, task.businessId]));
+  if (businessIds.size === 0) return new Map();
+  const instances = { $in: [...businessIds.keys()] };
+  const filter = { processInstanceKey: instances, scopeKey: instances };
+  const { items } = await searchAll<Variable>("variables", { filter, sort: sortOf("name") }, VARIABLES_MAX);
+  const isShort = ({ value }: Variable) => value.length < 40 && /^("(?!\d{4}-\d\d-\d\d|\*\*\*")[^"\\]+"|-?[\d.]+)$/.test(value);
+  const byInstance = Map.groupBy(items.filter(isShort), (variable) => variable.processInstanceKey);
+  return new Map(
+    [...byInstance].map(([instance, variables]) => {
+      // Numbers are shown as they are stored, since they may be invoice or account numbers.
+      const values = variables.map(({ value }) => value.replaceAll('"', "")).filter((value) => value !== businessIds.get(instance));
+      return [instance, values.slice(0, SUMMARY_VALUES).join(" · ")];
+    }),
+  );
 }
 
-/** Those with a date come first, the most urgent one at the top. */
-async function find({ filter, sort = [] }: Search, limit: number): Promise<Page<UserTask>> {
-  const part = (hasDate: boolean, limit: number) =>
-    search<UserTask>("user-tasks", {
-      filter: { ...filter, dueDate: { $exists: hasDate } },
-      sort: hasDate ? [{ field: "dueDate", order: "ASC" }, ...sort] : sort,
-      limit: Math.max(limit, 1),
-    });
-  const dated = await part(true, limit);
-  const others = await part(false, limit - dated.items.length);
-  return {
-    items: [...dated.items, ...others.items].slice(0, limit),
-    page: {
-      ...dated.page,
-      totalItems: dated.page.totalItems + others.page.totalItems,
-      hasMoreTotalItems: dated.page.hasMoreTotalItems || others.page.hasMoreTotalItems,
-      endCursor: null,
-    },
-  };
-}
-
-/** What tells tasks of one kind apart: some short values of the process, by its instance. */
-async function marksOf(tasks: UserTask[]): Promise<Map<string, string>> {
-  const instances = [...new Set(tasks.map((task) => task.processInstanceKey))];
-  if (instances.length === 0) return new Map();
-  const filter = { processInstanceKey: { $in: instances }, scopeKey: { $in: instances } };
-  const { items } = await searchAll<Variable>("variables", { filter, sort: [{ field: "name", order: "ASC" }] }, VARIABLES_MAX);
-  const isShort = ({ value }: Variable) => value.length < 40 && /^("(?!\d{4}-\d\d-\d\d)[^"\\]+"|-?[\d.]+)$/.test(value);
-  const grouped = Map.groupBy(items.filter(isShort), (variable) => variable.processInstanceKey);
-  const shown = (variables: Variable[]) => {
-    const texts = variables.slice(0, MARKS).map(({ value }) => JSON.parse(value) as string | number);
-    return texts.map((value) => (typeof value === "number" ? formatted(value) : value)).join(" · ");
-  };
-  return new Map([...grouped].map(([instance, variables]) => [instance, shown(variables)]));
-}
-
-async function load(asked: Search, limit: number) {
-  const { items, page } = await find(asked, limit);
-  return { items, page, marks: await marksOf(items) };
-}
-
-/** How soon it has to be done. */
-function urgency({ dueDate }: UserTask): "late" | "today" | "later" | "undated" {
+function urgency({ dueDate }: Task): "late" | "today" | "later" | "undated" {
   if (!dueDate) return "undated";
   const due = new Date(dueDate);
   if (due.getTime() < Date.now()) return "late";
   return due.toDateString() === new Date().toDateString() ? "today" : "later";
 }
 
-function Inbox({ items, marks, chosen, query }: {
-  items: UserTask[];
-  marks: Map<string, string>;
-  chosen?: string;
-  query: Record<string, string>;
-}) {
-  const groups = [...Map.groupBy(items, urgency)];
+function Entry({ task, summary, isChosen, query }: { task: Task; summary?: string; isChosen: boolean; query: Query }) {
+  const { tasks } = text;
+  return (
+    <li data-row>
+      <a href={href(["tasks", task.userTaskKey], query)} aria-current={isChosen ? "true" : undefined}>
+        <span class="line">
+          <strong>{task.name || task.elementId}</strong>
+          {task.businessId && (
+            <span class="business-id" title={text.columns.businessId}>
+              {task.businessId}
+            </span>
+          )}
+        </span>
+        {summary && <span>{summary}</span>}
+        <span class="about">
+          {task.processName || task.processDefinitionId}
+          {task.assignee && ` · ${task.assignee === me() && !task.completionDate ? tasks.yours : task.assignee}`}
+        </span>
+        <span class="line about">
+          <span>
+            {tasks.created} <Time at={task.creationDate} />
+          </span>
+          {task.completionDate ? (
+            <span>
+              {tasks.doneBy("")} <Time at={task.completionDate} />
+            </span>
+          ) : (
+            <Due at={task.dueDate} />
+          )}
+        </span>
+      </a>
+    </li>
+  );
+}
+
+function Inbox(props: { items: Task[]; summaries: Map<string, string>; isGrouped: boolean; chosen?: string; query: Query }) {
+  const groups = [...Map.groupBy(props.items, (task) => (props.isGrouped ? urgency(task) : "undated"))];
   return (
     <div class="inbox">
       {groups.map(([urgency, tasks]) => (
@@ -116,22 +103,13 @@ function Inbox({ items, marks, chosen, query }: {
           {(groups.length > 1 || urgency !== "undated") && <h2>{text.tasks.urgency[urgency]}</h2>}
           <ul>
             {tasks.map((task) => (
-              <li key={task.userTaskKey} data-row>
-                <a
-                  href={href(["tasks", task.userTaskKey], query)}
-                  aria-current={task.userTaskKey === chosen ? "true" : undefined}
-                >
-                  <strong>{task.name || task.elementId}</strong>
-                  {marks.has(task.processInstanceKey) && <span>{marks.get(task.processInstanceKey)}</span>}
-                  <span class="about">
-                    <span>
-                      {task.processName || task.processDefinitionId}
-                      {task.assignee && ` · ${task.assignee === me() ? text.tasks.yours : task.assignee}`}
-                    </span>
-                    <Due at={task.dueDate} />
-                  </span>
-                </a>
-              </li>
+              <Entry
+                key={task.userTaskKey}
+                task={task}
+                summary={props.summaries.get(task.processInstanceKey)}
+                isChosen={task.userTaskKey === props.chosen}
+                query={props.query}
+              />
             ))}
           </ul>
         </section>
@@ -140,7 +118,7 @@ function Inbox({ items, marks, chosen, query }: {
   );
 }
 
-/** Without logins the broker knows nobody: whoever works on tasks says his name himself. */
+/** Without authentication, users enter their own name. */
 function Name() {
   if (session.value.login !== "none") return null;
   const change = (name: string) => {
@@ -150,60 +128,83 @@ function Name() {
   return <Typed label={text.tasks.yourName} value={typedName.value} onValue={change} />;
 }
 
+async function load(asked: TaskQuery, views: View[]) {
+  const found = await findTasks(asked, views.filter((view) => view !== "completed"));
+  return { ...found, asked, summaries: await summariesOf(found.items) };
+}
+
 export function Tasks() {
   const { path, query } = address.value;
   const chosen = path[1];
   const isWorker = me() !== "" && may("process:work");
-  const views = (Object.keys(VIEWS) as View[]).filter((view) => isWorker || !["todo", "mine"].includes(view));
+  const views = VIEWS.filter((view) => isWorker || !["todo", "mine"].includes(view));
   const view = views.find((view) => view === query.view) ?? (isWorker ? "todo" : "all");
-  const wanted = query.search ?? "";
-  const limit = Math.min(Number(query.rows) || ROWS, ROWS_MAX);
-  const wish = asked(view, wanted);
-  const data = useData(() => load(wish, limit), [wish, limit]);
-  const counts = useData(async () => {
-    const totals = views.map(async (view) => [view, (await search<UserTask>("user-tasks", { ...asked(view, ""), limit: 1 })).page.totalItems] as const);
-    return Object.fromEntries(await Promise.all(totals)) as Record<View, number>;
-  }, [me()]);
-  const next = (items: UserTask[], key: string) => {
+  const [fallback, excluded]: [Order, Order] = view === "completed" ? ["completed", "due"] : ["due", "completed"];
+  const orders = (Object.keys(ORDERS) as Order[]).filter((order) => order !== excluded);
+  const asked: TaskQuery = {
+    view,
+    order: orders.find((order) => order === query.sort) ?? fallback,
+    process: query.process ?? "",
+    text: query.search?.trim() ?? "",
+    user: me(),
+    groups: session.value.groups,
+    limit: limitOf(query.rows, ROWS),
+  };
+  const data = useData(() => load(asked, views), [asked]);
+  const { tasks } = text;
+  const openNext = (items: Task[], key: string) => {
     const at = items.findIndex((item) => item.userTaskKey === key);
-    const following = items.filter((item) => item.userTaskKey !== key && !done.value.has(item.userTaskKey));
+    const following = items.filter((item) => item.userTaskKey !== key && !item.completionDate && !done.value.has(item.userTaskKey));
     const next = following[Math.min(Math.max(at, 0), following.length - 1)];
-    finish(key);
-    tell(next ? text.tasks.completedNext(next.name || next.elementId) : text.tasks.completed);
+    hide(key);
+    tell(next ? tasks.completedNext(next.name || next.elementId) : tasks.completed);
     go(next ? ["tasks", next.userTaskKey] : ["tasks"], query);
   };
   return (
     <>
       <header class="head">
         <h1>{text.pages.tasks}</h1>
-        <Take what="user-tasks" search={wish} />
+        {!isTasksOnly() && <Take what="user-tasks" search={searchOf(asked)} />}
       </header>
       {!data.problem?.lacksHistory && (
-        <div class="filters">
-          <div class="switch" role="group" aria-label={text.tasks.whose}>
-            {views.map((name) => (
-              <button type="button" key={name} aria-pressed={name === view} onClick={() => refine({ view: name, rows: "" })}>
-                {text.tasks.views[name]} {counts.value && <span class="count">{formatted(counts.value[name])}</span>}
-              </button>
-            ))}
+        <>
+          <div class="switch" role="group" aria-label={tasks.whose}>
+            {views.map((name) => {
+              const count = data.value?.counts.get(name);
+              return (
+                <button type="button" key={name} aria-pressed={name === view} onClick={() => refine({ view: name, rows: "" })}>
+                  {tasks.views[name]} {count !== undefined && <span class="count">{formatted(count)}</span>}
+                </button>
+              );
+            })}
           </div>
-          <Typed label={text.tasks.search} hint={text.tasks.searchHint} value={wanted} onValue={(search) => refine({ search })} />
-          <Name />
-        </div>
+          <div class="filters">
+            <Typed label={tasks.search} hint={tasks.searchHint} value={query.search ?? ""} onValue={(search) => refine({ search })} />
+            <ProcessFilter />
+            <Choice
+              label={tasks.sort}
+              value={asked.order}
+              options={orders.map((order) => [order, tasks.orders[order]])}
+              onValue={(sort) => refine({ sort })}
+            />
+            <Name />
+          </div>
+        </>
       )}
+      {data.value?.hasMoreJobs && <p class="hint">{tasks.moreJobs(JOB_TASKS_MAX)}</p>}
+      {data.value?.lacksJobs && <p class="warning">{tasks.jobsFailed}</p>}
       <Loaded data={data}>
-        {({ items: all, page, marks }) => {
-          const items = all.filter((item) => !done.value.has(item.userTaskKey));
-          const others = counts.value && views.find((other) => other !== view && counts.value![other] > 0);
+        {({ items: all, page, summaries, counts, asked: loaded }) => {
+          const items = all.filter((item) => item.completionDate || !done.value.has(item.userTaskKey));
+          const other = [...counts].find(([other, count]) => other !== view && count > 0);
           if (items.length === 0 && !chosen) {
+            const isFiltered = asked.text !== "" || asked.process !== "";
             return (
               <>
-                <Empty title={wanted ? text.tasks.noneFound : text.tasks.empty} hint={others ? undefined : text.tasks.emptyHint} />
-                {others && (
+                <Empty title={isFiltered ? tasks.noneFound : tasks.empty} hint={other || isFiltered ? undefined : tasks.emptyHint} />
+                {other && (
                   <p class="centre">
-                    <a href={href(["tasks"], { view: others })}>
-                      {text.tasks.others(counts.value![others], text.tasks.views[others])}
-                    </a>
+                    <a href={href(["tasks"], { view: other[0], process: asked.process })}>{tasks.others(other[1], tasks.views[other[0]])}</a>
                   </p>
                 )}
               </>
@@ -212,18 +213,18 @@ export function Tasks() {
           return (
             <div class={chosen ? "desk is-open" : "desk"}>
               <div>
-                <Inbox items={items} marks={marks} chosen={chosen} query={query} />
-                <More shown={items.length} page={page} onMore={() => refine({ rows: String(limit + 200) })} />
+                <Inbox items={items} summaries={summaries} isGrouped={loaded.order === "due"} chosen={chosen} query={query} />
+                <More shown={items.length} page={{ ...page, totalItems: page.totalItems - (all.length - items.length) }} />
               </div>
               {chosen ? (
                 <div>
                   <a class="back" href={href(["tasks"], query)}>
-                    {text.tasks.back}
+                    {tasks.back}
                   </a>
-                  <Task key={chosen} of={chosen} onDone={() => next(all, chosen)} />
+                  <TaskDetails key={chosen} of={chosen} onDone={() => openNext(all, chosen)} />
                 </div>
               ) : (
-                <p class="hint centre">{text.tasks.select}</p>
+                <p class="hint centre">{tasks.select}</p>
               )}
             </div>
           );

@@ -3,6 +3,7 @@
 import { href } from "../address";
 import { type Definition, get, search } from "../api";
 import { useData } from "../live";
+import { withNames } from "../names";
 import { InstanceLink, Loaded, Row, Table, Time } from "../parts";
 import { text } from "../text";
 import { topic } from "../topic";
@@ -29,7 +30,10 @@ async function load() {
   const filter = { processDefinitionKey: { $in: keys } };
   const found = keys.length ? await search<Definition>("process-definitions", { filter, limit: ROWS_MAX }) : { items: [] };
   const processes = new Map(found.items.map((item) => [item.processDefinitionKey, item]));
-  return { timers, count: all.length, processes };
+  const located = timers.map((item) => ({
+    ...item, processDefinitionKey: item.timer.processDefinitionKeyText, processDefinitionId: "", elementId: item.timer.targetElementId,
+  }));
+  return { timers: await withNames(located), count: all.length, processes };
 }
 
 export function Timers() {
@@ -45,7 +49,7 @@ export function Timers() {
           ) : (
             <>
               <Table head={[text.timers.due, instance, process, step]}>
-                {timers.map(({ keyText, timer }) => {
+                {timers.map(({ keyText, timer, elementName }) => {
                   const definition = processes.get(timer.processDefinitionKeyText);
                   const isStart = timer.processInstanceKeyText === "-1";
                   return (
@@ -63,7 +67,7 @@ export function Timers() {
                           </a>
                         )}
                       </td>
-                      <td class="hint">{timer.targetElementId}</td>
+                      <td class="name">{elementName}</td>
                     </Row>
                   );
                 })}

@@ -1,1 +1,0 @@
-import{e as a,f as b,g as c,h as d}from"./part-chunk-ZUISXS4V.js";import"./part-chunk-AJLHG3ME.js";import"./part-chunk-RV6ROZW2.js";import"./part-chunk-LUNID4V2.js";import"./part-chunk-OCO3YMZV.js";import"./part-chunk-U4ZQZMNU.js";export{d as Process,c as heatOf,b as runningByVersion,a as versions};

@@ -1,0 +1,45 @@
+// A table of decision evaluations.
+
+import { href } from "../address";
+import { InstanceLink, Row, Table, Time } from "../parts";
+import { text } from "../text";
+
+export interface Evaluation {
+  decisionEvaluationInstanceKey: string;
+  decisionDefinitionKey: string;
+  decisionDefinitionName: string;
+  decisionDefinitionVersion: number;
+  evaluationDate: string;
+  evaluationFailure: string | null;
+  result: string;
+  processInstanceKey: string | null;
+}
+
+export function EvaluationRows({ items, sort, chosen }: { items: Evaluation[]; sort?: string; chosen?: string }) {
+  const { result, instance } = text.columns;
+  const head = [
+    { label: text.decisions.decision, sort: "decisionDefinitionName" },
+    result,
+    { label: instance, sort: "processInstanceKey" },
+    { label: text.decisions.evaluated, sort: "-evaluationDate" },
+  ];
+  return (
+    <Table head={head} sort={sort}>
+      {items.map(({ decisionEvaluationInstanceKey: evaluation, ...item }) => (
+        <Row key={evaluation} isChosen={evaluation === chosen}>
+          <td class="name">
+            <a href={href(["decisions", item.decisionDefinitionKey], { evaluation })}>{item.decisionDefinitionName}</a>{" "}
+            <span class="hint">v{item.decisionDefinitionVersion}</span>
+          </td>
+          <td class="message">
+            {item.evaluationFailure ? <span class="bad clamped">{item.evaluationFailure}</span> : <code class="clamped">{item.result}</code>}
+          </td>
+          <td>{item.processInstanceKey ? <InstanceLink of={item.processInstanceKey} /> : text.common.none}</td>
+          <td>
+            <Time at={item.evaluationDate} />
+          </td>
+        </Row>
+      ))}
+    </Table>
+  );
+}

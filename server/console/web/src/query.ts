@@ -1,0 +1,61 @@
+// Turns the parameters of a page's URL into parts of a search request.
+
+import type { Filter, Search } from "./api";
+
+/** The most rows that a list shows. Exports have no limit. */
+export const ROWS_MAX = 1_000;
+
+export const limitOf = (rows: string | undefined, fallback: number) => Math.min(Number(rows) || fallback, ROWS_MAX);
+
+/** `sort` is a field name, with a leading minus sign for descending order. */
+export function sortOf(...sorts: string[]): NonNullable<Search["sort"]> {
+  return sorts.map((sort) => (sort.startsWith("-") ? { field: sort.slice(1), order: "DESC" } : { field: sort, order: "ASC" }));
+}
+
+/** Orders items like a search does, for lists that are put together in the browser. Missing values come last. */
+export function comparator<T>(sort: NonNullable<Search["sort"]>): (one: T, other: T) => number {
+  return (one, other) => {
+    for (const { field, order } of sort) {
+      const [left, right] = [one, other].map((item) => (item as Record<string, string | number | null>)[field] ?? null);
+      if (left === right) continue;
+      if (left === null || right === null) return left === null ? 1 : -1;
+      return (left! < right! ? -1 : 1) * (order === "ASC" ? 1 : -1);
+    }
+    return 0;
+  };
+}
+
+export const isInvalidDate = (date: string | undefined) => Boolean(date) && Number.isNaN(Date.parse(date!));
+
+/** A filter for a date field, or undefined if both ends are open. Throws if a date is invalid. */
+export function between(from: string | undefined, to: string | undefined): Filter | undefined {
+  const iso = (date: string | undefined) => (date ? new Date(date).toISOString() : undefined);
+  return from || to ? { $gte: iso(from), $lte: iso(to) } : undefined;
+}
+
+/** A filter that matches the text anywhere in a field. It is case-sensitive. */
+export const contains = (text: string): Filter => ({ $like: `*${text.replace(/[*?\\]/g, "\\$&")}*` });
+
+/** The common capitalizations of a text. The search API has no case-insensitive comparison, so all of them are tried. */
+export function spellings(text: string): string[] {
+  const lower = text.toLowerCase();
+  const capitalize = (pattern: RegExp) => lower.replace(pattern, (letter) => letter.toUpperCase());
+  return [...new Set([text, lower, text.toUpperCase(), capitalize(/^\p{L}/u), capitalize(/(?<!\p{L})\p{L}/gu)])];
+}
+
+/** Alternatives for `$or` that match the text, in any of its spellings, anywhere in one of the fields. */
+export const containsAnywhere = (fields: string[], text: string): Filter[] =>
+  fields.flatMap((field) => spellings(text).map((spelling) => ({ [field]: contains(spelling) })));
+
+/** Parses `name = value`. A value that is not valid JSON is treated as a string. */
+export function variableOf(input: string): { name: string; value: string } | undefined {
+  const at = input.indexOf("=");
+  const [name, value] = [input.slice(0, at).trim(), input.slice(at + 1).trim()];
+  if (at < 1 || name === "" || value === "") return undefined;
+  try {
+    JSON.parse(value);
+    return { name, value };
+  } catch {
+    return { name, value: JSON.stringify(value) };
+  }
+}

@@ -1,0 +1,20 @@
+// The view for people who only work on tasks. It has no operator pages.
+
+import { signal } from "@preact/signals";
+
+import { may } from "./session";
+
+const STORED = "tidemill-view";
+
+const preference = signal(localStorage.getItem(STORED));
+
+/** By default, this view is for users who can work on tasks but cannot operate or deploy processes. */
+export function isTasksOnly(): boolean {
+  if (preference.value !== null) return preference.value === "tasks";
+  return may("process:work") && !may("process:change") && !may("process:deploy");
+}
+
+export function setTasksOnly(isOn: boolean): void {
+  preference.value = isOn ? "tasks" : "all";
+  localStorage.setItem(STORED, preference.value);
+}
