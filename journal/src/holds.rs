@@ -58,6 +58,11 @@ impl LogHold {
         self.hold.unread.store(index, Ordering::Relaxed);
     }
 
+    /// The consumer does not read the log for now, so new entries need not stay in memory for it.
+    pub fn stop_reading(&self) {
+        self.hold.unread.store(0, Ordering::Relaxed);
+    }
+
     /// Returns the length of the log that the consumer has not read yet. Call this regularly: it also checks the limit
     /// of a strict hold.
     pub fn check(&self) -> u64 {

@@ -112,11 +112,13 @@ def broker_suites() -> Iterator[Step]:
         for name in ("topics", "history", "fairness"):
             yield suite(f"{name}/{io}", f"broker/{name}.py", "--io", io)
         yield suite(f"crash/{io}", "broker/crash.py", "--io", io, "--rounds", "3")
+    yield suite("sinks/basics", "sinks/basics.py", needs=["openssl"])
+    yield suite("sinks/faults", "sinks/faults.py")
     yield suite("history/lifecycle", "history/lifecycle.py")
     yield suite("history/durability", "history/durability.py")
     yield history_oracle("history/oracle", "--seeds", "0..16", "--per-cluster", "8")
     yield suite("parallel", "broker/parallel.py", cores=0.6)
-    for name in ("verbs", "dev", "dashboards", "batches", "selection", "search_filters", "isolation", "memory"):
+    for name in ("verbs", "dev", "tenant_jobs", "dashboards", "batches", "selection", "search_filters", "isolation", "memory"):
         yield suite(name, f"broker/{name}.py")
     yield suite("cluster/health", "cluster/health.py", needs=["root"])
     yield suite("cluster/slow-links", "cluster/slow_links.py", needs=["curl", "openssl", "ip", "unshare"])

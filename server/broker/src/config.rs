@@ -9,9 +9,11 @@ mod nearest;
 mod peer_tls;
 mod placement;
 mod security;
-mod size;
+#[cfg(test)]
+mod size_tests;
 mod time_zone;
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -36,7 +38,7 @@ pub use nearest::nearest;
 pub use peer_tls::PeerTlsFiles;
 pub use placement::PlacementChoice;
 pub use security::{AuthChoice, ClientAuthChoice, SecurityConfig};
-pub use size::{ByteCount, KibCount, MibCount, Size};
+pub use tidemill_size::{ByteCount, KibCount, MibCount, Size};
 pub use time_zone::TimeZone;
 
 /// Which way disk and wake-ups go.
@@ -334,6 +336,13 @@ pub struct Settings {
     /// [default: false]
     #[arg(long, env = "TIDEMILL_ALLOW_PURGE", num_args = 0..=1, default_missing_value = "true")]
     pub allow_purge: Option<bool>,
+    /// Directories whose files may be used by sinks that are added with `tidemill sinks add`, separated by commas
+    #[arg(long, env = "TIDEMILL_SINK_DIR", value_name = "DIR", value_delimiter = ',')]
+    pub sink_dir: Option<Vec<PathBuf>>,
+    /// The `[sinks.NAME]` tables. They exist only in the configuration file.
+    #[arg(skip)]
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub sinks: BTreeMap<String, serde_json::Value>,
     /// How log lines look [default: text]
     #[arg(long, env = "TIDEMILL_LOG_FORMAT", value_enum)]
     pub log_format: Option<LogFormat>,
@@ -396,6 +405,10 @@ pub struct Config {
     pub is_clock_controlled: bool,
     /// Whether clients may delete all process data.
     pub allows_purge: bool,
+    /// The definitions of exporters, by name.
+    pub sinks: BTreeMap<String, serde_json::Value>,
+    /// The absolute paths that exporters from the API may use.
+    pub sink_directories: Vec<PathBuf>,
     /// How log lines look.
     pub log_format: LogFormat,
     /// What is logged.
@@ -592,6 +605,12 @@ impl Settings {
         }
         let history = HistoryConfig::resolve(&self, &file)?;
         let security = SecurityConfig::resolve(&self, &file)?;
+        tidemill_exporters::validate(&file.sinks).map_err(|message| ConfigError::Malformed {
+            path: self.config.clone().unwrap_or_default(),
+            message,
+        })?;
+        let sink_directories =
+            self.sink_dir.or(file.sink_dir).into_iter().flatten().filter(|path| path != Path::new(""));
         let gateway_threads = self.gateway_threads.or(file.gateway_threads);
         let gateway_threads = gateway_threads.unwrap_or((cores / 2).clamp(1, limits::GATEWAY_COUNT_MAX));
         Ok(Config {
@@ -618,6 +637,10 @@ impl Settings {
             backup,
             sends_log,
             time_zone: TimeZone::resolve(self.time_zone.or(file.time_zone).as_deref())?,
+            sinks: file.sinks,
+            sink_directories: sink_directories
+                .map(|path| std::path::absolute(&path).unwrap_or(path))
+                .collect(),
             allows_purge: self.allow_purge.or(file.allow_purge).unwrap_or(false),
             is_clock_controlled: self.controlled_clock.or(file.controlled_clock).unwrap_or(false),
             log_format: self.log_format.or(file.log_format).unwrap_or(LogFormat::Text),

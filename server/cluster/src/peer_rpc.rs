@@ -42,6 +42,8 @@ pub enum ServiceId {
     HistoryCopy,
     /// The replication of the audit log. Its requests start with the byte 4.
     AuditCopy,
+    /// The definitions, positions and status of exporters. Its requests start with the byte 5.
+    Exporters,
 }
 
 impl ServiceId {
@@ -52,11 +54,12 @@ impl ServiceId {
             Self::Audit => &[2],
             Self::HistoryCopy => &[3],
             Self::AuditCopy => &[4],
+            Self::Exporters => &[5],
         }
     }
 
     fn of(request: &[u8]) -> Self {
-        [Self::Backup, Self::Audit, Self::HistoryCopy, Self::AuditCopy]
+        [Self::Backup, Self::Audit, Self::HistoryCopy, Self::AuditCopy, Self::Exporters]
             .into_iter()
             .find(|id| request.starts_with(id.prefix()))
             .unwrap_or(Self::History)

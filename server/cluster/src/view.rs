@@ -212,6 +212,13 @@ impl ClusterView {
         self.roles_version.fetch_add(1, Ordering::AcqRel);
     }
 
+    /// The term in which this broker leads a partition; `None` if it does not.
+    pub fn own_term(&self, partition: u32) -> Option<u64> {
+        let (role, _) = unpack(self.roles.get(partition as usize - 1)?.load(Ordering::Acquire));
+        let (leader, term) = self.leaders.leader(partition)?;
+        (role == RoleKind::Leader && leader == self.node).then_some(term)
+    }
+
     /// The roles of the local replicas.
     pub fn own_roles(&self) -> Vec<PartitionRole> {
         let held = self.map.partitions().filter(|partition| self.map.is_held(*partition));

@@ -3,7 +3,7 @@
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::{Gap, Place, SinkState};
+use crate::{Duty, Gap, Place, SinkState};
 
 /// Shared between a follower's thread, the registry and those who wait for it.
 #[derive(Debug)]
@@ -35,6 +35,12 @@ pub struct State {
     pub skipped_records: u64,
     /// The last thing that it has missed.
     pub last_gap: Option<Gap>,
+    /// What this replica did for the sink in the last turn.
+    pub duty: Duty,
+    /// Failed attempts since the start.
+    pub error_count: u64,
+    /// Records that the target has rejected since the start.
+    pub dead_letter_count: u64,
 }
 
 impl Control {
@@ -50,6 +56,9 @@ impl Control {
             failure: String::new(),
             skipped_records: 0,
             last_gap: None,
+            duty: Duty::Run { term: 0 },
+            error_count: 0,
+            dead_letter_count: 0,
         };
         Self { state: Mutex::new(state), changed: Condvar::new() }
     }
@@ -91,7 +100,9 @@ impl Control {
 impl State {
     /// How the sink is, now.
     pub fn sink_state(&self, now_ns: u64) -> SinkState {
-        if self.is_paused(now_ns) {
+        if matches!(self.duty, Duty::Standby(_) | Duty::Excluded) {
+            SinkState::Standby
+        } else if self.is_paused(now_ns) {
             SinkState::Paused
         } else if self.failure.is_empty() {
             SinkState::Running

@@ -55,6 +55,22 @@ impl Batch {
         records.filter_map(Result::ok).last().map(|record| record.header.timestamp)
     }
 
+    /// The part from the first record with this timestamp or a later one; `None` if there is no such record.
+    pub fn since(&self, time_ms: i64) -> Option<Self> {
+        let mut rest = self.bytes.as_slice();
+        while let Ok((record, length)) = RecordView::read(rest)
+            && record.header.timestamp < time_ms
+        {
+            rest = &rest[length..];
+        }
+        (!rest.is_empty()).then(|| Self::new(rest.to_vec(), self.place()))
+    }
+
+    /// The encoded records.
+    pub fn bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+
     /// Bytes of its records.
     pub fn byte_count(&self) -> usize {
         self.bytes.len()
@@ -103,6 +119,20 @@ pub fn next(journal: &JournalHandle, place: Place, last: Option<u64>, batch: &mu
             Next::Records
         }
         Err(error) => failed(place, &error),
+    }
+}
+
+/// The committed records after `place`, up to entry `last` if it is given. Returns `None` if this log does not have them.
+pub fn read_batch(journal: &JournalHandle, place: Place, last: Option<u64>) -> Option<Batch> {
+    let mut batch = Batch::default();
+    matches!(next(journal, place, last, &mut batch), Next::Records).then_some(batch)
+}
+
+/// The position before the oldest retained record.
+pub fn oldest_place(journal: &JournalHandle) -> Place {
+    match journal.reader().seek_index(1).map_err(|error| failed(Place::START, &error)) {
+        Err(Next::Gap(_, place)) => place,
+        _ => Place::START,
     }
 }
 

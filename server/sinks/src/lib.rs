@@ -21,18 +21,18 @@
 
 mod control;
 mod feed;
-mod follower;
 pub mod limits;
 mod place;
 mod present;
 mod registry;
+mod runner;
 mod sink;
 mod status;
 
-pub use feed::Batch;
-pub use follower::{Follower, Rest};
+pub use feed::{Batch, oldest_place, read_batch};
 pub use place::{Gap, Place};
 pub use present::{Present, TakeRecord};
 pub use registry::{Sinks, UnknownSink};
-pub use sink::{Failure, OnLag, OpenSink, Setup, Sink};
+pub use runner::{Rest, SinkRunner};
+pub use sink::{Duty, Failure, OnLag, OpenSink, Setup, Sink};
 pub use status::{SinkState, SinkStatus};

@@ -10,10 +10,10 @@ use tidemill_core::time::Clock;
 use tidemill_journal::{JournalHandle, LogHold};
 
 use crate::control::Control;
-use crate::follower::Follower;
 use crate::limits::{SINK_END_WAIT, SINK_PAUSE_MAX};
+use crate::runner::SinkRunner;
 use crate::status::SinkMetrics;
-use crate::{OnLag, Setup, SinkStatus};
+use crate::{Duty, OnLag, Setup, SinkStatus};
 
 /// Time between two looks at the lag of all sinks.
 const WATCH_EVERY: Duration = Duration::from_secs(1);
@@ -47,7 +47,7 @@ struct Running {
 
 /// A sink on a partition, as others see it.
 struct Following {
-    sink: &'static str,
+    sink: Arc<str>,
     partition: u32,
     on_lag: OnLag,
     journal: JournalHandle,
@@ -63,16 +63,31 @@ impl Sinks {
     /// # Errors
     /// The system gives no thread.
     pub fn start(setups: Vec<Setup>, clock: Clock, metrics: Registry) -> std::io::Result<Self> {
-        let has_any = !setups.is_empty();
-        let running = Mutex::new(Running { setups, ..Running::default() });
+        let running = Mutex::default();
         let watch = Control::new(clock.monotonic_ns());
         let sinks = Self(Arc::new(Inner { clock, metrics, running, watch }));
-        if has_any {
-            let inner = Arc::clone(&sinks.0);
-            let watcher = std::thread::Builder::new().name("sinks".into()).spawn(move || inner.watch())?;
-            sinks.0.lock().watcher = Some(watcher);
-        }
+        setups.into_iter().try_for_each(|setup| sinks.add(setup))?;
         Ok(sinks)
+    }
+
+    /// Starts a sink on all current and future partitions. Its name must be new.
+    ///
+    /// # Errors
+    /// A thread cannot be started.
+    pub fn add(&self, setup: Setup) -> std::io::Result<()> {
+        let mut running = self.0.lock();
+        assert!(running.setups.iter().all(|other| other.name != setup.name), "names are unique");
+        if running.watcher.is_none() {
+            let inner = Arc::clone(&self.0);
+            running.watcher =
+                Some(std::thread::Builder::new().name("sinks".into()).spawn(move || inner.watch())?);
+        }
+        running.setups.push(setup.clone());
+        for (partition, journal) in running.journals.clone() {
+            let following = self.0.follow(setup.clone(), partition, journal)?;
+            running.followers.push(following);
+        }
+        Ok(())
     }
 
     /// Follows the log of a partition with every sink.
@@ -104,13 +119,25 @@ impl Sinks {
 
     /// Whether the log of a partition is followed.
     pub fn follows(&self, partition: u32) -> bool {
-        self.0.lock().journals.iter().any(|(other, _)| *other == partition)
+        self.journal(partition).is_some()
+    }
+
+    /// The log of a partition, if this broker follows it.
+    pub fn journal(&self, partition: u32) -> Option<JournalHandle> {
+        self.0
+            .lock()
+            .journals
+            .iter()
+            .find(|(other, _)| *other == partition)
+            .map(|(_, journal)| journal.clone())
     }
 
     /// How each sink is on each partition.
     pub fn list(&self) -> Vec<SinkStatus> {
         let running = self.0.lock();
-        running.followers.iter().map(|following| following.status(&self.0.clock)).collect()
+        let covered =
+            running.followers.iter().filter(|following| following.control.lock().duty != Duty::Excluded);
+        covered.map(|following| following.status(&self.0.clock)).collect()
     }
 
     /// Pauses a sink for a bounded time. Log waits for it up to its bound.
@@ -143,16 +170,28 @@ impl Sinks {
         })
     }
 
+    /// Sets the remaining pause of a sink, and whether it skips records.
+    pub fn control(&self, name: &str, pause: Option<Duration>, skips: bool) {
+        let until_ns =
+            pause.map(|time| self.0.clock.monotonic_ns() + time.min(SINK_PAUSE_MAX).as_nanos() as u64);
+        let _ = self.0.each(name, |following| {
+            following.control.lock().paused_until_ns = until_ns;
+            if following.control.lock().skips != skips {
+                following.set_skipping(skips);
+            }
+        });
+    }
+
     /// Ends a sink, removes what it has kept and frees the log, until the broker starts again with it.
     ///
     /// # Errors
     /// There is no such sink, or something of it stays.
     pub fn remove(&self, name: &str) -> Result<(), String> {
         let mut running = self.0.lock();
-        let at = running.setups.iter().position(|setup| setup.name == name);
+        let at = running.setups.iter().position(|setup| *setup.name == *name);
         let at = at.ok_or_else(|| UnknownSink(name.to_owned()).to_string())?;
         let setup = running.setups.remove(at);
-        let gone: Vec<_> = running.followers.extract_if(.., |following| following.sink == name).collect();
+        let gone: Vec<_> = running.followers.extract_if(.., |following| *following.sink == *name).collect();
         drop(running);
         let partitions: Vec<u32> = gone.iter().map(|following| following.partition).collect();
         self.0.end(gone);
@@ -170,7 +209,7 @@ impl Sinks {
             let meant = running
                 .followers
                 .iter()
-                .filter(|following| following.sink == name && partitions.contains(&following.partition));
+                .filter(|following| *following.sink == *name && partitions.contains(&following.partition));
             meant.map(|it| (it.partition, it.journal.readable_index(), Arc::clone(&it.control))).collect()
         };
         let end_ns = self.0.clock.monotonic_ns() + timeout.as_nanos() as u64;
@@ -204,21 +243,21 @@ impl Inner {
     }
 
     fn follow(&self, setup: Setup, partition: u32, journal: JournalHandle) -> std::io::Result<Following> {
-        let (sink, on_lag) = (setup.name, setup.on_lag);
-        let follower = Follower::new(setup, partition, journal.clone(), self.clock.clone());
+        let (sink, on_lag) = (Arc::clone(&setup.name), setup.on_lag);
+        let follower = SinkRunner::new(setup, partition, journal.clone(), self.clock.clone());
         let (hold, control) = (Arc::clone(&follower.hold), Arc::clone(&follower.control));
         let thread = std::thread::Builder::new().name(format!("{sink}-{partition}"));
         let thread = thread.spawn(move || follower.run())?;
-        let metrics = SinkMetrics::register(&self.metrics, sink, partition);
+        let metrics = SinkMetrics::register(&self.metrics, &sink, partition);
         Ok(Following { sink, partition, on_lag, journal, hold, control, metrics, thread })
     }
 
     fn each(&self, name: &str, change: impl Fn(&Following)) -> Result<(), UnknownSink> {
         let running = self.lock();
-        if !running.setups.iter().any(|setup| setup.name == name) {
+        if !running.setups.iter().any(|setup| *setup.name == *name) {
             return Err(UnknownSink(name.to_owned()));
         }
-        running.followers.iter().filter(|following| following.sink == name).for_each(change);
+        running.followers.iter().filter(|following| *following.sink == *name).for_each(change);
         Ok(())
     }
 
@@ -238,12 +277,12 @@ impl Inner {
         }
         let end_ns = self.clock.monotonic_ns() + SINK_END_WAIT.as_nanos() as u64;
         for Following { sink, partition, thread, .. } in followers {
-            SinkMetrics::remove(&self.metrics, sink, partition);
+            SinkMetrics::remove(&self.metrics, &sink, partition);
             while !thread.is_finished() && self.clock.monotonic_ns() < end_ns {
                 std::thread::sleep(LOOK_FOR_END);
             }
             if !thread.is_finished() || thread.join().is_err() {
-                tracing::warn!(sink, partition, "a sink did not shut down cleanly");
+                tracing::warn!(sink = &*sink, partition, "a sink did not shut down cleanly");
             }
         }
     }
@@ -264,14 +303,16 @@ impl Following {
         let now = clock.now();
         let state = self.control.lock();
         let acknowledged = state.acknowledged;
-        let is_behind = acknowledged.index < self.journal.readable_index();
+        // The leader reports the lag.
+        let is_behind =
+            matches!(state.duty, Duty::Run { .. }) && acknowledged.index < self.journal.readable_index();
         let lag = if is_behind { self.journal.written_position() - acknowledged.next_position } else { 0 };
         // The last record may be old because there was none since.
         let since_ns = now.monotonic_ns.saturating_sub(state.at_end_ns);
         let age_ms = now.wall.ms().saturating_sub(state.delivered_ms).max(0);
         let lag_seconds = (since_ns as f64 / 1e9).min(age_ms as f64 / 1e3);
         SinkStatus {
-            sink: self.sink,
+            sink: self.sink.to_string(),
             partition: self.partition,
             state: state.sink_state(now.monotonic_ns),
             reason: state.failure.clone(),
@@ -281,6 +322,8 @@ impl Following {
             held_log_bytes,
             applies_backpressure: self.hold.applies_backpressure(),
             skipped_records: state.skipped_records,
+            errors: state.error_count,
+            dead_letters: state.dead_letter_count,
         }
     }
 }

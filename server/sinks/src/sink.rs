@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use thiserror::Error;
+use tidemill_journal::JournalHandle;
 
 use crate::{Batch, Gap, Place, Present};
 
@@ -25,6 +26,16 @@ impl Failure {
 pub trait Sink: Send {
     /// Behind which entry everything is durable; that is where it goes on after a start.
     fn acknowledged(&self) -> Place;
+
+    /// The position at which it would continue after a crash. The log after it is retained.
+    fn persisted(&self) -> Place {
+        self.acknowledged()
+    }
+
+    /// The number of records that it has written to its dead-letter file since the last call.
+    fn take_dead_letter_count(&mut self) -> u64 {
+        0
+    }
 
     /// Takes records. They need not be durable before [`Sink::flush`].
     ///
@@ -83,8 +94,39 @@ pub trait Sink: Send {
     }
 }
 
+/// What a replica has to do for a sink.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Duty {
+    /// Run the sink. It is reopened when the term changes. A sink that runs on every replica always has term 0.
+    Run {
+        /// The term in which this broker leads the partition.
+        term: u64,
+    },
+    /// Retain the log after the leader's position, or the whole log if that is unknown, in order to take over.
+    Standby(Option<Place>),
+    /// Nothing: the sink does not cover this partition.
+    Excluded,
+}
+
 /// Opens the same sink for each partition.
 pub trait OpenSink: Send + Sync {
+    /// Called when the broker starts to follow the log of a partition, before anything else.
+    fn attach(&self, _partition: u32, _journal: &JournalHandle) {}
+
+    /// Called before each step. By default, the sink runs on every replica.
+    fn duty(&self, _partition: u32) -> Duty {
+        Duty::Run { term: 0 }
+    }
+
+    /// Reads the records after `place` from another replica, because the local log no longer has them. Returns `None` if
+    /// no replica has them.
+    ///
+    /// # Errors
+    /// A replica that may have them is unavailable.
+    fn fetch(&self, _partition: u32, _place: Place) -> Result<Option<Batch>, Failure> {
+        Ok(None)
+    }
+
     /// Opens it where it stopped.
     ///
     /// # Errors
@@ -131,8 +173,8 @@ pub enum OnLag {
 /// A sink and what it may cost.
 #[derive(Clone)]
 pub struct Setup {
-    /// What operators call it.
-    pub name: &'static str,
+    /// The name that operators use.
+    pub name: Arc<str>,
     /// Opens it.
     pub sink: Arc<dyn OpenSink>,
     /// Log of a partition that may wait for it, bytes.

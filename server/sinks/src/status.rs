@@ -1,10 +1,10 @@
 //! What operators see of sinks.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tidemill_core::metrics::{Counter, Gauge, Registry};
 
 /// How a sink is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SinkState {
     /// It takes records.
@@ -13,14 +13,16 @@ pub enum SinkState {
     Paused,
     /// It tries again and again.
     Failing,
+    /// It runs on the partition's leader, which is another broker.
+    Standby,
 }
 
 /// A sink on one partition.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SinkStatus {
     /// Its name.
-    pub sink: &'static str,
+    pub sink: String,
     /// The partition.
     pub partition: u32,
     /// How it is.
@@ -39,12 +41,16 @@ pub struct SinkStatus {
     pub applies_backpressure: bool,
     /// Records that it has missed since the broker started.
     pub skipped_records: u64,
+    /// Failed attempts since the broker started.
+    pub errors: u64,
+    /// Records that the target has rejected since the broker started.
+    pub dead_letters: u64,
 }
 
 /// The same for Prometheus.
 pub struct SinkMetrics {
     gauges: [Gauge; 5],
-    skipped: Counter,
+    counters: [Counter; 3],
 }
 
 const GAUGES: [(&str, &str); 5] = [
@@ -54,20 +60,26 @@ const GAUGES: [(&str, &str); 5] = [
     ("tidemill_sink_backpressure", "1 while the partition refuses new instances because a sink lags."),
     ("tidemill_sink_stopped", "1 while a sink is paused or failing."),
 ];
-const SKIPPED: &str = "tidemill_sink_skipped_records_total";
+const COUNTERS: [(&str, &str); 3] = [
+    ("tidemill_sink_skipped_records_total", "Records that a sink has skipped since the broker started."),
+    ("tidemill_sink_errors_total", "Failed attempts of a sink to write to its target."),
+    (
+        "tidemill_sink_dead_letters_total",
+        "Records that a sink's target rejected. They are in the dead-letter file.",
+    ),
+];
 
 impl SinkMetrics {
     pub fn register(registry: &Registry, sink: &str, partition: u32) -> Self {
         let partition = partition.to_string();
         let labels = [("sink", sink), ("partition", partition.as_str())];
-        let help = "Records that a sink has skipped since the broker started.";
-        let skipped = registry.counter(SKIPPED, help, &labels);
-        Self { gauges: GAUGES.map(|(name, help)| registry.gauge(name, help, &labels)), skipped }
+        let counters = COUNTERS.map(|(name, help)| registry.counter(name, help, &labels));
+        Self { gauges: GAUGES.map(|(name, help)| registry.gauge(name, help, &labels)), counters }
     }
 
     pub fn remove(registry: &Registry, sink: &str, partition: u32) {
         let partition = partition.to_string();
-        for name in GAUGES.map(|(name, _)| name).into_iter().chain([SKIPPED]) {
+        for (name, _) in GAUGES.into_iter().chain(COUNTERS) {
             registry.remove(name, &[("sink", sink), ("partition", &partition)]);
         }
     }
@@ -79,9 +91,13 @@ impl SinkMetrics {
             status.lag_seconds as i64,
             whole(status.held_log_bytes),
             status.applies_backpressure.into(),
-            (status.state != SinkState::Running).into(),
+            matches!(status.state, SinkState::Paused | SinkState::Failing).into(),
         ];
         self.gauges.iter().zip(values).for_each(|(gauge, value)| gauge.set(value));
-        self.skipped.add(status.skipped_records.saturating_sub(self.skipped.get()));
+        let totals = [status.skipped_records, status.errors, status.dead_letters];
+        self.counters
+            .iter()
+            .zip(totals)
+            .for_each(|(counter, total)| counter.add(total.saturating_sub(counter.get())));
     }
 }

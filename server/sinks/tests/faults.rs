@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use tidemill_core::time::Clock;
 use tidemill_sinks::limits::SINK_LAG_RECORDS_MAX;
-use tidemill_sinks::{Follower, OnLag, SinkState};
+use tidemill_sinks::{OnLag, SinkRunner, SinkState};
 
 use crate::log::Log;
 use crate::target::{Target, caught_up, setup, start, until};
@@ -117,7 +117,7 @@ fn a_slow_sink_applies_backpressure_early_unless_it_is_paused_or_told_to_skip() 
 fn a_strict_sink_counts_as_recovering_until_it_has_been_opened() {
     let (log, target) = (Log::new(6), Target::new());
     let setup = setup("books", &target, u64::MAX, OnLag::Refuse);
-    let mut follower = Follower::new(setup, 1, log.handle(), Clock::system());
+    let mut follower = SinkRunner::new(setup, 1, log.handle(), Clock::system());
     assert!(log.has_recovering_consumer());
     follower.turn();
     assert!(!log.has_recovering_consumer());

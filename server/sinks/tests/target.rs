@@ -108,7 +108,7 @@ impl Sink for Opened {
 
 pub fn setup(name: &'static str, target: &Arc<Target>, log_bytes: u64, on_lag: OnLag) -> Setup {
     let sink = Arc::new(Open(Arc::clone(target)));
-    Setup { name, sink, log_bytes, on_lag, flush_after: Duration::from_millis(20) }
+    Setup { name: name.into(), sink, log_bytes, on_lag, flush_after: Duration::from_millis(20) }
 }
 
 pub fn start(setups: Vec<Setup>) -> (Sinks, Registry) {

@@ -17,7 +17,7 @@ use tidemill_core::time::Clock;
 use tidemill_history::{Contents, History, Masks, Mode, Settings};
 use tidemill_journal::JournalHandle;
 use tidemill_record::{ProcessInstanceIntent, RecordView, ValueType, records};
-use tidemill_sinks::{Batch, Failure, Follower, Gap, OnLag, OpenSink, Place, Present, Setup, Sink};
+use tidemill_sinks::{Batch, Failure, Gap, OnLag, OpenSink, Place, Present, Setup, Sink, SinkRunner};
 
 use crate::site::CLUSTER_ID;
 use crate::swarm::{MS_NS, SECOND_NS};
@@ -187,7 +187,7 @@ pub struct SinkFolder {
 /// A sink that follows a replica.
 pub struct SinkRun {
     partition: u32,
-    follower: Follower,
+    follower: SinkRunner,
     /// Time of its next turn.
     pub next_ns: u64,
 }
@@ -211,13 +211,13 @@ impl SinkFolder {
         let sink = Arc::new(WithStates::new(noted, disk.files(), Path::new("/data"), CLUSTER_ID));
         let follow = |(partition, journal)| {
             let setup = Setup {
-                name: "history",
+                name: "history".into(),
                 sink: Arc::clone(&sink) as Arc<dyn OpenSink>,
                 log_bytes: pace.log_bytes,
                 on_lag: OnLag::Skip,
                 flush_after: Duration::from_nanos(pace.flush_after_ns),
             };
-            let follower = Follower::new(setup, partition, journal, clock.clone());
+            let follower = SinkRunner::new(setup, partition, journal, clock.clone());
             SinkRun { partition, follower, next_ns: now_ns }
         };
         logs.map(follow).collect()

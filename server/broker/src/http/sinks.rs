@@ -1,18 +1,19 @@
-//! `/sinks`: the progress of each sink, and commands to pause, resume, skip and remove one.
+//! `/sinks`: the progress of each sink, and commands to add, test, pause, resume, skip and remove one.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::json;
 use tidemill_auth::declare::*;
+use tidemill_exporters::Exporters;
 use tidemill_history::History;
 use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
-use tidemill_sinks::Sinks;
 
 const PAUSE_SECONDS_DEFAULT: u64 = 3600;
 
-pub(crate) fn declare(routes: &mut Routes, sinks: &Sinks, history: &Option<History>) {
+pub(crate) fn declare(routes: &mut Routes, sinks: &Arc<Exporters>, history: &Option<History>) {
     // Every route responds with the list.
-    let with = |change: fn(&Sinks, &AdminRequest) -> Result<(), String>| {
+    let with = |change: fn(&Exporters, &AdminRequest) -> Result<(), String>| {
         let (sinks, history) = (sinks.clone(), history.clone());
         move |request: &AdminRequest| -> HttpResult {
             change(&sinks, request).map_err(|error| HttpResponse::error(400, error))?;
@@ -31,11 +32,11 @@ pub(crate) fn declare(routes: &mut Routes, sinks: &Sinks, history: &Option<Histo
             "Pause a sink for at most a day",
         )
         .audit(AuditKind::admin(Suspend));
-    let resume = with(|sinks, request| sinks.resume(&request.parameter).map_err(|error| error.to_string()));
+    let resume = with(|sinks, request| sinks.resume(&request.parameter));
     routes
         .add_blocking("POST /sinks/{name}/resume", Full(SystemChange), resume, "Resume a sink")
         .audit(AuditKind::admin(Resume));
-    let skip = with(|sinks, request| sinks.skip(&request.parameter).map_err(|error| error.to_string()));
+    let skip = with(|sinks, request| sinks.skip(&request.parameter));
     routes
         .add_blocking(
             "POST /sinks/{name}/skip",
@@ -53,11 +54,33 @@ pub(crate) fn declare(routes: &mut Routes, sinks: &Sinks, history: &Option<Histo
             "Stop a sink and delete its data",
         )
         .audit(AuditKind::admin(Delete));
+    routes
+        .add_blocking("POST /sinks/{name}", Full(SystemChange), with(add), "Add a sink to all brokers")
+        .audit(AuditKind::admin(Create));
+    let sinks = Arc::clone(sinks);
+    let test = move |request: &AdminRequest| -> HttpResult {
+        let result = sinks.test(&request.parameter).map_err(|error| HttpResponse::error(400, error))?;
+        Ok(HttpResponse::json(&json!({"sink": request.parameter, "result": result})))
+    };
+    routes
+        .add_blocking(
+            "POST /sinks/{name}/test",
+            Full(SystemChange),
+            test,
+            "Check the connection to a sink's target",
+        )
+        .audit(AuditKind::admin(Update));
 }
 
-fn pause(sinks: &Sinks, request: &AdminRequest) -> Result<(), String> {
+fn add(sinks: &Exporters, request: &AdminRequest) -> Result<(), String> {
+    let settings = serde_json::from_slice(&request.body)
+        .map_err(|error| format!("the body is not valid JSON: {error}"))?;
+    sinks.add(&request.parameter, settings)
+}
+
+fn pause(sinks: &Exporters, request: &AdminRequest) -> Result<(), String> {
     let seconds =
         request.query.number("seconds").ok().filter(|_| request.query.names().all(|name| name == "seconds"));
     let seconds = seconds.ok_or("seconds must be an integer")?.unwrap_or(PAUSE_SECONDS_DEFAULT);
-    sinks.pause(&request.parameter, Duration::from_secs(seconds)).map_err(|error| error.to_string())
+    sinks.pause(&request.parameter, Duration::from_secs(seconds))
 }

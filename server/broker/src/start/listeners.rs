@@ -142,10 +142,10 @@ pub fn open(
     cluster.declare(&mut routes);
     backups::declare(&mut routes, &maker);
     loggers::declare(&mut routes);
-    sinks::declare(&mut routes, &following.sinks, &following.history);
+    sinks::declare(&mut routes, &following.exporters, &following.history);
     stages::declare(&mut routes, view.clone(), registry.clone());
 
-    let Following { sinks, history, audit, search_client } = following;
+    let Following { sinks, history, audit, search_client, .. } = following;
     let copying = history.clone();
     let history = history.map(|history| BrokerHistory {
         sinks,

@@ -219,7 +219,7 @@ impl Running {
             thread.join().map_err(|_| Fatal::new(ExitCode::Panic, "a shard thread panicked"))?;
         }
         self.topics.join();
-        self.following.sinks.stop();
+        self.following.exporters.stop();
         if let Some(archiver) = self.archiver {
             archiver.stop();
         }

@@ -1,4 +1,4 @@
-//! Starts what follows the log of partitions: the history, when it is wanted. Beside it, the audit log.
+//! Starts the sinks that follow the log of each partition (the history and the exporters), and the audit log.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,6 +7,7 @@ use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::io::{BackendChoice, open_io};
 use tidemill_core::metrics::Registry;
 use tidemill_core::time::Clock;
+use tidemill_exporters::Exporters;
 use tidemill_history::audit::AuditLog;
 use tidemill_history::limits::HISTORY_DISK_DIVISOR;
 use tidemill_history::{History, Settings};
@@ -32,6 +33,7 @@ const LOG_SHARE: u64 = 10;
 pub(crate) struct Following {
     pub(crate) sinks: Sinks,
     pub(crate) history: Option<History>,
+    pub(crate) exporters: Arc<Exporters>,
     /// Who changed what, where clients log in.
     pub(crate) audit: Option<Arc<AuditReplication<AuditLog>>>,
     pub(crate) search_client: Arc<PeerClient>,
@@ -77,7 +79,7 @@ impl Following {
             WithStates::new(sink, io.files(), &config.data_dir, directory.identity().cluster_id)
         };
         let setup = |history: &History| Setup {
-            name: HISTORY,
+            name: HISTORY.into(),
             sink: Arc::new(with_states(history)),
             log_bytes: share.min(SINK_LOG_BYTES_MAX),
             on_lag: if choice == HistoryChoice::Full { OnLag::Refuse } else { OnLag::Skip },
@@ -90,6 +92,17 @@ impl Following {
             serve_copies(history.clone(), sinks.clone(), peers.clone(), clock.clone())
                 .map_err(|error| no_thread("rpc-history", &error))?;
         }
+        let settings = tidemill_exporters::Settings {
+            directory: config.data_dir.join("sinks"),
+            configured: config.sinks.clone(),
+            allowed_directories: config.sink_directories.clone(),
+            masks: wanted.masks.clone(),
+            history: history.clone(),
+            log_bytes: share.min(SINK_LOG_BYTES_MAX),
+        };
+        let exporters =
+            Exporters::start(settings, sinks.clone(), (peers.view.clone(), peers.rpc.clone()), clock.clone())
+                .map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
         let search_client = Arc::new(PeerClient::new(peers.view, clock.clone(), peers.rpc));
         let audit = config.security.logins.as_ref().map(|_| {
             let log =
@@ -97,7 +110,7 @@ impl Following {
             AuditReplication::start(Arc::new(log), Arc::clone(&search_client))
         });
         let audit = audit.transpose().map_err(|error| no_thread("audit", &error))?;
-        Ok(Self { sinks, history, audit, search_client })
+        Ok(Self { sinks, history, exporters, audit, search_client })
     }
 
     /// Follows the logs of partitions. A sink that gets no thread is told and missed; the partition goes on.

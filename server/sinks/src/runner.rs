@@ -11,7 +11,7 @@ use tidemill_journal::{JournalHandle, LogHold};
 use crate::control::{Control, State};
 use crate::feed::{self, Batch, Next};
 use crate::limits::{SINK_LAG_RECORDS_MAX, SINK_REASON_LENGTH_MAX, SINK_REPAIR_WAIT, SINK_RETRY_PAUSE_MAX};
-use crate::{Failure, Gap, OnLag, Place, Setup, Sink};
+use crate::{Duty, Failure, Gap, OnLag, Place, Setup, Sink};
 
 /// Time between two looks for new records while some come. The journal keeps them in memory meanwhile.
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
@@ -42,7 +42,7 @@ impl Rest {
 }
 
 /// A sink on a partition.
-pub struct Follower {
+pub struct SinkRunner {
     partition: u32,
     setup: Setup,
     journal: JournalHandle,
@@ -53,6 +53,8 @@ pub struct Follower {
     feeding: Option<Feeding>,
     /// The next pause after a failure.
     retry_pause: Duration,
+    /// The term of the last turn; `None` if the sink did not run in it.
+    term: Option<u64>,
 }
 
 /// An opened sink and how far it was fed.
@@ -74,14 +76,15 @@ struct Feeding {
     may_be_ahead: bool,
 }
 
-impl Follower {
+impl SinkRunner {
     /// Of a sink that opens with the first turn. The log is kept for it from now on.
     pub fn new(setup: Setup, partition: u32, journal: JournalHandle, clock: Clock) -> Self {
         // All that there is, until the sink has said where it stands.
         let hold = Arc::new(journal.hold(1, setup.log_bytes, setup.on_lag == OnLag::Refuse));
+        setup.sink.attach(partition, &journal);
         let (control, feeding, retry_pause) =
             (Arc::new(Control::new(clock.monotonic_ns())), None, RETRY_PAUSE);
-        Self { partition, setup, journal, hold, control, clock, feeding, retry_pause }
+        Self { partition, setup, journal, hold, control, clock, feeding, retry_pause, term: None }
     }
 
     /// Behind which entry the sink has everything.
@@ -107,6 +110,16 @@ impl Follower {
 
     /// Takes a step and says how long to rest behind it; `None` once it is stopped.
     pub fn turn(&mut self) -> Option<Rest> {
+        let duty = self.setup.sink.duty(self.partition);
+        let term = if let Duty::Run { term } = duty { Some(term) } else { None };
+        if std::mem::replace(&mut self.term, term) != term {
+            // Records that were not flushed are delivered again, by whichever broker leads now.
+            (self.feeding, self.retry_pause) = (None, RETRY_PAUSE);
+        }
+        self.control.lock().duty = duty;
+        if term.is_none() {
+            return self.stand_by(duty);
+        }
         let feeding = self.feeding.take();
         let opened_at = feeding.as_ref().map(|feeding| feeding.opened_at);
         let ended = catch_unwind(AssertUnwindSafe(|| self.feed(feeding)));
@@ -121,11 +134,12 @@ impl Follower {
         };
         // From now on only the limit of the retained log applies, which leaves an operator time.
         self.hold.admit_up_to(i64::MAX);
-        let (sink, partition) = (self.setup.name, self.partition);
+        let (sink, partition) = (&*self.setup.name, self.partition);
         tracing::warn!(sink, partition, "sink failed: {failure}; retrying");
         let reason = failure.chars().take(SINK_REASON_LENGTH_MAX).collect();
         let acknowledged = self.control.update(|state| {
             state.failure = reason;
+            state.error_count += 1;
             state.acknowledged
         });
         if opened_at.is_some_and(|opened_at| opened_at != acknowledged) {
@@ -134,6 +148,25 @@ impl Follower {
         let pause = self.retry_pause;
         self.retry_pause = (pause * 2).min(SINK_RETRY_PAUSE_MAX);
         Some(Rest::of(pause))
+    }
+
+    /// Retains the log that this replica would need as the leader.
+    fn stand_by(&self, duty: Duty) -> Option<Rest> {
+        let (place, next_index) = match duty {
+            Duty::Standby(Some(place)) => (place, place.index + 1),
+            Duty::Standby(None) => (Place::START, self.journal.first_index()),
+            _ => (Place::START, u64::MAX),
+        };
+        self.hold.move_to(next_index);
+        self.hold.stop_reading();
+        self.hold.admit_up_to(i64::MAX);
+        self.hold.set_recovering(false);
+        let now_ns = self.clock.monotonic_ns();
+        self.control.update(|state| {
+            (state.acknowledged, state.at_end_ns) = (place, now_ns);
+            state.failure.clear();
+            (!state.is_stopped).then_some(Rest::of(IDLE_LOOK_AGAIN))
+        })
     }
 
     /// Opens the sink where that has not happened, and takes the next step with it.
@@ -177,7 +210,7 @@ impl Follower {
         self.hold.move_to(self.journal.first_index());
         self.hold.admit_up_to(i64::MAX);
         if !feeding.sink.repair(self.journal.first_index()) {
-            self.acknowledge(&feeding);
+            self.acknowledge(&mut feeding);
             return Ok(feeding);
         }
         drop(feeding);
@@ -186,7 +219,7 @@ impl Follower {
 
     /// Applies backpressure before the lag of a working sink grows. A lag that is already large may only shrink.
     fn limit_lag(&self, feeding: &mut Feeding) {
-        let is_strict = self.setup.on_lag == OnLag::Refuse && !self.control.lock().skips;
+        let is_strict = self.is_strict();
         let lag = (self.journal.written_position() - feeding.place.next_position).max(0);
         feeding.lag_max = feeding.lag_max.min(lag + SINK_LAG_RECORDS_MAX / 2).max(SINK_LAG_RECORDS_MAX);
         self.hold.admit_up_to(if is_strict {
@@ -211,7 +244,9 @@ impl Follower {
             lag_max: i64::MAX,
             may_be_ahead: false,
         };
-        self.acknowledge(&feeding);
+        // The failure is over only when the sink makes progress, or has nothing to do.
+        self.hold_log(&feeding);
+        self.control.update(|state| state.acknowledged = place);
         Ok(feeding)
     }
 
@@ -224,13 +259,19 @@ impl Follower {
         match next {
             Next::End => return self.rest(feeding),
             Next::Records => self.deliver(feeding)?,
-            Next::Gap(gap, next) => self.skip(feeding, gap, next)?,
+            Next::Gap(gap, next) => match self.fetch(feeding.place)? {
+                Some(batch) => {
+                    feeding.batch = batch;
+                    self.deliver(feeding)?;
+                }
+                None => self.skip(feeding, gap, next)?,
+            },
             Next::Damage { reason, next_index } => return self.pass_damage(feeding, reason, next_index),
             Next::OtherLog if feeding.may_be_ahead && self.journal.durable_index() < feeding.place.index => {
                 return self.rest(feeding);
             }
             Next::OtherLog => {
-                let (sink, partition) = (self.setup.name, self.partition);
+                let (sink, partition) = (&*self.setup.name, self.partition);
                 tracing::warn!(
                     sink,
                     partition,
@@ -243,6 +284,16 @@ impl Follower {
             }
         }
         Ok(Rest::NONE)
+    }
+
+    /// Only a sink that must not lose records waits for a replica that is unavailable.
+    fn fetch(&self, place: Place) -> Result<Option<Batch>, Failure> {
+        let fetched = self.setup.sink.fetch(self.partition, place);
+        if self.is_strict() { fetched } else { Ok(fetched.ok().flatten()) }
+    }
+
+    fn is_strict(&self) -> bool {
+        self.setup.on_lag == OnLag::Refuse && !self.control.lock().skips
     }
 
     /// Hands over the state once the sink stands where one can be had; gives the entry to stop at until then.
@@ -307,23 +358,34 @@ impl Follower {
         Ok(())
     }
 
-    fn acknowledge(&self, feeding: &Feeding) {
+    fn acknowledge(&self, feeding: &mut Feeding) {
         let place = feeding.sink.acknowledged();
-        let is_recovering = feeding.sink.is_recovering();
-        // The copy of another replica may be at an earlier place.
-        self.hold.move_to(if is_recovering { self.journal.first_index() } else { place.index + 1 });
-        self.hold.set_recovering(is_recovering);
+        self.hold_log(feeding);
+        let dead_letter_count = feeding.sink.take_dead_letter_count();
         self.control.update(|state| {
-            state.acknowledged = place;
             state.failure.clear();
+            state.acknowledged = place;
+            state.dead_letter_count += dead_letter_count;
         });
+    }
+
+    fn hold_log(&self, feeding: &Feeding) {
+        let is_recovering = feeding.sink.is_recovering();
+        // The copy of another replica may be at an earlier position.
+        let next_index =
+            if is_recovering { self.journal.first_index() } else { feeding.sink.persisted().index + 1 };
+        self.hold.move_to(next_index);
+        self.hold.set_recovering(is_recovering);
     }
 
     /// Lets the log grow, or somebody ask for more.
     fn rest(&self, feeding: &mut Feeding) -> Result<Rest, Failure> {
         self.control.lock().at_end_ns = self.clock.monotonic_ns();
-        self.hold.set_recovering(feeding.sink.is_recovering());
         self.flush_when_due(feeding)?;
+        if feeding.unflushed_since_ns.is_none() {
+            self.control.lock().failure.clear();
+        }
+        self.hold_log(feeding);
         feeding.looks_without_record = feeding.looks_without_record.saturating_add(1);
         let is_idle = feeding.looks_without_record > IDLE_LOOK_COUNT;
         let time = if is_idle { IDLE_LOOK_AGAIN } else { LOOK_AGAIN };
@@ -332,7 +394,7 @@ impl Follower {
 
     fn skip(&self, feeding: &mut Feeding, gap: Gap, next: Place) -> Result<(), Failure> {
         self.flush(feeding)?;
-        let (sink, partition, records) = (self.setup.name, self.partition, gap.record_count());
+        let (sink, partition, records) = (&*self.setup.name, self.partition, gap.record_count());
         if records > 0 {
             let (first, last) = (gap.first_position, gap.last_position);
             tracing::warn!(

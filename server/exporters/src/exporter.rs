@@ -1,0 +1,53 @@
+//! The interfaces that each type of sink implements.
+
+use serde_json::Value;
+use tidemill_cluster::Topic;
+use tidemill_history::{History, Masks};
+use tidemill_sinks::{Batch, Failure, Place, Sinks};
+
+use crate::dead_letters::DeadLetters;
+use crate::filter::Filter;
+
+/// A configured destination. All partitions share it.
+pub trait Target: Send + Sync {
+    /// Checks the connection and the credentials, for `tidemill sinks test`. Returns a description of what was checked.
+    fn test(&self) -> Result<String, Failure>;
+
+    /// Starts to export a partition. It is called again after each failure and each change of the leader.
+    fn open(&self, context: Context) -> Result<Box<dyn Exporter>, Failure>;
+}
+
+/// Exports the records of one partition. After an error it is dropped, and a new one continues from the last checkpoint.
+pub trait Exporter: Send {
+    /// Takes the next records. It may buffer a bounded amount of them.
+    fn export(&mut self, batch: &Batch) -> Result<(), Failure>;
+
+    /// Returns when the target has stored everything up to `place`. The result is a small state that is saved with the
+    /// checkpoint, and returned in [`Context::state`].
+    fn flush(&mut self, place: Place) -> Result<Value, Failure>;
+}
+
+/// What an [`Exporter`] needs to know about its partition.
+#[allow(dead_code, reason = "each type of sink uses only some fields")]
+pub struct Context {
+    /// The partition.
+    pub partition: u32,
+    /// The term in which this broker leads it.
+    pub term: u64,
+    /// The topic that it belongs to.
+    pub topic: Topic,
+    /// The broker's history, unless it is off.
+    pub history: Option<History>,
+    /// The broker's sinks, with which an exporter can wait for the history to catch up.
+    pub sinks: Sinks,
+    /// Identifies this export of the partition. It changes when positions start again, as after a restore.
+    pub stream_id: i64,
+    /// The result of the last flush; null at the start.
+    pub state: Value,
+    /// The records to export.
+    pub filter: Filter,
+    /// The variables to hide.
+    pub masks: Masks,
+    /// Where rejected records go.
+    pub dead_letters: DeadLetters,
+}

@@ -1,0 +1,123 @@
+//! Selects the records and partitions that a sink exports.
+
+use tidemill_cluster::Topic;
+use tidemill_record::value::{self, Value};
+use tidemill_record::{DEFAULT_TENANT, Intent, RecordType, RecordView, ValueType};
+
+use crate::definition::Common;
+
+/// A validated filter. An empty list does not restrict anything.
+#[derive(Clone, Debug)]
+pub struct Filter {
+    record_types: Vec<RecordType>,
+    value_types: Vec<ValueType>,
+    intents: Vec<(ValueType, Intent)>,
+    processes: Vec<String>,
+    topics: Vec<String>,
+    tenants: Vec<String>,
+}
+
+/// Accepts `process-instance` for `PROCESS_INSTANCE`.
+fn constant(name: &str) -> String {
+    name.trim().to_ascii_uppercase().replace('-', "_")
+}
+
+/// Parses the name of a value type in a setting.
+pub fn value_type(name: &str) -> Result<ValueType, String> {
+    ValueType::from_name(&constant(name)).ok_or_else(|| {
+        format!("'{name}' is not a value type; examples are PROCESS_INSTANCE, JOB and INCIDENT")
+    })
+}
+
+fn record_type(name: &str) -> Result<RecordType, String> {
+    match constant(name).as_str() {
+        "REJECTION" => Some(RecordType::CommandRejection),
+        other => RecordType::from_name(other),
+    }
+    .ok_or_else(|| format!("'{name}' is not a record type; use event, command or rejection"))
+}
+
+/// Parses `CREATED`, which matches all value types, or `JOB.CREATED`.
+fn intents(name: &str) -> Result<Vec<(ValueType, Intent)>, String> {
+    let (types, intent) = match name.split_once('.') {
+        Some((of, intent)) => (vec![value_type(of)?], intent),
+        None => ((0..=u8::MAX).filter_map(ValueType::from_number).collect(), name),
+    };
+    let intent = constant(intent);
+    let found: Vec<_> =
+        types.into_iter().filter_map(|of| Some((of, Intent::from_name(of, &intent)?))).collect();
+    if found.is_empty() {
+        return Err(format!("'{name}' is not an intent; examples are ELEMENT_COMPLETED and JOB.CREATED"));
+    }
+    Ok(found)
+}
+
+fn allows<T: PartialEq<U>, U: ?Sized>(list: &[T], item: &U) -> bool {
+    list.is_empty() || list.iter().any(|allowed| allowed == item)
+}
+
+impl Filter {
+    /// Validates the settings.
+    pub fn new(settings: &Common) -> Result<Self, String> {
+        let intents: Vec<_> = settings.intents.iter().map(|name| intents(name)).collect::<Result<_, _>>()?;
+        Ok(Self {
+            record_types: settings
+                .record_types
+                .iter()
+                .map(|name| record_type(name))
+                .collect::<Result<_, _>>()?,
+            value_types: settings
+                .value_types
+                .iter()
+                .map(|name| value_type(name))
+                .collect::<Result<_, _>>()?,
+            intents: intents.concat(),
+            processes: settings.processes.clone(),
+            topics: settings.topics.clone(),
+            tenants: settings.tenants.clone(),
+        })
+    }
+
+    /// Whether the partitions of a topic are exported.
+    pub fn covers(&self, topic: &Topic) -> bool {
+        let tenant = if topic.tenant.is_empty() { DEFAULT_TENANT } else { &topic.tenant };
+        allows(&self.topics, &topic.name) && allows(&self.tenants, tenant)
+    }
+
+    /// Whether a record is exported.
+    pub fn matches(&self, record: &RecordView<'_>) -> bool {
+        let header = &record.header;
+        allows(&self.record_types, &header.record_type)
+            && allows(&self.value_types, &header.value_type)
+            && allows(&self.intents, &(header.value_type, header.intent))
+            && (self.processes.is_empty() || process_id(record).is_some_and(|id| allows(&self.processes, id)))
+    }
+}
+
+/// The `bpmnProcessId` of a record, if its value has one.
+fn process_id<'a>(record: &RecordView<'a>) -> Option<&'a str> {
+    macro_rules! field_of {
+        ($($value_type:ident => $value:ident),+) => {
+            match record.header.value_type {
+                $(ValueType::$value_type => value::$value::take(record.body).ok().map(|it| it.bpmn_process_id),)+
+                _ => None,
+            }
+        };
+    }
+    field_of!(
+        DecisionEvaluation => DecisionEvaluationValue,
+        Incident => IncidentValue,
+        Job => JobValue,
+        MessageStartEventSubscription => MessageStartEventSubscriptionValue,
+        MessageSubscription => MessageSubscriptionValue,
+        Process => ProcessValue,
+        ProcessInstance => ProcessInstanceValue,
+        ProcessInstanceCreation => ProcessInstanceCreationValue,
+        ProcessInstanceResult => ProcessInstanceResultValue,
+        ProcessMessageSubscription => ProcessMessageSubscriptionValue,
+        SignalSubscription => SignalSubscriptionValue,
+        UserTask => UserTaskValue,
+        Variable => VariableValue,
+        VariableItem => VariableItemValue
+    )
+}

@@ -1,0 +1,227 @@
+//! Runs an exporter on the leader of each partition, and stores its checkpoints.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use serde_json::Value;
+use tidemill_cluster::{ClusterView, Topic};
+use tidemill_core::time::Clock;
+use tidemill_history::{History, Masks};
+use tidemill_sinks::{Batch, Duty, Failure, Gap, OpenSink, Place, Sink, Sinks, oldest_place};
+
+use crate::dead_letters::DeadLetters;
+use crate::definition::{Definition, Start};
+use crate::exporter::{Context, Exporter};
+use crate::peers::Peers;
+use crate::state::{Checkpoint, Item, SharedState};
+
+/// The parts of the broker that all exporters use.
+pub struct Broker {
+    pub view: Arc<ClusterView>,
+    pub sinks: Sinks,
+    pub state: Arc<SharedState>,
+    pub peers: Peers,
+    pub clock: Clock,
+    pub masks: Masks,
+    pub history: Option<History>,
+    /// The directory of all dead-letter files.
+    pub dead_letters: PathBuf,
+}
+
+/// One exporter, for all partitions.
+#[derive(Clone)]
+pub struct LeaderOnly {
+    pub name: String,
+    pub definition: Arc<Definition>,
+    /// The generation of its entry.
+    pub generation: i64,
+    /// The time that `from = "now"` refers to, in epoch milliseconds.
+    pub added_ms: i64,
+    pub broker: Arc<Broker>,
+}
+
+impl LeaderOnly {
+    fn topic(&self, partition: u32) -> Option<Topic> {
+        self.broker.view.topic_directory().topics().iter().find(|topic| topic.contains(partition)).cloned()
+    }
+
+    fn first_checkpoint(&self, place: Place, term: u64) -> Checkpoint {
+        Checkpoint {
+            generation: self.generation,
+            stream_id: self.broker.clock.wall().ms(),
+            place,
+            term,
+            since_ms: (self.definition.from == Start::Now).then_some(self.added_ms),
+            state: Value::Null,
+        }
+    }
+
+    fn store(&self, partition: u32, checkpoint: &Checkpoint) {
+        self.broker.state.merge([Item::Checkpoint(self.name.clone(), partition, checkpoint.clone())], true);
+    }
+
+    /// The newest checkpoint in the cluster. The first one is stored before the target is contacted, so that records are
+    /// accounted for even if the target is down from the start.
+    fn checkpoint(&self, partition: u32, term: u64) -> Result<Checkpoint, Failure> {
+        let Broker { state, peers, sinks, .. } = &*self.broker;
+        let is_own =
+            state.checkpoint(&self.name, partition).is_some_and(|checkpoint| checkpoint.term == term);
+        let is_complete = is_own || peers.pull(&self.name, partition);
+        match state.checkpoint(&self.name, partition) {
+            Some(checkpoint) if checkpoint.generation == self.generation => Ok(checkpoint),
+            Some(_) => Err(Failure("the sink has been replaced".to_owned())),
+            None if !is_complete => {
+                Err(Failure("a broker that may know the sink's position does not respond".to_owned()))
+            }
+            None => {
+                let journal =
+                    sinks.journal(partition).ok_or_else(|| Failure("the partition has moved".to_owned()))?;
+                let checkpoint = self.first_checkpoint(oldest_place(&journal), term);
+                self.store(partition, &checkpoint);
+                state.save().map_err(Failure)?;
+                Ok(checkpoint)
+            }
+        }
+    }
+
+    fn connect(
+        &self,
+        (partition, term): (u32, u64),
+        checkpoint: &Checkpoint,
+        dead_letters: &DeadLetters,
+    ) -> Result<Box<dyn Exporter>, Failure> {
+        self.definition.target.open(Context {
+            partition,
+            term,
+            topic: self.topic(partition).ok_or_else(leader_changed)?,
+            history: self.broker.history.clone(),
+            sinks: self.broker.sinks.clone(),
+            stream_id: checkpoint.stream_id,
+            state: checkpoint.state.clone(),
+            filter: self.definition.filter.clone(),
+            masks: self.broker.masks.clone(),
+            dead_letters: dead_letters.clone(),
+        })
+    }
+}
+
+impl OpenSink for LeaderOnly {
+    fn duty(&self, partition: u32) -> Duty {
+        match (self.topic(partition), self.broker.view.own_term(partition)) {
+            (Some(topic), _) if !self.definition.filter.covers(&topic) => Duty::Excluded,
+            (Some(_), Some(term)) => Duty::Run { term },
+            _ => Duty::Standby(self.broker.state.persisted(&self.name, partition)),
+        }
+    }
+
+    fn fetch(&self, partition: u32, place: Place) -> Result<Option<Batch>, Failure> {
+        self.broker.peers.read(partition, place)
+    }
+
+    fn open(&self, partition: u32) -> Result<Box<dyn Sink>, Failure> {
+        let term = self.broker.view.own_term(partition).ok_or_else(leader_changed)?;
+        let checkpoint = self.checkpoint(partition, term)?;
+        let path = self.broker.dead_letters.join(&self.name).join(format!("{partition}.jsonl"));
+        let (place, dead_letters) = (checkpoint.place, DeadLetters::new(path));
+        Ok(Box::new(LeaderSink {
+            of: self.clone(),
+            partition,
+            term,
+            checkpoint,
+            place,
+            exporter: None,
+            dead_letters,
+        }))
+    }
+
+    /// Exported data belongs to the target's owner.
+    fn remove(&self, _partition: u32) -> Result<(), Failure> {
+        Ok(())
+    }
+}
+
+fn leader_changed() -> Failure {
+    Failure("this broker no longer leads the partition".to_owned())
+}
+
+/// An exporter on one partition, during one term.
+struct LeaderSink {
+    of: LeaderOnly,
+    partition: u32,
+    term: u64,
+    checkpoint: Checkpoint,
+    /// The end of the last delivered batch.
+    place: Place,
+    /// It connects with the first records, so that a gap is recorded even while the target is down.
+    exporter: Option<Box<dyn Exporter>>,
+    dead_letters: DeadLetters,
+}
+
+impl LeaderSink {
+    fn store(&mut self, place: Place) {
+        (self.place, self.checkpoint.place, self.checkpoint.term) = (place, place, self.term);
+        self.of.store(self.partition, &self.checkpoint);
+    }
+}
+
+impl Sink for LeaderSink {
+    fn acknowledged(&self) -> Place {
+        self.checkpoint.place
+    }
+
+    fn persisted(&self) -> Place {
+        self.of.broker.state.persisted(&self.of.name, self.partition).unwrap_or(Place::START)
+    }
+
+    fn take_dead_letter_count(&mut self) -> u64 {
+        self.dead_letters.take_count()
+    }
+
+    fn deliver(&mut self, batch: &Batch) -> Result<(), Failure> {
+        self.place = batch.place();
+        let rest;
+        let batch = match self.checkpoint.since_ms {
+            None => batch,
+            Some(since_ms) => {
+                let Some(records) = batch.since(since_ms) else { return Ok(()) };
+                (rest, self.checkpoint.since_ms) = (records, None);
+                &rest
+            }
+        };
+        let exporter = match &mut self.exporter {
+            Some(exporter) => exporter,
+            none => none.insert(self.of.connect(
+                (self.partition, self.term),
+                &self.checkpoint,
+                &self.dead_letters,
+            )?),
+        };
+        exporter.export(batch)
+    }
+
+    fn flush(&mut self) -> Result<(), Failure> {
+        if let Some(exporter) = &mut self.exporter {
+            self.checkpoint.state = exporter.flush(self.place)?;
+        }
+        self.store(self.place);
+        Ok(())
+    }
+
+    fn skip(&mut self, _gap: Gap, next: Place) -> Result<(), Failure> {
+        self.store(next);
+        Ok(())
+    }
+
+    fn restart(&mut self) -> Result<(), Failure> {
+        // A leader that does not know yet that it was replaced may see a checkpoint beyond the end of its own log.
+        if self.checkpoint.term > self.term {
+            return Err(leader_changed());
+        }
+        let first = self.of.first_checkpoint(Place::START, self.term);
+        self.checkpoint =
+            Checkpoint { stream_id: first.stream_id.max(self.checkpoint.stream_id + 1), ..first };
+        self.exporter = None;
+        self.store(Place::START);
+        self.of.broker.state.save().map_err(Failure)
+    }
+}

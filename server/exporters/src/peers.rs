@@ -1,0 +1,206 @@
+//! Exchanges the shared state, the status of sinks and missing log with the other brokers.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde::{Deserialize, Serialize};
+use tidemill_cluster::peer_rpc::{CallError, PeerRequest, PeerRpc, ServiceId};
+use tidemill_cluster::{BrokerId, ClusterView};
+use tidemill_sinks::{Batch, Failure, Place, SinkStatus, Sinks, read_batch};
+
+use crate::state::{Item, SharedState};
+
+const TIMEOUT: Duration = Duration::from_secs(2);
+/// The size of the log in one response. Raft's messages share the connection.
+const CHUNK_BYTES: usize = 256 << 10;
+/// The number of items in one request.
+const ITEM_COUNT: usize = 32;
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum Request {
+    Push(Vec<Item>),
+    Pull {
+        sink: String,
+        partition: u32,
+    },
+    Status,
+    /// A chunk of the batch after `place`. Later chunks give its last entry, so that they read the same batch.
+    Read {
+        partition: u32,
+        place: Place,
+        last: Option<u64>,
+        offset: usize,
+    },
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum Response {
+    /// The time at which the receiver started. After a restart it may have lost items.
+    Pushed(i64),
+    Items(Vec<Item>),
+    Status(Vec<SinkStatus>),
+    Chunk {
+        end: Place,
+        length: usize,
+        base64: String,
+    },
+    NoLog,
+}
+
+impl PeerRequest for Request {
+    const SERVICE: ServiceId = ServiceId::Exporters;
+    type Response = Response;
+}
+
+/// The other brokers. A standalone broker has none.
+pub struct Peers {
+    view: Arc<ClusterView>,
+    rpc: Option<Arc<PeerRpc>>,
+    state: Arc<SharedState>,
+    /// For each peer: when it started, and the last change that it has received.
+    pushed: Mutex<BTreeMap<u32, (i64, u64)>>,
+}
+
+impl Peers {
+    /// Starts to serve their requests.
+    pub fn start(
+        view: Arc<ClusterView>,
+        rpc: Option<Arc<PeerRpc>>,
+        (state, sinks): (Arc<SharedState>, Sinks),
+        started_ms: i64,
+    ) -> std::io::Result<Self> {
+        if let Some(rpc) = &rpc {
+            let state = Arc::clone(&state);
+            rpc.serve(2, move |request| Some(respond(request, &state, &sinks, started_ms)))?;
+        }
+        Ok(Self { view, rpc, state, pushed: Mutex::default() })
+    }
+
+    fn reachable(&self) -> Vec<u32> {
+        let peers = self.view.peers().into_iter().map(|peer| peer.member);
+        peers.filter(|it| it.node != self.view.node() && it.state.is_reachable()).map(|it| it.node).collect()
+    }
+
+    fn call(&self, node: u32, request: &Request) -> Result<Response, CallError> {
+        self.rpc.as_ref().ok_or(CallError::Refused)?.call(BrokerId::of_node(node), request).wait(TIMEOUT)
+    }
+
+    /// Sends a request to all reachable peers at once.
+    fn call_all(&self, request: &Request) -> Vec<(u32, Result<Response, CallError>)> {
+        let Some(rpc) = &self.rpc else { return Vec::new() };
+        let calls: Vec<_> = self
+            .reachable()
+            .into_iter()
+            .map(|node| (node, rpc.call(BrokerId::of_node(node), request)))
+            .collect();
+        calls.into_iter().map(|(node, call)| (node, call.wait(TIMEOUT))).collect()
+    }
+
+    /// Sends each peer the items that it does not have yet. What fails is sent with the next call.
+    pub fn push(&self) {
+        let mut pushed = self.pushed.lock().unwrap_or_else(PoisonError::into_inner);
+        if self.state.changes(Some(u64::MAX)).1 == 0 {
+            return;
+        }
+        for (node, response) in self.call_all(&Request::Push(Vec::new())) {
+            let Ok(Response::Pushed(started_ms)) = response else { continue };
+            let after =
+                pushed.get(&node).filter(|(known_ms, _)| *known_ms == started_ms).map(|(_, number)| *number);
+            let (items, number) = self.state.changes(after);
+            if items.chunks(ITEM_COUNT).all(|items| self.call(node, &Request::Push(items.to_vec())).is_ok()) {
+                pushed.insert(node, (started_ms, number));
+            }
+        }
+    }
+
+    /// Learns the newest checkpoint that any reachable peer has. Returns false if one of them timed out.
+    pub fn pull(&self, sink: &str, partition: u32) -> bool {
+        let mut is_complete = true;
+        for (_, response) in self.call_all(&Request::Pull { sink: sink.to_owned(), partition }) {
+            match response {
+                Ok(Response::Items(items)) => self.state.merge(items, false),
+                response => is_complete &= !matches!(response, Err(CallError::TimedOut)),
+            }
+        }
+        is_complete
+    }
+
+    /// The status of the sinks on each peer that responds, by broker id.
+    pub fn statuses(&self) -> Vec<(u32, Vec<SinkStatus>)> {
+        let statuses =
+            self.call_all(&Request::Status).into_iter().filter_map(|(node, response)| match response {
+                Ok(Response::Status(statuses)) => Some((node - 1, statuses)),
+                _ => None,
+            });
+        statuses.collect()
+    }
+
+    /// Reads the batch after `place` from any other replica of the partition.
+    pub fn read(&self, partition: u32, place: Place) -> Result<Option<Batch>, Failure> {
+        let mut failure = None;
+        for broker in
+            self.view.map().members(partition).into_iter().filter(|broker| broker + 1 != self.view.node())
+        {
+            match self.read_from(broker + 1, partition, place) {
+                Ok(Some(batch)) => return Ok(Some(batch)),
+                Ok(None) => {}
+                Err(error) => {
+                    let reason = format!(
+                        "the next records are not in this replica's log, and broker {broker} is unavailable"
+                    );
+                    failure = Some(Failure(format!("{reason}: {error}")));
+                }
+            }
+        }
+        failure.map_or(Ok(None), Err)
+    }
+
+    fn read_from(&self, node: u32, partition: u32, place: Place) -> Result<Option<Batch>, CallError> {
+        if !self.view.is_reachable_broker(node) {
+            return Err(CallError::Refused);
+        }
+        let (mut bytes, mut last) = (Vec::new(), None);
+        loop {
+            let response = self.call(node, &Request::Read { partition, place, last, offset: bytes.len() })?;
+            let Response::Chunk { end, length, base64 } = response else { return Ok(None) };
+            STANDARD
+                .decode_vec(&base64, &mut bytes)
+                .map_err(|error| CallError::Unreadable(error.to_string()))?;
+            if *last.get_or_insert(end.index) != end.index || (base64.is_empty() && bytes.len() != length) {
+                return Err(CallError::Unreadable("the batch changed while it was read".to_owned()));
+            }
+            if bytes.len() == length {
+                return Ok(Some(Batch::new(bytes, end)));
+            }
+        }
+    }
+}
+
+fn respond(request: Request, state: &SharedState, sinks: &Sinks, started_ms: i64) -> Response {
+    match request {
+        Request::Push(items) => {
+            state.merge(items, false);
+            Response::Pushed(started_ms)
+        }
+        Request::Pull { sink, partition } => {
+            let entry = state.entry(&sink).map(|entry| Item::Sink(sink.clone(), entry));
+            let checkpoint =
+                state.checkpoint(&sink, partition).map(|it| Item::Checkpoint(sink, partition, it));
+            Response::Items(entry.into_iter().chain(checkpoint).collect())
+        }
+        Request::Status => Response::Status(sinks.list()),
+        Request::Read { partition, place, last, offset } => {
+            let batch = sinks.journal(partition).and_then(|journal| read_batch(&journal, place, last));
+            batch.map_or(Response::NoLog, |batch| {
+                let rest = batch.bytes().get(offset..).unwrap_or_default();
+                let base64 = STANDARD.encode(&rest[..rest.len().min(CHUNK_BYTES)]);
+                Response::Chunk { end: batch.place(), length: batch.byte_count(), base64 }
+            })
+        }
+    }
+}

@@ -1,0 +1,302 @@
+//! The state that brokers share about exporters: definitions, operators' commands and checkpoints.
+//!
+//! Each item has a version, and the higher version wins, so the order in which brokers exchange items does not matter.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tidemill_sinks::Place;
+
+use crate::limits::TOMBSTONE_COUNT_MAX;
+
+/// The version of the file's format.
+const FORMAT: u32 = 1;
+
+/// What operators have set for a sink through the API.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Entry {
+    /// The time of the last change, in epoch milliseconds, and the broker that made it.
+    pub version: (i64, u32),
+    /// The time at which the sink was added or removed. Checkpoints of another generation are obsolete.
+    pub generation: i64,
+    /// `None` for a sink that was removed, or that the configuration file defines.
+    pub definition: Option<Value>,
+    pub paused_until_ms: i64,
+    /// Whether it skips records although its policy is backpressure.
+    pub skips: bool,
+}
+
+/// How far a sink has exported a partition.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Checkpoint {
+    pub generation: i64,
+    /// The time at which the export of this log started.
+    pub stream_id: i64,
+    pub place: Place,
+    /// The term of the leader that stored it.
+    pub term: u64,
+    /// Records before this time are not exported. It is cleared when the first later one arrives.
+    pub since_ms: Option<i64>,
+    /// The exporter's own state.
+    pub state: Value,
+}
+
+impl Checkpoint {
+    fn version(&self) -> (i64, i64, u64) {
+        (self.generation, self.stream_id, self.place.index)
+    }
+}
+
+/// The unit of replication and storage.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Item {
+    Sink(String, Entry),
+    Checkpoint(String, u32, Checkpoint),
+}
+
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    format: u32,
+    items: Vec<Item>,
+}
+
+/// An item with the number of the local change that peers must be sent; 0 if its author sends it to them.
+type Numbered<T> = (T, u64);
+
+#[derive(Default)]
+struct Items {
+    sinks: BTreeMap<String, Numbered<Entry>>,
+    checkpoints: BTreeMap<(String, u32), Numbered<Checkpoint>>,
+    /// The positions in the file.
+    persisted: BTreeMap<(String, u32), Checkpoint>,
+    change_count: u64,
+}
+
+/// This broker's copy of the state.
+pub struct SharedState {
+    path: PathBuf,
+    items: Mutex<Items>,
+    /// The change count that the file has. It is locked while the file is written.
+    saved: Mutex<u64>,
+}
+
+impl SharedState {
+    /// Reads the file, if it exists.
+    pub fn open(path: PathBuf) -> Result<Self, String> {
+        let state = Self { path, items: Mutex::default(), saved: Mutex::default() };
+        let bytes = match fs::read(&state.path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(state),
+            bytes => bytes.map_err(|error| format!("cannot read {}: {error}", state.path.display()))?,
+        };
+        let stored = serde_json::from_slice::<Stored>(&bytes).map_err(|error| error.to_string());
+        let stored = stored.and_then(|stored| match stored.format {
+            FORMAT => Ok(stored),
+            format => Err(format!("its format {format} is from a later release")),
+        });
+        let stored = stored.map_err(|error| {
+            format!(
+                "cannot read {}: {error}. If you remove the file, the broker gets the sinks' definitions and positions from \
+                 its peers; a single broker loses them",
+                state.path.display()
+            )
+        })?;
+        state.merge(stored.items, false);
+        let mut items = state.lock();
+        items.persisted = items
+            .checkpoints
+            .iter()
+            .map(|(key, (checkpoint, _))| (key.clone(), checkpoint.clone()))
+            .collect();
+        drop(items);
+        Ok(state)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Items> {
+        self.items.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Keeps those of the items that are newer. `is_own` is true if this broker is their author.
+    pub fn merge(&self, new: impl IntoIterator<Item = Item>, is_own: bool) {
+        let items = &mut *self.lock();
+        for item in new {
+            let number = items.change_count + 1;
+            match item {
+                Item::Sink(name, entry)
+                    if items.sinks.get(&name).is_none_or(|(old, _)| old.version < entry.version) =>
+                {
+                    items
+                        .checkpoints
+                        .retain(|(of, _), (it, _)| *of != name || it.generation >= entry.generation);
+                    items.sinks.insert(name, (entry, number));
+                    items.prune_tombstones();
+                }
+                Item::Checkpoint(name, partition, checkpoint)
+                    if checkpoint.generation >= items.generation(&name) =>
+                {
+                    let key = (name, partition);
+                    if items
+                        .checkpoints
+                        .get(&key)
+                        .is_some_and(|(old, _)| old.version() >= checkpoint.version())
+                    {
+                        continue;
+                    }
+                    items.checkpoints.insert(key, (checkpoint, if is_own { number } else { 0 }));
+                }
+                _ => continue,
+            }
+            items.change_count = number;
+        }
+    }
+
+    /// The items that changed after change number `after`, or all items, and the current change number.
+    pub fn changes(&self, after: Option<u64>) -> (Vec<Item>, u64) {
+        let items = self.lock();
+        let is_new = |number: &u64| after.is_none_or(|after| *number > after);
+        let sinks = items.sinks.iter().filter(|(_, (_, number))| is_new(number));
+        let sinks = sinks.map(|(name, (entry, _))| Item::Sink(name.clone(), entry.clone()));
+        let checkpoints = items.checkpoints.iter().filter(|(_, (_, number))| is_new(number));
+        let checkpoints = checkpoints
+            .map(|((name, partition), (it, _))| Item::Checkpoint(name.clone(), *partition, it.clone()));
+        (sinks.chain(checkpoints).collect(), items.change_count)
+    }
+
+    /// All entries, by name.
+    pub fn entries(&self) -> BTreeMap<String, Entry> {
+        self.lock().sinks.iter().map(|(name, (entry, _))| (name.clone(), entry.clone())).collect()
+    }
+
+    /// The entry of a sink.
+    pub fn entry(&self, name: &str) -> Option<Entry> {
+        self.lock().sinks.get(name).map(|(entry, _)| entry.clone())
+    }
+
+    /// The newest known checkpoint.
+    pub fn checkpoint(&self, name: &str, partition: u32) -> Option<Checkpoint> {
+        self.lock().checkpoints.get(&(name.to_owned(), partition)).map(|(checkpoint, _)| checkpoint.clone())
+    }
+
+    /// The position at which this broker would continue after a crash.
+    pub fn persisted(&self, name: &str, partition: u32) -> Option<Place> {
+        let items = self.lock();
+        let checkpoint = items.persisted.get(&(name.to_owned(), partition));
+        checkpoint
+            .filter(|checkpoint| checkpoint.generation >= items.generation(name))
+            .map(|checkpoint| checkpoint.place)
+    }
+
+    /// Replaces the file, if anything has changed.
+    pub fn save(&self) -> Result<(), String> {
+        let mut saved = self.saved.lock().unwrap_or_else(PoisonError::into_inner);
+        if self.lock().change_count == *saved {
+            return Ok(());
+        }
+        let (items, change_count) = self.changes(None);
+        let stored = Stored { format: FORMAT, items };
+        let bytes = serde_json::to_vec(&stored).expect("items are plain data");
+        replace_file(&self.path, &bytes)
+            .map_err(|error| format!("cannot write {}: {error}", self.path.display()))?;
+        *saved = change_count;
+        let checkpoints = stored.items.into_iter().filter_map(|item| match item {
+            Item::Checkpoint(name, partition, checkpoint) => Some(((name, partition), checkpoint)),
+            Item::Sink(..) => None,
+        });
+        self.lock().persisted = checkpoints.collect();
+        Ok(())
+    }
+}
+
+impl Items {
+    fn generation(&self, name: &str) -> i64 {
+        self.sinks.get(name).map_or(0, |(entry, _)| entry.generation)
+    }
+
+    fn prune_tombstones(&mut self) {
+        let tombstones = self.sinks.iter().filter(|(_, (entry, _))| entry.definition.is_none());
+        let oldest =
+            tombstones.clone().min_by_key(|(_, (entry, _))| entry.version).map(|(name, _)| name.clone());
+        if let Some(name) = oldest.filter(|_| tombstones.count() > TOMBSTONE_COUNT_MAX) {
+            self.sinks.remove(&name);
+        }
+    }
+}
+
+fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let (directory, temporary) =
+        (path.parent().expect("the file is in a directory"), path.with_extension("new"));
+    if !path.exists() {
+        fs::create_dir_all(directory)?;
+        File::open(directory.join(".."))?.sync_all()?;
+    }
+    let mut file = File::create(&temporary)?;
+    file.write_all(bytes)?;
+    file.sync_data()?;
+    fs::rename(temporary, path)?;
+    File::open(directory)?.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn checkpoint(generation: i64, stream_id: i64, index: u64) -> Item {
+        let place = Place { index, ..Place::START };
+        Item::Checkpoint(
+            "a".into(),
+            1,
+            Checkpoint { generation, stream_id, place, term: 1, since_ms: None, state: Value::Null },
+        )
+    }
+
+    fn entry(generation: i64) -> Item {
+        Item::Sink("a".into(), Entry { version: (generation, 1), generation, ..Entry::default() })
+    }
+
+    #[test]
+    fn every_order_of_merging_gives_the_same_state() {
+        let items = [
+            entry(1),
+            checkpoint(1, 9, 90),
+            entry(2),
+            checkpoint(2, 3, 50),
+            checkpoint(2, 4, 7),
+            checkpoint(2, 4, 8),
+        ];
+        for mut order in 0..720 {
+            let (state, mut left) =
+                (SharedState::open("/nonexistent/state.json".into()).unwrap(), items.to_vec());
+            while !left.is_empty() {
+                let count = left.len();
+                state.merge([left.remove(order % count)], false);
+                order /= count;
+            }
+            assert_eq!(state.checkpoint("a", 1).unwrap().version(), (2, 4, 8));
+            assert_eq!(state.entry("a").unwrap().generation, 2);
+        }
+    }
+
+    #[test]
+    fn a_position_counts_as_persisted_only_after_it_is_saved() {
+        let directory = tempfile::tempdir().unwrap();
+        let open = || SharedState::open(directory.path().join("sinks/state.json"));
+        let (state, index) =
+            (open().unwrap(), |state: &SharedState| state.persisted("a", 1).map(|place| place.index));
+        state.merge([checkpoint(0, 1, 5)], true);
+        assert_eq!(index(&state), None);
+        state.save().unwrap();
+        state.merge([checkpoint(0, 1, 6)], true);
+        assert_eq!((index(&state), index(&open().unwrap())), (Some(5), Some(5)));
+        state.merge([entry(1)], false);
+        assert_eq!(index(&state), None, "the sink was removed");
+        fs::write(&state.path, "{").unwrap();
+        assert!(open().is_err_and(|error| error.contains("state.json")));
+    }
+}

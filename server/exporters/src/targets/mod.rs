@@ -1,0 +1,37 @@
+//! The types of sinks, one module each.
+
+mod file;
+mod webhook;
+
+use std::sync::Arc;
+
+use serde_json::Value;
+use tidemill_core::time::Clock;
+
+use crate::access::Access;
+use crate::exporter::Target;
+
+/// What the broker provides to a target.
+pub struct Environment {
+    pub access: Access,
+    pub clock: Clock,
+}
+
+/// Validates the settings of a type, without any I/O.
+type Build = fn(Value, &Environment) -> Result<Arc<dyn Target>, String>;
+
+#[rustfmt::skip]
+const TYPES: &[(&str, Build)] = &[
+    ("file", file::build),
+    ("webhook", webhook::build),
+];
+
+/// Creates the target of a sink from the settings that are specific to its type.
+pub fn build(kind: &str, settings: Value, environment: &Environment) -> Result<Arc<dyn Target>, String> {
+    let names = || TYPES.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
+    let (_, build) = TYPES
+        .iter()
+        .find(|(name, _)| *name == kind)
+        .ok_or_else(|| format!("type must be one of {}", names()))?;
+    build(settings, environment)
+}

@@ -1,0 +1,176 @@
+//! Posts batches of records to a URL, signed according to the Standard Webhooks specification.
+
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use ring::hmac;
+use serde::Deserialize;
+use serde_json::Value;
+use tidemill_core::time::Clock;
+use tidemill_sinks::Failure;
+use tidemill_size::{ByteCount, Size};
+
+use super::Environment;
+use crate::access::{Secret, SecretSource};
+use crate::definition::options;
+use crate::documents::{BatchSize, Document, DocumentExporter, Rejection, WriteError, Writer};
+use crate::exporter::{Context, Exporter, Target};
+use crate::http::{Client, Endpoint, Response};
+use crate::limits::RETRY_AFTER_MAX;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+struct Options {
+    url: Value,
+    ca_file: Option<PathBuf>,
+    secret: Option<SecretSource>,
+    authorization: Option<SecretSource>,
+    batch_records: Option<usize>,
+    batch_bytes: Option<ByteCount>,
+}
+
+#[derive(Clone)]
+struct Webhook {
+    endpoint: Endpoint,
+    secret: Option<Secret>,
+    authorization: Option<Secret>,
+    size: BatchSize,
+    clock: Clock,
+    /// The receiver has asked for no requests until this time, in epoch milliseconds, with this response.
+    suspension: Arc<Mutex<Option<(i64, Failure)>>>,
+}
+
+pub fn build(
+    settings: Value,
+    Environment { access, clock, .. }: &Environment,
+) -> Result<Arc<dyn Target>, String> {
+    let options: Options = options(settings)?;
+    Ok(Arc::new(Webhook {
+        endpoint: Endpoint::new(&options.url, options.ca_file.as_deref(), access)?,
+        secret: access.optional_secret(options.secret.as_ref())?,
+        authorization: access.optional_secret(options.authorization.as_ref())?,
+        size: BatchSize::new(
+            options.batch_records.unwrap_or(1000),
+            options.batch_bytes.unwrap_or(Size(1 << 20)),
+        )?,
+        clock: clock.clone(),
+        suspension: Arc::default(),
+    }))
+}
+
+impl Target for Webhook {
+    fn test(&self) -> Result<String, Failure> {
+        let sender = Sender::new(self, format!("test_{}", self.clock.wall().ms()))?;
+        let response = sender.post(&sender.id_prefix, "tidemill.test", self.clock.wall().ms(), &[])?;
+        if !(200..300).contains(&response.status) {
+            return Err(sender.client.failure(&response));
+        }
+        *self.suspension() = None;
+        Ok(format!("{} accepted a test message", sender.client.origin()))
+    }
+
+    fn open(&self, context: Context) -> Result<Box<dyn Exporter>, Failure> {
+        let sender = Sender::new(self, format!("msg_{}_{}", context.stream_id, context.partition))?;
+        Ok(DocumentExporter::open(context, sender, self.size))
+    }
+}
+
+impl Webhook {
+    fn suspension(&self) -> MutexGuard<'_, Option<(i64, Failure)>> {
+        self.suspension.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+struct Sender {
+    webhook: Webhook,
+    client: Client,
+    id_prefix: String,
+}
+
+/// Several keys, separated by white space, allow a rotation.
+fn signing_keys(secret: &Secret) -> Result<Vec<hmac::Key>, Failure> {
+    let key = |text: &str| {
+        let bytes = STANDARD.decode(text.trim_start_matches("whsec_"));
+        let bytes = bytes
+            .map_err(|_| Failure(format!("{secret} must contain whsec_ followed by a key in Base64")))?;
+        Ok(hmac::Key::new(hmac::HMAC_SHA256, &bytes))
+    };
+    secret.read().map_err(Failure)?.split_whitespace().map(key).collect()
+}
+
+impl Sender {
+    fn new(webhook: &Webhook, id_prefix: String) -> Result<Self, Failure> {
+        Ok(Self { client: webhook.endpoint.client()?, webhook: webhook.clone(), id_prefix })
+    }
+
+    fn post(
+        &self,
+        id: &str,
+        kind: &str,
+        time_ms: i64,
+        documents: &[Document<'_>],
+    ) -> Result<Response, Failure> {
+        let seconds = (self.webhook.clock.wall().ms() / 1000).to_string();
+        let time = jiff::Timestamp::from_millisecond(time_ms).unwrap_or(jiff::Timestamp::MAX);
+        let mut signed = format!("{id}.{seconds}.");
+        let body_start = signed.len();
+        signed.reserve(documents.iter().map(|document| document.json.len() + 1).sum::<usize>() + 100);
+        signed.push_str(&format!(r#"{{"type":"{kind}","timestamp":"{time}","data":["#));
+        for (index, document) in documents.iter().enumerate() {
+            signed.push_str(if index == 0 { "" } else { "," });
+            signed.push_str(document.json);
+        }
+        signed.push_str("]}");
+        let keys = self.webhook.secret.as_ref().map(signing_keys).transpose()?.unwrap_or_default();
+        let sign = |key| format!("v1,{}", STANDARD.encode(hmac::sign(key, signed.as_bytes())));
+        let signatures = keys.iter().map(sign).collect::<Vec<_>>().join(" ");
+        let authorization =
+            self.webhook.authorization.as_ref().map(Secret::read).transpose().map_err(Failure)?;
+        let mut headers =
+            vec![("content-type", "application/json"), ("webhook-id", id), ("webhook-timestamp", &seconds)];
+        headers.extend((!signatures.is_empty()).then_some(("webhook-signature", signatures.as_str())));
+        headers.extend(authorization.as_deref().map(|value| ("authorization", value)));
+        self.client.send("POST", "", &headers, &signed.as_bytes()[body_start..])
+    }
+
+    /// The time in `Retry-After`, which is a number of seconds or a date.
+    fn retry_at_ms(response: &Response, now_ms: i64) -> Option<i64> {
+        let text = response.headers.get("retry-after")?.to_str().ok()?;
+        let date =
+            || Some(jiff::fmt::rfc2822::DateTimeParser::new().parse_timestamp(text).ok()?.as_millisecond());
+        let time_ms =
+            text.parse::<u32>().ok().map(|seconds| now_ms + i64::from(seconds) * 1000).or_else(date)?;
+        Some(time_ms.min(now_ms + RETRY_AFTER_MAX.as_millis() as i64))
+    }
+}
+
+impl Writer for Sender {
+    fn write(&mut self, documents: &[Document<'_>]) -> Result<Vec<Rejection>, WriteError> {
+        let now_ms = || self.webhook.clock.wall().ms();
+        if let Some((_, failure)) =
+            self.webhook.suspension().as_ref().filter(|(until_ms, _)| now_ms() < *until_ms)
+        {
+            return Err(failure.clone().into());
+        }
+        let (first, last) = (documents[0].header, documents[documents.len() - 1].header);
+        let id = format!("{}_{}_{}", self.id_prefix, first.position, last.position);
+        let response = self.post(&id, "tidemill.records", last.timestamp, documents)?;
+        let mut failure = self.client.failure(&response);
+        let until_ms = match response.status {
+            200..300 => return Ok(Vec::new()),
+            400 | 413 | 422 => return Err(WriteError::Rejected(response.excerpt())),
+            410 => {
+                failure.0 +=
+                    "; no more requests are sent until `tidemill sinks test` succeeds on this broker";
+                Some(i64::MAX)
+            }
+            _ => Self::retry_at_ms(&response, now_ms()),
+        };
+        if let Some(until_ms) = until_ms {
+            *self.webhook.suspension() = Some((until_ms, failure.clone()));
+        }
+        Err(failure.into())
+    }
+}

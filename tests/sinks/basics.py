@@ -1,0 +1,268 @@
+#!/usr/bin/env python3
+"""Sinks on one broker: definitions, filters, masks, dead letters, lag policies, files and webhooks.
+
+  basics.py [WORD...]
+"""
+
+import contextlib
+import json
+import os
+import pathlib
+import subprocess
+import sys
+import tempfile
+import threading
+
+from harness import PROCESSES, add, call, check_documents, create, expected_documents, is_event, log_records, statuses, wait_until_exported
+from targets import Directory, Receiver
+
+import certificates  # isort: skip
+from checks import Suite, eventually, expect  # isort: skip
+from common import PATIENCE_SECONDS, Broker  # isort: skip
+
+suite = Suite("sinks")
+
+
+@contextlib.contextmanager
+def started(*flags, partitions=1, config=""):
+    with tempfile.TemporaryDirectory() as name:
+        directory = pathlib.Path(name)
+        (directory / "tidemill.toml").write_text(config.replace("DIR", name))
+        with Broker(partitions=partitions, flags=["--sink-dir", name, "--config", f"{name}/tidemill.toml", *flags]) as broker:
+            broker.run("deploy", PROCESSES / "straight.bpmn", PROCESSES / "one_task.bpmn")
+            yield broker, directory
+
+
+def dead_letters(broker, name):
+    return [json.loads(line) for path in broker.data_dir.glob(f"sinks/dead-letters/{name}/*") for line in path.read_text().splitlines()]
+
+
+@suite.check("filters select by record type, value type, intent, process, topic and tenant")
+def filters():
+    def of(record):
+        return record["value"].get("bpmnProcessId")
+
+    cases = {
+        "all": ({"record-types": ["event", "COMMAND", "rejection"]}, lambda it: True),
+        "rejections": ({"record-types": ["rejection"]}, lambda it: it["recordType"] == "COMMAND_REJECTION"),
+        "types": ({"value-types": ["job", "VARIABLE"]}, lambda it: is_event(it) and it["valueType"] in ("JOB", "VARIABLE")),
+        "intents": (
+            {"intents": ["element-completed", "JOB.CREATED"]},
+            lambda it: it["intent"] == "ELEMENT_COMPLETED" or (it["valueType"], it["intent"]) == ("JOB", "CREATED"),
+        ),
+        "process": ({"processes": ["one_task"]}, lambda it: is_event(it) and of(it) == "one_task"),
+        "topic": ({"topics": ["default"]}, lambda it: is_event(it) and it["partitionId"] <= 2),
+        "tenant": ({"tenants": ["acme"]}, lambda it: is_event(it) and it["partitionId"] == 3),
+    }
+    with started(partitions=2) as (broker, directory):
+        for name, (settings, _) in cases.items():
+            add(broker, name, Directory(directory / name, **settings).settings())
+        broker.run("topic", "create", "other", "--partitions", "1", "--tenant", "acme")
+        broker.run("deploy", PROCESSES / "one_task.bpmn", "--topic", "other")
+        broker.run("create", "one_task", "--variables", '{"type": "a"}', "--topic", "other")
+        for _ in range(2):
+            create(broker, "straight", bpmnProcessId="one_task")
+            create(broker, "one_task", type="a")
+        expect(broker.run("create", "missing", check=False).returncode, "a rejection")
+        records = [*broker.records(), *log_records(broker, 3, "other")]
+        for name, (_, keeps) in cases.items():
+            wait_until_exported(broker, name, {"topic": 2, "tenant": 1}.get(name, 3))
+            check_documents(Directory(directory / name).read(), expected_documents(records, keeps))
+
+
+@suite.check("a sink from the configuration file continues after a crash, and another one starts from now")
+def configured():
+    with started(config='[sinks.out]\ntype = "file"\npath = "DIR/out"\nrotate-bytes = 3000\n') as (broker, directory):
+        out, recent = Directory(directory / "out"), Directory(directory / "recent", **{"from": "now", "rotate-bytes": 1, "keep-files": 3})
+        create(broker)
+        position = max(record["position"] for record in broker.records())
+        add(broker, "now", Directory(directory / "now", **{"from": "now"}).settings())
+        add(broker, "recent", recent.settings())
+        for _ in range(3):
+            create(broker)
+            wait_until_exported(broker, "out", 1)
+            broker.kill()
+            with out.files()[-1].open("a") as file:
+                file.write('{"torn":')
+            broker.start()
+        create(broker)
+        for name in ("out", "now", "recent"):
+            wait_until_exported(broker, name, 1)
+        check_documents(out.read(), expected_documents(broker.records()))
+        check_documents(Directory(directory / "now").read(), expected_documents(it for it in broker.records() if it["position"] > position))
+        expect(len(out.files()) > 5 and all(path.stat().st_size < 9000 for path in out.files()), "the files rotate")
+        expect([it["position"] for it in recent.read()] == [it["position"] for it in out.read()[-4:]], "old files are deleted")
+        status, response = call(broker, "/sinks/out/remove")
+        expect(status == 400 and "configuration file" in response, response)
+        expect(call(broker, "/sinks/now/remove")[0] == 200 and not statuses(broker, "now"), "it is removed")
+        expect(Directory(directory / "now").files() and 'sink="now"' not in broker.get("/metrics")[1], "only its files remain")
+
+
+@suite.check("invalid definitions are refused with their cause, and never quote a secret")
+def invalid():
+    hook = {"type": "webhook", "url": "http://127.0.0.1:1/"}
+    cases = [
+        ({}, "type"),
+        ([], "table"),
+        ({"type": "mail"}, "type must be one of"),
+        ({"type": "file"}, "path"),
+        ({"type": "file", "path": "a", "rotate": 1}, "rotate"),
+        ({"type": "file", "path": "../../x"}, "--sink-dir"),
+        ({"type": "file", "path": "a", "intents": ["JOB.ACTIVATING"]}, "not an intent"),
+        ({"type": "file", "path": "a", "on-lag": "drop"}, "on-lag"),
+        (hook | {"secret": "hunter2"}, "cannot be given directly"),
+        (hook | {"secret": {"env": "HOME"}}, "SINK_"),
+        (hook | {"secret": {"file": "/users.toml"}}, "--sink-dir"),
+        (hook | {"url": "http://user:hunter2@127.0.0.1:1/"}, "credentials"),
+        (hook | {"log-bytes": "1M"}, "at least 128 MiB"),
+        (hook | {"batch-records": 0}, "batch-records"),
+    ]
+    with started() as (broker, directory):
+        for settings, cause in cases:
+            status, response = call(broker, "/sinks/a", settings)
+            expect(status == 400 and cause in response and "hunter2" not in response, f"{settings}: {status} {response}")
+        for name in ("history", "A", "%2E%2E", "a" * 49):
+            expect(call(broker, f"/sinks/{name}", {"type": "file", "path": "a"})[0] == 400, name)
+        add(broker, "a", {"type": "file", "path": "a"})
+        expect("already exists" in call(broker, "/sinks/a", hook)[1], "names are unique")
+        eventually("relative paths are in the data directory", lambda: Directory(broker.data_dir / "sinks/files/a").files())
+        broker.stop()
+        (directory / "tidemill.toml").write_text('[sinks.b]\ntype = "webhook"\nurl = "http://127.0.0.1:1"\nsecret = "hunter2"\n')
+        done = subprocess.run(broker.command(), capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+        expect(done.returncode and "sink 'b': secret" in done.stderr and "hunter2" not in done.stderr, done.stderr)
+
+
+@suite.check("masked variables appear in no record")
+def masks():
+    with started("--history-mask", "card*", "--history-leave-out", "pin") as (broker, directory):
+        out = Directory(directory / "out", **{"record-types": ["event", "command", "rejection"]})
+        add(broker, "out", out.settings())
+        hidden = {"cardNumber": "SECRET", "pin": ["SECRET"]}
+        key = create(broker, "one_task", type="a", big=2**63 - 1, nested={"variables": {"pin": 1}}, **hidden)
+        call(broker, f"/v2/element-instances/{key}/variables", {"variables": hidden}, "PUT")
+        call(broker, "/v2/messages/publication", {"name": "m", "variables": hidden})
+        call(broker, "/v2/signals/broadcast", {"signalName": "s", "variables": hidden})
+        instruction = {"elementId": "missing", "variableInstructions": [{"variables": hidden}]}
+        call(broker, f"/v2/process-instances/{key}/modification", {"activateInstructions": [instruction]})
+        (job,) = call(broker, "/v2/jobs/activation", {"type": "a", "timeout": 10**6, "maxJobsToActivate": 1})[1]["jobs"]
+        call(broker, f"/v2/jobs/{job['jobKey']}/completion", {"variables": hidden})
+        wait_until_exported(broker, "out", 1)
+        expect(len({it["valueType"] for it in broker.records("SECRET")}) >= 7, "the log has the values")
+        documents = out.read()
+        expect("SECRET" not in json.dumps(documents), [it for it in documents if "SECRET" in json.dumps(it)])
+        variables = {it["value"]["name"]: it["value"]["value"] for it in documents if it["valueType"] == "VARIABLE"}
+        expect(variables["cardNumber"] == '"***"' and "pin" not in variables, variables)
+        created = next(it for it in documents if it["valueType"] == "PROCESS_INSTANCE_CREATION")["value"]["variables"]
+        expect(created == {"type": "a", "big": 2**63 - 1, "nested": {"variables": {"pin": 1}}, "cardNumber": "***"}, created)
+
+
+@suite.check("rejected records go to the dead-letter file, and oversized requests are split")
+def rejections():
+    def respond(body, size):
+        if size > 20_000:
+            return 413, {}
+        return (400, {}) if any(it["value"].get("name") == "poison" for it in body["data"]) else None
+
+    with started() as (broker, directory):
+        receiver = Receiver(directory)
+        receiver.respond = respond
+        for variables in ({}, {"poison": 1}, {}, {"large": "x" * 30_000}, {}):
+            create(broker, **variables)
+        add(broker, "hook", receiver.settings())
+        wait_until_exported(broker, "hook", 1)
+        expected = expected_documents(broker.records())
+        letters = dead_letters(broker, "hook")
+        expect([it["reason"][:10] for it in letters] == ["status 400", "status 413", "status 413"], [it["reason"] for it in letters])
+        expect(all(expected.pop((1, it["record"]["position"])) == it["record"] for it in letters), "the letters have the records")
+        check_documents(receiver.read(), expected)
+        expect(statuses(broker, "hook")[0]["deadLetters"] == 3, statuses(broker, "hook"))
+        eventually("the metric", lambda: broker.metric("tidemill_sink_dead_letters_total") == 3)
+
+        path = broker.data_dir / "sinks/dead-letters/hook/1.jsonl"
+        os.truncate(path, 64 << 20)
+        create(broker, poison=2)
+        eventually("a full file stops the sink", lambda: "dead-letter file" in statuses(broker, "hook")[0]["reason"])
+        path.unlink()
+        wait_until_exported(broker, "hook", 1)
+        expect(len(dead_letters(broker, "hook")) == 1, "the record was not dropped")
+
+
+@suite.check("a webhook uses TLS and rotated secrets, honors Retry-After and 410, and logs no credentials")
+def webhook():
+    def failure():
+        return statuses(broker, "hook")[0]["reason"]
+
+    with started() as (broker, directory):
+        authority, certificate, key = certificates.server_certificate(directory, "localhost")
+        receiver = Receiver(directory, (certificate, key))
+        (directory / "url").write_text(receiver.url + "?token=hunter2")
+        (directory / "token").write_text("Bearer hunter2")
+        settings = receiver.settings() | {"url": {"file": f"{directory}/url"}, "authorization": {"file": f"{directory}/token"}}
+        add(broker, "untrusted", settings)
+        add(broker, "hook", settings | {"ca-file": str(authority)})
+        expect("certificate" in call(broker, "/sinks/untrusted/test")[1], "the certificate is verified")
+        wait_until_exported(broker, "hook", 1)
+        expect(receiver.requests[0]["authorization"] == "Bearer hunter2", receiver.requests)
+
+        receiver.secret = "whsec_" + "QUJD" * 8
+        create(broker)
+        eventually("a wrong secret", lambda: "401" in failure())
+        receiver.secret_file.write_text(receiver.secret_file.read_text() + receiver.secret)
+        wait_until_exported(broker, "hook", 1)
+
+        for status, headers in ((429, {"retry-after": "3000"}), (410, {})):
+            receiver.respond = lambda *_, response=(status, headers): response
+            create(broker)
+            eventually("the refusal", lambda status=status: f"status {status}" in failure())
+            receiver.respond, count, errors = lambda *_: None, len(receiver.requests), statuses(broker, "hook")[0]["errors"]
+            eventually("more attempts", lambda errors=errors: statuses(broker, "hook")[0]["errors"] >= errors + 2)
+            expect(len(receiver.requests) == count, "no request is sent meanwhile")
+            expect(call(broker, "/sinks/hook/test")[0] == 200, "a successful test ends the suspension")
+            wait_until_exported(broker, "hook", 1)
+        check_documents(receiver.read(), expected_documents(broker.records()))
+        visible = broker.log_path.read_text() + broker.get("/sinks")[1] + (broker.data_dir / "sinks/state.json").read_text()
+        expect("hunter2" not in visible and receiver.secret not in visible, "secrets stay secret")
+
+
+@suite.check("a hanging target delays no other sink, and causes a reported gap or backpressure, as configured")
+def lag():
+    def fill_until(what, condition):
+        for _ in range(2000):
+            if condition():
+                return
+            call(broker, "/v2/messages/publication", {"name": "filler", "variables": {"x": "x" * 500_000}})
+        raise AssertionError(f"{what}: {call(broker, '/sinks', method='GET')}")
+
+    def is_refused():
+        return call(broker, "/v2/process-instances", {"processDefinitionId": "straight"})[0] != 200
+
+    with started("--snapshot-log-bytes", "65536", "--log-retention-bytes", "0") as (broker, directory):
+        receiver, released = Receiver(directory), threading.Event()
+        receiver.respond = lambda *_: released.wait() and None
+        common = {"log-bytes": "128MiB", "value-types": ["process-instance"]}
+        out = Directory(directory / "out", **{"value-types": ["process-instance"]})
+        add(broker, "out", out.settings())
+        add(broker, "hook", receiver.settings() | common | {"on-lag": "backpressure"})
+        create(broker)
+        eventually("the request hangs", lambda: receiver.requests)
+        fill_until("backpressure", is_refused)
+        expect(statuses(broker, "hook")[0]["appliesBackpressure"], statuses(broker, "hook"))
+        wait_until_exported(broker, "out", 1)
+        released.set()
+        wait_until_exported(broker, "hook", 1)
+        check_documents(receiver.read(), {(1, it["position"]): it for it in out.read()}, deduplicates=False)
+        eventually("new instances", lambda: not is_refused())
+
+        call(broker, "/sinks/hook/remove")
+        receiver.kill()
+        add(broker, "skipping", receiver.settings() | common)
+        create(broker)
+        first = eventually("the sink fails", lambda: next((it for it in statuses(broker, "skipping") if it["errors"]), None))["nextPosition"]
+        fill_until("compaction", lambda: json.loads(broker.page(1, 0)[0])["position"] > first)
+        eventually("the gap is reported", lambda: broker.metric("tidemill_sink_skipped_records_total") > 0)
+        receiver.start()
+        key = create(broker)
+        eventually("the sink continues", lambda: any(it["key"] == key for it in receiver.read()))
+
+
+sys.exit(suite.main())
