@@ -160,6 +160,12 @@ groups:
         annotations:
           summary: Sink {{ $labels.sink }} skipped records on partition {{ $labels.partition }}
           runbook: docs/operate/runbook.md#sinkskips
+      - alert: SinkDeadLetters
+        expr: increase(tidemill_sink_dead_letters_total[10m]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: The target of sink {{ $labels.sink }} rejected records of partition {{ $labels.partition }}
+          runbook: docs/operate/runbook.md#sinkdeadletters
       - alert: InstanceBanned
         expr: >-
           max by (cluster, namespace, service, job, partition) (zeebe_banned_instances_total)

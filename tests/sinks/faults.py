@@ -5,6 +5,7 @@
 """
 
 import argparse
+import contextlib
 import pathlib
 import shutil
 import sys
@@ -42,6 +43,11 @@ def failover():
         for _ in range(10):
             call(broker, "/v2/messages/publication", {"name": "filler", "variables": {"x": "x" * 500_000}})
 
+    def first_position(broker):
+        call(cluster.brokers[0], "/v2/messages/publication", {"name": "filler"})
+        with contextlib.suppress(OSError, StopIteration):
+            return next(log_records(broker, 1))["position"]
+
     with tempfile.TemporaryDirectory() as directory:
         receiver = Receiver(directory)
         flags = ["--sink-dir", directory, "--snapshot-log-bytes", 65536, "--log-retention-bytes", 0]
@@ -56,7 +62,7 @@ def failover():
                 wait_until_exported(first, "hook", 1)
             records = list(log_records(third, 1))
             # A new replica gets a snapshot only if the leader's log is incomplete.
-            eventually("compaction", lambda: fill(first) or next(log_records(first, 1))["position"] > records[-1]["position"])
+            eventually("compaction", lambda: fill(first) or first_position(first) > records[-1]["position"])
             wait_until_exported(first, "hook", 1)
             expect(call(first, "/sinks/hook/pause")[0] == 200, "pause")
             eventually("the pause reaches the leader", lambda: statuses(third, "hook")[0]["state"] == "paused")
@@ -69,8 +75,8 @@ def failover():
             for _ in range(5):
                 fill(first)
                 third.start()
-                eventually("the new replica has the log", lambda: third.seen() and call(third, "/query/digest?partition=1", method="GET")[0] == 200)
-                start = eventually("its first record", lambda: next(log_records(third, 1), None))["position"]
+                eventually("the new replica is up", third.seen)
+                start = eventually("its first record", lambda: first_position(third))
                 if start > records[-1]["position"]:
                     break
                 third.kill()

@@ -139,4 +139,13 @@ export async function developer() {
     await row("history").getByRole("button", { name: "Resume" }).click();
     await row("history").getByText("Running").waitFor();
   });
+
+  await step("a failing exporter is shown with its reason", async () => {
+    const body = JSON.stringify({ type: "file", path: "out", "min-free-bytes": "1000TiB" });
+    await fetch(`${url}sinks/archive`, { method: "POST", headers: { "content-type": "application/json" }, body });
+    await page().reload();
+    await row("archive").getByText("min-free-bytes").first().waitFor();
+    await shoot("cluster-exporter");
+    await fetch(`${url}sinks/archive/remove`, { method: "POST" });
+  });
 }

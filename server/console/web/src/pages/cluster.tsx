@@ -41,7 +41,10 @@ interface Health {
 interface Sink {
   sink: string;
   partition: number;
-  state: "running" | "paused" | "failing";
+  state: "running" | "paused" | "failing" | "standby";
+  type: string | null;
+  errors: number;
+  deadLetters: number;
   reason: string;
   lagRecords: number;
   lagSeconds: number;
@@ -157,10 +160,12 @@ function SinkRows({ sinks }: { sinks: Sink[] }) {
   const { cluster, columns } = text;
   const change = (sink: string, verb: "pause" | "resume") => () => ask({ method: "POST", path: `/sinks/${sink}/${verb}` });
   return (
-    <Table head={[cluster.sink, columns.partition, columns.state, cluster.lag, cluster.heldLog, cluster.missed, ""]}>
+    <Table head={[cluster.sink, columns.partition, columns.state, cluster.lag, cluster.heldLog, cluster.missed, cluster.sinkErrors, cluster.deadLetters, ""]}>
       {sinks.map((one) => (
         <tr key={`${one.sink} ${one.partition}`} data-row>
-          <th scope="row">{one.sink}</th>
+          <th scope="row">
+            {one.sink} <span class="hint">{one.type}</span>
+          </th>
           <td>{one.partition}</td>
           <td>
             <span class={`pill ${one.state === "running" ? "completed" : one.state === "failing" ? "incident" : ""}`}>
@@ -173,6 +178,8 @@ function SinkRows({ sinks }: { sinks: Sink[] }) {
           </td>
           <td class="numeric">{bytes(one.heldLogBytes)}</td>
           <td class={one.skippedRecords > 0 ? "numeric bad" : "numeric"}>{formatted(one.skippedRecords)}</td>
+          <td class="numeric">{formatted(one.errors)}</td>
+          <td class={one.deadLetters > 0 ? "numeric bad" : "numeric"}>{formatted(one.deadLetters)}</td>
           <td class="actions end">
             {one.state === "paused" ? (
               <Act kind="quiet" needs="system:change" do={change(one.sink, "resume")}>

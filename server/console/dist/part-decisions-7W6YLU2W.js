@@ -1,1 +1,0 @@
-import{a,b}from"./part-chunk-4XLIMZPN.js";import"./part-chunk-OR4OP3AB.js";import"./part-chunk-VNCZXDGM.js";import"./part-chunk-2OHJ3ZLI.js";import"./part-chunk-3NIMLWTZ.js";import"./part-chunk-GDNDVH6D.js";import"./part-chunk-MQ674WXI.js";export{b as Decisions,a as Evaluations};
