@@ -112,7 +112,7 @@ pub const BLOCK_BYTES: usize = 4 * KIB;
 /// Maximum length of one journal write with its flush.
 pub const JOURNAL_WRITE_BYTES_MAX: usize = 32 * MIB;
 /// A batch is closed and written when it has this size. Nearly always everything that waits then fits one write and one
-/// flush (`bench/README.md`), and a loaded partition holds no more than some tens of megabytes.
+/// flush (`docs/benchmarks.md`), and a loaded partition holds no more than some tens of megabytes.
 pub const JOURNAL_BUFFER_BYTES: usize = 8 * MIB;
 /// Minimum size of a write that is started while another one is in flight, unless calibration finds a better value.
 pub const JOURNAL_OVERLAP_BYTES: usize = 128 * KIB;

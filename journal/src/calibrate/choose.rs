@@ -20,8 +20,8 @@ const IN_FLIGHT_BYTES: [usize; 3] = [128 * 1024, 256 * 1024, WRITE_BYTES_MAX];
 const LARGE_COUNT: usize = 2;
 /// Several writes in flight must store at least this share of the bytes per second of one write, percent, summed over
 /// the large sizes. A disk that handles one request at a time can appear up to a tenth faster by noise, while
-/// concurrent writes there cost throughput and tail latency (measured: `bench/README.md`). A disk with several queues
-/// gains half or more.
+/// concurrent writes there cost throughput and tail latency (measured: `docs/benchmarks.md`). A disk with several
+/// queues gains half or more.
 const PAIR_RATIO_MIN: u64 = 115;
 /// The same for four writes in flight against two, percent.
 const FOUR_RATIO_MIN: u64 = 115;

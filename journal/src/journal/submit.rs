@@ -12,7 +12,7 @@ use crate::options::FlushPolicy;
 use crate::shared::SegmentView;
 
 /// Minimum number of writes in flight when closed batches are waiting, whatever calibration has chosen. The disk then
-/// always has a further request. Measured: `bench/README.md`.
+/// always has a further request. Measured: `docs/benchmarks.md`.
 const CLOSED_DEPTH_MIN: usize = 2;
 
 impl Journal {
