@@ -1,4 +1,4 @@
-//! `tidemill backup`: makes, lists, checks, restores and removes backups.
+//! `tidemill backup`: creates, lists, verifies, restores and deletes backups.
 
 mod moment;
 
@@ -15,7 +15,7 @@ use tidemill_broker::backup::StoreSettings;
 use tidemill_broker::start::{Restore, verify_backup};
 
 use crate::connection::Connection;
-use crate::{CliError, output};
+use crate::{CliError, json, output};
 use moment::To;
 
 /// Time between two looks at a backup that is being made.
@@ -30,26 +30,27 @@ pub struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// Back up all partitions while the brokers run; waits until the backup is complete
+    /// Back up all partitions of a running cluster
     ///
-    /// Brokers need `--backup-store`. Only what the store does not have yet is sent.
+    /// The brokers must have been started with --backup-store. Backups are incremental: only data that is not yet in the
+    /// store is uploaded. The command waits until the backup is complete.
     Create(Create),
-    /// List the backups of the brokers' store, or of another one, and the moments that one can go back to
+    /// List backups and the time ranges available for point-in-time recovery
     List(List),
-    /// Read all of a backup and the log behind it, and check that they can be restored
+    /// Verify that a backup and its archived log can be restored
     Verify(Verify),
-    /// Make the data directory of a broker that does not run from a backup, or with the state of any moment
+    /// Restore a backup into a new data directory
     ///
-    /// Brokers with --backup-log send their log as well: --to TIME goes back to any moment that `list` names.
+    /// Run this command once for each broker of the new cluster, with that broker's --node-id and otherwise identical
+    /// options. Then start all of the brokers. The old cluster can keep running, because the new cluster ignores it.
     ///
-    /// Run it once for each broker of the new cluster, with its --node-id and the same other options, then start all of
-    /// them. The old cluster may still run: the new one does not listen to it.
+    /// If the brokers ran with --backup-log, use --to to restore any point in time that `tidemill backup list` shows.
     Restore(Box<RestoreArguments>),
-    /// Remove a backup, and what no other one shares with it
+    /// Delete a backup and the data that no other backup uses
     Delete(Delete),
-    /// Write a new key for an encrypted store to a file
+    /// Generate an encryption key for a backup store
     NewKey {
-        /// The file; it must not exist yet
+        /// File to write the key to. It must not exist yet
         file: PathBuf,
     },
 }
@@ -57,7 +58,7 @@ enum Verb {
 /// Options of `create`.
 #[derive(Args, Debug)]
 struct Create {
-    /// A number for the backup, above all earlier ones [default: the time, such as 20260131235959]
+    /// Numeric ID of the backup, greater than all earlier IDs [default: the current time, such as 20260131235959]
     id: Option<BackupId>,
     #[command(flatten)]
     connection: Connection,
@@ -66,10 +67,11 @@ struct Create {
 /// A store that is read without a broker.
 #[derive(Args, Clone, Debug)]
 struct Place {
-    /// Where the backups are: file:///FOLDER or s3://BUCKET/PREFIX, with credentials from the environment
+    /// Backup store to access directly, without a broker: `file:///DIRECTORY` or `s3://BUCKET/PREFIX`. S3 credentials are read
+    /// from the environment
     #[arg(long, env = "TIDEMILL_BACKUP_STORE", value_name = "URL")]
     backup_store: Option<Location>,
-    /// The file with the key of an encrypted store
+    /// Key file of an encrypted backup store
     #[arg(long, env = "TIDEMILL_BACKUP_KEY_FILE", value_name = "FILE")]
     backup_key_file: Option<PathBuf>,
 }
@@ -86,19 +88,16 @@ struct List {
 /// Options of `verify`.
 #[derive(Args, Debug)]
 struct Verify {
-    /// The backup
+    /// ID of the backup
     id: BackupId,
     #[command(flatten)]
     place: Place,
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
 }
 
 /// Options of `delete`.
 #[derive(Args, Debug)]
 struct Delete {
-    /// The backup
+    /// ID of the backup
     id: BackupId,
     #[command(flatten)]
     place: Place,
@@ -109,55 +108,45 @@ struct Delete {
 /// Options of `restore`.
 #[derive(Args, Debug)]
 struct RestoreArguments {
-    /// The backup [default with --to: the newest one before that time]
+    /// ID of the backup. With --to, the default is the newest backup before that time
     #[arg(required_unless_present = "to")]
     id: Option<BackupId>,
-    /// The moment whose state is wanted, such as 2026-01-31T14:30:00+01:00, '2026-01-31 14:30 Europe/Berlin', or
-    /// '2026-01-31 14:30', which is UTC; `latest` takes all that the store has
+    /// Point in time to restore, such as `2026-01-31T14:30:00+01:00` or `2026-01-31 14:30 Europe/Berlin`. A time without a
+    /// zone is UTC. Use `latest` to restore everything in the store
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     to: Option<To>,
     #[command(flatten)]
     place: Place,
-    /// The directory to be made; it has to be empty
+    /// Data directory to create. If it exists, it must be empty
     #[arg(long, env = "TIDEMILL_DATA_DIR", default_value = "tidemill-data", value_name = "DIR")]
     data_dir: PathBuf,
-    /// The broker's number in the new cluster, from 0
+    /// Node ID of this broker in the new cluster, starting at 0
     #[arg(long, env = "TIDEMILL_NODE_ID", default_value_t = 0, value_name = "N")]
     node_id: u32,
-    /// Brokers of the new cluster [default: as many as founded the old one]
+    /// Number of brokers in the new cluster [default: the initial size of the old cluster]
     #[arg(long, env = "TIDEMILL_CLUSTER_SIZE", value_name = "N")]
     cluster_size: Option<u32>,
-    /// Replicas of each partition of the default topic; other topics keep their replication factors [default: as many as
-    /// before, if there are enough brokers]
+    /// Number of replicas of each partition of the default topic. Other topics keep their replication factors
+    /// [default: unchanged, if there are enough brokers]
     #[arg(long, env = "TIDEMILL_REPLICATION_FACTOR", value_name = "N")]
     replication_factor: Option<u32>,
-    /// Name of the new cluster [default: that of the old one]
+    /// Name of the new cluster [default: the name of the old cluster]
     #[arg(long, env = "TIDEMILL_CLUSTER_NAME", value_name = "NAME")]
     cluster_name: Option<String>,
-    /// Which of several clusters that are restored to the same state, from 1; the same for all of its brokers. To replace a
-    /// disk of a cluster that has run, start the broker with an empty directory instead [default: the first one that this
-    /// broker is not in, as the store has noted]
+    /// Number that distinguishes clusters restored to the same state, starting at 1. Use the same number for all brokers of
+    /// one cluster [default: the first copy for which this node ID has not been restored yet]
+    ///
+    /// To replace a disk in a cluster that has already run, do not restore. Start the broker with an empty directory instead.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     copy: Option<u32>,
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
 }
 
 impl Place {
     fn settings(&self) -> Result<StoreSettings, CliError> {
-        let missing = || CliError::Other("where is the backup? Say it with --backup-store URL".to_owned());
+        let missing = || CliError::Other("no backup store is specified; use --backup-store URL".to_owned());
         let location = self.backup_store.clone().ok_or_else(missing)?;
         Ok(StoreSettings { location, key_file: self.backup_key_file.clone() })
     }
-}
-
-/// The reason alone, where the broker gives one.
-fn reason(error: CliError) -> CliError {
-    let CliError::Answered { text, .. } = &error else { return error };
-    let told = serde_json::from_str::<Value>(text).ok();
-    let told = told.and_then(|told| told["message"].as_str().map(str::to_owned));
-    told.map_or(error, CliError::Other)
 }
 
 fn other(error: impl std::fmt::Display) -> CliError {
@@ -174,26 +163,28 @@ fn create(arguments: &Create) -> Result<(), CliError> {
         Some(id) => id,
         None => next_id(&connection.get_json("/backups")?)?,
     };
-    connection.post_body("/actuator/backups", &json!({"backupId": id})).map_err(reason)?;
+    connection.post_body("/actuator/backups", &json!({"backupId": id}))?;
     loop {
         let told = connection.get_json(&format!("/actuator/backups/{id}"))?;
         match told["state"].as_str() {
             Some("IN_PROGRESS") => std::thread::sleep(LOOK_AGAIN),
             Some("COMPLETED") => break,
             _ => {
-                let reason = told["failureReason"].as_str().unwrap_or("its broker is gone");
+                let reason =
+                    told["failureReason"].as_str().unwrap_or("the broker that was taking it is unavailable");
                 return Err(CliError::Other(format!("backup {id} failed: {reason}")));
             }
         }
     }
     let all = connection.get_json("/backups")?;
     let made = all["backups"].as_array().and_then(|all| all.iter().find(|backup| backup["id"] == json!(id)));
-    let made = made.ok_or_else(|| CliError::Other(format!("backup {id} was removed meanwhile")))?;
-    if connection.json {
-        output::line(&made.to_string());
+    let made =
+        made.ok_or_else(|| CliError::Other(format!("backup {id} was deleted before the command finished")))?;
+    if json::is_requested() {
+        json::print(made.clone());
     } else {
         let (all, sent) = (output::cell(&made["bytes"]), output::cell(&made["sentBytes"]));
-        output::line(&format!("backup {id} is complete: {all} bytes of data, {sent} bytes sent"));
+        output::line(&format!("backup {id} is complete: {all} bytes of data, {sent} bytes uploaded"));
     }
     Ok(())
 }
@@ -202,12 +193,15 @@ fn create(arguments: &Create) -> Result<(), CliError> {
 fn next_id(all: &Value) -> Result<BackupId, CliError> {
     let ids = all["backups"].as_array().into_iter().flatten().filter_map(|backup| backup["id"].as_u64());
     let number = id_of_now()?.get().max(ids.max().unwrap_or(0) + 1);
-    BackupId::new(number).ok_or_else(|| other("the newest backup has the highest number that there is"))
+    BackupId::new(number).ok_or_else(|| other("the newest backup already has the highest possible ID"))
 }
 
 fn id_of_now() -> Result<BackupId, CliError> {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_err(other)?;
-    i64::try_from(now.as_millis()).ok().and_then(BackupId::of_time).ok_or_else(|| other("the clock is wrong"))
+    i64::try_from(now.as_millis())
+        .ok()
+        .and_then(BackupId::of_time)
+        .ok_or_else(|| other("the system clock is invalid"))
 }
 
 /// From when to when one can go back to any moment, epoch ms: backups whose log leads to the next one belong together.
@@ -225,11 +219,12 @@ fn moments(backups: &Value) -> Vec<(i64, i64)> {
     joined
 }
 
-fn show(backups: &Value, is_json: bool) {
-    if is_json {
+fn show(backups: &Value) {
+    if json::is_requested() {
         let span = |(from_ms, to_ms)| json!({"fromMs": from_ms, "toMs": to_ms});
         let moments: Vec<Value> = moments(backups).into_iter().map(span).collect();
-        return output::line(&json!({ "backups": backups, "moments": moments }).to_string());
+        let data = json!({"items": backups, "recoveryWindows": moments});
+        return json::print_either(data, json!({"backups": backups, "moments": moments}));
     }
     let row = |backup: &Value| {
         let state = match &backup["state"] {
@@ -249,10 +244,15 @@ fn show(backups: &Value, is_json: bool) {
         ]
     };
     let rows: Vec<Vec<String>> = backups.as_array().into_iter().flatten().map(row).collect();
-    output::table(&["BACKUP", "STATE", "OF", "LOG UP TO", "PARTITIONS", "BYTES", "BYTES SENT"], &rows);
+    output::table(
+        &["BACKUP", "STATE", "STARTED", "LOG UP TO", "PARTITIONS", "BYTES", "BYTES UPLOADED"],
+        &rows,
+    );
     for (from_ms, to_ms) in moments(backups) {
         let (from, to) = (time_text(from_ms.div_euclid(1000) * 1000 + 1000), time_text(to_ms / 1000 * 1000));
-        output::note(&format!("restore --to TIME goes back to any moment from {from} to {to}"));
+        output::note(&format!(
+            "`tidemill backup restore --to TIME` can restore any point in time from {from} to {to}"
+        ));
     }
 }
 
@@ -263,25 +263,25 @@ fn list_all(arguments: &List) -> Result<(), CliError> {
         let backups: Vec<Overview> = list(&store).map_err(other)?;
         serde_json::to_value(backups).expect("plain data")
     } else {
-        connection.get_json("/backups").map_err(reason)?["backups"].take()
+        connection.get_json("/backups")?["backups"].take()
     };
-    show(&backups, connection.json);
+    show(&backups);
     Ok(())
 }
 
 fn check(arguments: &Verify) -> Result<(), CliError> {
     let verified =
         verify_backup(arguments.place.settings()?, arguments.id, &Progress::default()).map_err(other)?;
-    if arguments.json {
+    if json::is_requested() {
         let (partitions, bytes) = (verified.partition_count, verified.bytes);
         let log_to_ms = verified.log_to_ms;
         let told =
             json!({"id": arguments.id, "partitions": partitions, "bytes": bytes, "logToMs": log_to_ms});
-        output::line(&told.to_string());
+        json::print(told);
     } else {
         let (id, partitions, bytes) = (arguments.id, verified.partition_count, verified.bytes);
         let log = verified.log_to_ms.map_or_else(String::new, |ms| format!(", log up to {}", time_text(ms)));
-        output::line(&format!("backup {id} is whole: {partitions} partition(s), {bytes} bytes{log}"));
+        output::line(&format!("backup {id} is valid: {partitions} partition(s), {bytes} bytes{log}"));
     }
     Ok(())
 }
@@ -290,9 +290,9 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
     let wanted = match (arguments.to, arguments.id) {
         (Some(To::Time(ms)), id) => Wanted::Time(ms, id),
         (Some(To::Latest), None) => Wanted::Latest,
-        (Some(To::Latest), Some(_)) => return Err(other("--to latest chooses the backup itself")),
+        (Some(To::Latest), Some(_)) => return Err(other("a backup ID cannot be combined with --to latest")),
         (None, Some(id)) => Wanted::Backup(id),
-        (None, None) => return Err(other("which backup? Say its number, or --to TIME")),
+        (None, None) => return Err(other("specify a backup ID or --to TIME")),
     };
     let restore = Restore {
         store: arguments.place.settings()?,
@@ -314,7 +314,7 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
             topic.name, topic.replication_factor, identity.replication_factor
         ));
     }
-    if arguments.json {
+    if json::is_requested() {
         let topics = restored.topics.iter();
         let topics: Vec<Value> = topics
             .map(|topic| json!({"name": topic.name, "replicationFactor": topic.replication_factor}))
@@ -325,7 +325,7 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
             "replicationFactor": identity.replication_factor, "partitions": identity.partitions,
             "withData": restored.with_data, "withoutData": restored.without_data, "topics": topics,
         });
-        output::line(&told.to_string());
+        json::print(told);
         return Ok(());
     }
     let (with, without) = (restored.with_data.len(), restored.without_data.len());
@@ -336,15 +336,16 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
     ));
     let backup = restored.backup;
     match restored.time_ms {
-        Some(ms) => {
-            output::line(&format!("it has the state of {}, from backup {backup} and its log", time_text(ms)))
-        }
-        None => output::line(&format!("it has the state of backup {backup}")),
+        Some(ms) => output::line(&format!(
+            "restored the state at {} from backup {backup} and its archived log",
+            time_text(ms)
+        )),
+        None => output::line(&format!("restored the state of backup {backup}")),
     }
     if identity.cluster_size > 1 {
         output::line(&format!(
-            "{without} partition(s) come from the other brokers: restore the directories of all {} for the same moment, \
-             then start all of them; this is copy {}",
+            "{without} partition(s) will be replicated from other brokers; restore all {} brokers to the same point in \
+             time, then start them (this is copy {})",
             identity.cluster_size, restored.copy
         ));
     }
@@ -354,15 +355,18 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
 fn remove(arguments: &Delete) -> Result<(), CliError> {
     let id = arguments.id;
     if arguments.place.backup_store.is_none() {
-        arguments.connection.delete(&format!("/actuator/backups/{id}")).map_err(reason)?;
+        arguments.connection.delete(&format!("/actuator/backups/{id}"))?;
     } else {
         let store = arguments.place.settings()?.open().map_err(other)?;
         let who = format!("`tidemill backup delete` (process {})", std::process::id());
         if !delete(&store, id, &who).map_err(other)? {
-            return Err(CliError::Other(format!("there is no backup {id}")));
+            return Err(CliError::Coded(tonic::Code::NotFound, format!("there is no backup {id}")));
         }
     }
-    output::note(&format!("backup {id} is removed"));
+    match json::is_envelope() {
+        true => json::print(json!({"id": id})),
+        false => output::note(&format!("deleted backup {id}")),
+    }
     Ok(())
 }
 
@@ -371,7 +375,11 @@ fn write_key(path: &Path) -> Result<(), CliError> {
     let told = |error: std::io::Error| CliError::Other(format!("{}: {error}", path.display()));
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).map_err(told)?;
     file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).map_err(told)?;
-    output::note("keep a copy of it elsewhere: without it nobody can read the backups");
+    output::result(
+        json!({"file": path.to_string_lossy()}),
+        &format!("wrote a new key to {}", path.display()),
+    );
+    output::note("store a copy of the key in a safe place; the backups cannot be read without it");
     Ok(())
 }
 

@@ -4,7 +4,7 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
 use super::connection::Connection;
-use super::{CliError, output};
+use super::{CliError, json, output};
 
 /// Maximum number of failed items that `show` lists.
 const FAILURES_SHOWN: usize = 20;
@@ -18,24 +18,24 @@ pub struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// List batch operations and their progress, the latest first
+    /// List batch operations and their progress, newest first
     List {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Show a batch operation and the items that have failed or were skipped
+    /// Show a batch operation and its failed and skipped items
     Show(OneOperation),
     /// Suspend a batch operation
     Suspend(OneOperation),
-    /// Resume a suspended batch operation, or begin a planned one
+    /// Resume a suspended batch operation, or start a planned one
     Resume {
         #[command(flatten)]
         operation: OneOperation,
-        /// Maximum number of items per second from now on [default: as before]
+        /// New maximum number of items to process per second [default: unchanged]
         #[arg(long, value_name = "N")]
         rate: Option<i32>,
     },
-    /// End a batch operation early; what it has done remains
+    /// Cancel a batch operation. Items that were already processed are not rolled back
     Cancel(OneOperation),
 }
 
@@ -66,28 +66,28 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
             let request =
                 json!({"sort": [{"field": "batchOperationKey", "order": "DESC"}], "page": {"limit": 1_000}});
             let answer = connection.post_body("/v2/batch-operations/search", &request)?;
-            print(connection, &answer["items"]);
+            print(&answer["items"]);
             Ok(())
         }
         Verb::Show(operation) => show(operation),
-        Verb::Suspend(operation) => change(operation, "suspension", &json!({})),
+        Verb::Suspend(operation) => change(operation, ("suspension", "suspended"), &json!({})),
         Verb::Resume { operation, rate } => {
-            let Some(rate) = rate else { return change(operation, "resumption", &json!({})) };
+            let Some(rate) = rate else { return change(operation, ("resumption", "resumed"), &json!({})) };
             // A new pace replaces the whole old one, including the canary and the failure limit.
             let mut current =
                 operation.connection.get_json(&format!("/v2/batch-operations/{}", operation.key))?;
             let mut pace = current["pace"].take();
             pace["itemsPerSecond"] = json!(rate);
             pace["watchSeconds"] = json!(pace["watchSeconds"].as_i64().unwrap_or(0));
-            change(operation, "resumption", &json!({ "pace": pace }))
+            change(operation, ("resumption", "resumed"), &json!({ "pace": pace }))
         }
-        Verb::Cancel(operation) => change(operation, "cancellation", &json!({})),
+        Verb::Cancel(operation) => change(operation, ("cancellation", "canceled"), &json!({})),
     }
 }
 
-fn print(connection: &Connection, operations: &Value) {
-    if connection.json {
-        return output::line(&operations.to_string());
+fn print(operations: &Value) {
+    if json::is_requested() {
+        return json::print(operations.clone());
     }
     let operations = operations.as_array().map_or(&[][..], Vec::as_slice);
     let row = |operation: &Value| COLUMNS.iter().map(|(_, field)| output::cell(&operation[*field])).collect();
@@ -99,13 +99,13 @@ fn show(OneOperation { key, connection }: &OneOperation) -> Result<(), CliError>
     let filter = json!({"batchOperationKey": key.to_string(), "state": {"$in": ["FAILED", "SKIPPED"]}});
     let request = json!({"filter": filter, "page": {"limit": FAILURES_SHOWN}});
     let mut found = connection.post_body("/v2/batch-operation-items/search", &request)?;
-    if connection.json {
+    if json::is_requested() {
         let mut document = operation;
         document["failures"] = found["items"].take();
-        output::line(&document.to_string());
+        json::print(document);
         return Ok(());
     }
-    print(connection, &json!([operation]));
+    print(&json!([operation]));
     let failures = found["items"].as_array().map_or(&[][..], Vec::as_slice);
     if !failures.is_empty() {
         output::line("\nfailures");
@@ -121,10 +121,13 @@ fn show(OneOperation { key, connection }: &OneOperation) -> Result<(), CliError>
 
 fn change(
     OneOperation { key, connection }: &OneOperation,
-    what: &str,
+    (what, done): (&str, &str),
     request: &Value,
 ) -> Result<(), CliError> {
     connection.post_command(&format!("/v2/batch-operations/{key}/{what}"), request)?;
-    output::line(&if connection.json { "{}".to_owned() } else { format!("{what} of {key} is done") });
+    match json::is_requested() {
+        true => json::print_either(json!({"batchOperationKey": key}), json!({})),
+        false => output::line(&format!("{done} batch operation {key}")),
+    }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! `tidemill bench`: measures a layer of the broker, or all of it, beside what the bare machine does for the same work.
+//! `tidemill bench`: benchmarks a broker or one of its components, and compares it with a baseline on the same machine.
 
 mod bare_server;
 mod beside_bare;
@@ -25,30 +25,22 @@ use super::CliError;
 
 /// What all results have in common, for `--help`.
 const GUIDE: &str = "\
-Results:
-  per second      operations per second
-  p50 ... p99.99  so large a share of the operations took at most this time;
-                  with few of them the last ones are the longest
-  CPU             processor time of an operation; of the broker, where one runs
-  bytes           what an operation writes, carries, or keeps in memory
-  to raw          its rate or p50 divided by that of the row `raw`: the least
-                  that this machine takes for the same work, measured in turn
-  --json is for programs. --page FILE writes an HTML page with curves.
+Result columns:
+  per second      Operations per second
+  p50 ... p99.99  Latency percentiles. With few samples, the highest ones equal the maximum
+  CPU             CPU time per operation, measured on the broker if there is one
+  bytes           Bytes that one operation writes, transfers or keeps in memory
+  to raw          Rate or median latency relative to the baseline row `raw`, which does the
+                  minimum equivalent work on the same machine
 
-Examples:
-  Whole instances, one at a time to nearly all that is possible, as a page:
-      tidemill bench e2e --page e2e.html
-  One instance at 50 a second, beside the least that it can take:
-      tidemill bench e2e --in-flight 1 --rates 50
-  Events written per second by one broker in 30 s, up to 2 GB of them:
-      tidemill bench replicated --brokers 1 --total 2G --seconds 30 \\
-          --bytes 1024 --in-flight 4096
-  The same by its log alone, without network and engine:
-      tidemill bench journal --total 2G
+Other result formats:
+  --output json   The report in the standard JSON envelope
+  --json          The report as a plain JSON object
+  --page FILE     An HTML page with charts
 
-Subjects that need brokers start them on loopback. Data goes below the current
-directory, which should be on the disk to measure, and is removed. Whatever
-else runs on the machine changes all results but those of `instructions`.";
+Benchmarks that need brokers start them on the loopback interface. Temporary data is written
+below the current directory, so run the command on the disk that you want to measure. Other
+activity on the machine affects all results except those of `instructions`.";
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -60,31 +52,31 @@ pub struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum BenchVerb {
-    /// Whole instances at several loads, closed and open, and where their time goes
+    /// Measure complete process instances under closed-loop and open-loop load
     E2e(beside_bare::Arguments),
-    /// Calls that need neither engine nor disk
+    /// Measure gRPC calls that involve neither the engine nor the disk
     Gateway(beside_bare::Arguments),
-    /// An engine alone: process and apply instances in memory, on one core
+    /// Measure the engine alone, in memory and on one core
     Engine(engine::Arguments),
-    /// The log of a partition: durable appends, their cost without a disk, recovery
+    /// Measure a partition's journal: durable appends, encoding and recovery
     Journal(journal::Arguments),
-    /// Durable appends to a partition of one or several brokers
+    /// Measure durable appends to a partition with one or more replicas
     Replicated(replicated::Arguments),
-    /// Frames between the threads of a broker, and wake-ups
+    /// Measure the ring buffers and wake-ups between a broker's threads
     Ring(ring::Arguments),
-    /// Expressions and decision tables
+    /// Measure FEEL expressions and decision tables
     Feel(feel::Arguments),
-    /// An engine with many waiting instances: speed, memory, snapshots, loading
+    /// Measure speed, memory use and snapshots with many waiting instances
     State(state::Arguments),
-    /// Instructions of hot paths, counted by valgrind and compared with committed counts
+    /// Count the CPU instructions of hot paths with Valgrind, and compare them with a baseline
     Instructions(instructions::Arguments),
-    /// Walk a hot path so many times, while its instructions are counted
+    /// Execute a hot path repeatedly while its instructions are counted
     #[command(hide = true)]
     Walk(instructions::WalkArguments),
-    /// The gRPC server that is the limit of calls and instances
+    /// Run the minimal gRPC server that serves as the baseline
     #[command(hide = true)]
     BareServer(bare_server::Arguments),
-    /// Keep a folder as long as a benchmark runs
+    /// Create a temporary directory, and remove it when the benchmark ends
     #[command(hide = true)]
     Scratch(scratch::Arguments),
 }

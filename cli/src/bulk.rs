@@ -1,4 +1,4 @@
-//! Actions on everything that a filter finds: the items are found and counted first, then the user is asked.
+//! Starts a batch operation for everything that matches a filter, after showing the matches and asking for confirmation.
 
 use std::io::{IsTerminal, Write};
 
@@ -6,28 +6,28 @@ use clap::Args;
 use serde_json::{Map, Value, json};
 
 use super::connection::Connection;
-use super::{CliError, output, search};
+use super::{CliError, json, output, search};
 
 /// How an action is executed.
 #[derive(Args, Clone, Debug)]
 pub struct Options {
-    /// Show what the filter finds, and change nothing
+    /// Show what matches the filter without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long, short = 'y')]
     yes: bool,
-    /// Maximum number of items per second
+    /// Maximum number of items to process per second
     #[arg(long, value_name = "N")]
     rate: Option<i32>,
-    /// Try this number of items first; continue only if they do not fail
+    /// Process this many items first, and continue only if they succeed
     #[arg(long, value_name = "N")]
     canary: Option<i32>,
-    /// Suspend the action if more than this percentage of the items fails
+    /// Suspend the operation if more than this percentage of the items fail
     #[arg(long, value_name = "PERCENT")]
     stop_above: Option<i32>,
-    /// How long to watch each resolved incident; if it comes back, it has failed [default: 10 with --canary or
-    /// --stop-above]
+    /// How long to watch each resolved incident. If the incident recurs in this time, the item counts as failed
+    /// [default: 10 with --canary or --stop-above]
     #[arg(long, value_name = "SECONDS")]
     watch: Option<i32>,
 }
@@ -48,7 +48,8 @@ pub struct Action<'a> {
 /// # Errors
 /// One of them is neither.
 pub fn filter(parts: &[String], all: bool) -> Result<Map<String, Value>, CliError> {
-    search::filter(all.then_some(r#"{"state": "ACTIVE"}"#), parts).map_err(CliError::Other)
+    search::filter(all.then_some(r#"{"state": "ACTIVE"}"#), parts)
+        .map_err(|problem| CliError::Coded(tonic::Code::InvalidArgument, problem))
 }
 
 /// Finds the items, shows them, asks, and begins.
@@ -59,7 +60,7 @@ pub fn run(connection: &Connection, options: &Options, action: Action<'_>) -> Re
     let (verb, things) = action.words;
     if !options.dry_run && !options.yes && !std::io::stdin().is_terminal() {
         let text = format!(
-            "nobody can be asked here: --yes begins without a question, --dry-run shows the {things}"
+            "cannot ask for confirmation without a terminal; use --yes to proceed, or --dry-run to show the {things}"
         );
         return Err(CliError::Other(text));
     }
@@ -67,7 +68,7 @@ pub fn run(connection: &Connection, options: &Options, action: Action<'_>) -> Re
     request.insert("planOnly".to_owned(), true.into());
     let answer = connection.post_body(action.path, &Value::Object(request)).inspect_err(|error| {
         if matches!(error, CliError::Answered { text, .. } if text.contains("filter criteria")) {
-            output::note(&format!("the filter is empty; --all selects all {things}"));
+            output::note(&format!("the filter is empty; use --all to select all {things}"));
         }
     })?;
     let key = output::cell(&answer["batchOperationKey"]);
@@ -76,39 +77,52 @@ pub fn run(connection: &Connection, options: &Options, action: Action<'_>) -> Re
         let partitions: Vec<String> = partitions.iter().map(Value::to_string).collect();
         let partitions = partitions.join(", ");
         output::note(&format!(
-            "the history of partition {partitions} lags behind: what has just begun there is left out"
+            "the history of partition {partitions} is lagging, so its most recent {things} are not included"
         ));
     }
     let plan = &answer["plan"];
     let count = plan["itemsCount"].as_u64().unwrap_or_default();
     if options.dry_run || count == 0 {
         connection.post_command(&format!("{path}/cancellation"), &json!({}))?;
-        show(connection, plan, things);
+        match json::is_envelope() {
+            true => json::print(without_operation(plan)),
+            false => show(plan, things),
+        }
         return Ok(());
     }
     if !options.yes {
-        show(connection, plan, things);
+        show(plan, things);
         if !is_agreed(&format!("{verb} {count} {things}? [y/N] ")) {
             connection.post_command(&format!("{path}/cancellation"), &json!({}))?;
             output::note("nothing was changed");
+            if json::is_envelope() {
+                json::print(without_operation(plan));
+            }
             return Ok(());
         }
     }
     let pace = json!({"itemsPerSecond": options.rate, "canaryItems": options.canary,
         "stopAboveFailedPercent": options.stop_above, "watchSeconds": options.watch});
     connection.post_command(&format!("{path}/resumption"), &json!({ "pace": pace }))?;
-    if connection.json {
-        output::line(&json!({"batchOperationKey": key, "itemsCount": count}).to_string());
+    if json::is_requested() {
+        json::print(json!({"batchOperationKey": key, "itemsCount": count}));
     } else {
-        output::line(&format!("batch operation {key} has begun with {count} {things}"));
-        output::note(&format!("see `tidemill batch show {key}`"));
+        output::line(&format!("started batch operation {key} for {count} {things}"));
+        output::note(&format!("run `tidemill batch show {key}` to see its progress"));
     }
     Ok(())
 }
 
-fn show(connection: &Connection, plan: &Value, things: &str) {
-    if connection.json {
-        return output::line(&plan.to_string());
+/// The result if no batch operation was started.
+fn without_operation(plan: &Value) -> Value {
+    let mut result = plan.clone();
+    result["batchOperationKey"] = Value::Null;
+    result
+}
+
+fn show(plan: &Value, things: &str) {
+    if json::is_legacy() {
+        return json::print(plan.clone());
     }
     let fields = ["itemsCount", "processDefinitionId", "elementId", "errorType", "errorMessagePattern"];
     let groups = plan["groups"].as_array().map_or(&[][..], Vec::as_slice);

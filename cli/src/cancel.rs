@@ -1,11 +1,11 @@
-//! `tidemill cancel`: cancels a process instance, or all that a filter finds.
+//! `tidemill cancel`: cancels a process instance, or all instances that match a filter.
 
 use clap::Args;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 use tidemill_grpc::proto::gateway::CancelProcessInstanceRequest;
 
 use super::connection::{Connection, block_on};
-use super::{CliError, bulk, output};
+use super::{CliError, bulk, json, output};
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -17,11 +17,11 @@ pub struct Arguments {
         conflicts_with_all = ["filter", "all", "dry_run"]
     )]
     key: Option<i64>,
-    /// Cancel all process instances for which these conditions hold, as in `tidemill search instances`:
-    /// `processDefinitionId=order`, `var.orderId=A-17`, or a filter of the API as JSON; may be repeated
+    /// Cancel all instances that match this condition, written as for `tidemill search instances` or as a REST API filter in
+    /// JSON. Can be repeated, and all conditions must match
     #[arg(long, value_name = "CONDITION")]
     filter: Vec<String>,
-    /// Cancel every active process instance of the topic
+    /// Cancel all active process instances in the topic
     #[arg(long, conflicts_with = "filter")]
     all: bool,
     #[command(flatten)]
@@ -42,10 +42,15 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     block_on(async {
         let mut client = arguments.connection.client().await?;
         let request = CancelProcessInstanceRequest { process_instance_key: key, ..Default::default() };
-        let refused = CliError::not_done(format!("cannot cancel {key}"));
-        client.cancel_process_instance(request).await.map_err(refused)
+        let refused = CliError::not_done(format!("cannot cancel process instance {key}"));
+        client
+            .cancel_process_instance(request)
+            .await
+            .map_err(|status| refused(status).for_key("process instance", key))
     })?;
-    let text = if arguments.connection.json { "{}".to_owned() } else { format!("cancelled {key}") };
-    output::line(&text);
+    match json::is_requested() {
+        true => json::print_either(json!({"processInstanceKey": key}), json!({})),
+        false => output::line(&format!("canceled process instance {key}")),
+    }
     Ok(())
 }

@@ -1,17 +1,18 @@
-//! `tidemill completions` and `tidemill manual`: what shells and `man` know of the command line, made from its one
-//! description.
+//! `tidemill completions` and `tidemill manual`: shell completions, man pages and reference pages, all generated from the
+//! definition of the command line.
 
 use std::path::PathBuf;
 
 use clap::{Args, Command};
 use clap_complete::Shell;
 
+use super::help::reference;
 use super::{CliError, output};
 
 /// Command-line options of `completions`.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// The shell that is to complete commands of tidemill
+    /// Shell to generate the script for
     #[arg(value_enum)]
     shell: Shell,
 }
@@ -19,9 +20,12 @@ pub struct Arguments {
 /// Command-line options of `manual`.
 #[derive(Args, Debug)]
 pub struct ManualArguments {
-    /// Folder for the pages; it is made if it is missing
+    /// Directory for the pages. It is created if it does not exist
     #[arg(value_name = "DIR")]
     folder: PathBuf,
+    /// Write the command-line and configuration reference in Markdown, instead of man pages
+    #[arg(long)]
+    markdown: bool,
 }
 
 /// Runs `completions`.
@@ -33,26 +37,29 @@ pub fn run(arguments: &Arguments, mut command: Command) -> Result<(), CliError> 
     Ok(())
 }
 
-/// Runs `manual`: writes a page for each verb.
+/// Runs `manual`: writes a man page for each command, or the reference pages.
 pub fn write_manual(arguments: &ManualArguments, command: Command) -> Result<(), CliError> {
     let folder = &arguments.folder;
     std::fs::create_dir_all(folder)
-        .and_then(|()| clap_mangen::generate_to(command, folder))
+        .and_then(|()| match arguments.markdown {
+            true => reference::pages(command)
+                .iter()
+                .try_for_each(|(name, text)| std::fs::write(folder.join(name), text)),
+            false => clap_mangen::generate_to(command, folder),
+        })
         .map_err(|error| CliError::Other(format!("cannot write to {}: {error}", folder.display())))
 }
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory;
-
     use super::*;
-    use crate::Cli;
+    use crate::help;
 
     #[test]
     fn shells_complete_verbs_and_flags() {
         for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
             let mut script = Vec::new();
-            clap_complete::generate(shell, &mut Cli::command(), "tidemill", &mut script);
+            clap_complete::generate(shell, &mut help::command(), "tidemill", &mut script);
             let script = String::from_utf8(script).unwrap();
             assert!(script.contains("deploy") && script.contains("replication-factor"), "{shell}");
         }
@@ -61,7 +68,7 @@ mod tests {
     #[test]
     fn each_verb_has_a_page() {
         let folder = std::env::temp_dir().join(format!("tidemill-manual-{}", std::process::id()));
-        write_manual(&ManualArguments { folder: folder.clone() }, Cli::command()).unwrap();
+        write_manual(&ManualArguments { folder: folder.clone(), markdown: false }, help::command()).unwrap();
         let page = |name: &str| std::fs::read_to_string(folder.join(name)).expect(name);
         assert!(page("tidemill.1").contains("tidemill\\-start"));
         assert!(page("tidemill-start.1").contains("data\\-dir"));

@@ -1,6 +1,11 @@
-//! Connections to a broker: the public gRPC endpoint for commands, the HTTP endpoint for everything else.
+//! Connections to a broker: the gRPC endpoint for commands, and the HTTP endpoint for everything else.
 
-use std::io::BufRead;
+mod discovery;
+
+pub use discovery::warn_of_mixed_addresses;
+
+use std::io::{BufRead, ErrorKind};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use clap::Args;
@@ -9,47 +14,62 @@ use tidemill_core::address::BrokerAddress;
 use tidemill_grpc::Client;
 use tidemill_grpc::metadata::{HINTS_METADATA, TOPIC_METADATA};
 use tidemill_grpc::proto::GatewayClient;
+use tonic::Code;
 use tonic::metadata::MetadataValue;
+use ureq::http::request::Builder;
+use ureq::http::{Method, Request};
 
 use super::CliError;
 use crate::login::Login;
 
+/// Heading of these options in `--help`.
+pub const HEADING: &str = "Connection";
+
 /// Maximum number of entries in a list of a partition's state. A list of this length may be incomplete.
 pub const STATE_ENTRIES_MAX: usize = 1_000;
 
-/// Maximum time to wait for optional information.
-const GLANCE_TIME_MAX: Duration = Duration::from_secs(2);
+/// Timeout of a request for optional information.
+const GLANCE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Address of the broker, and the output format.
+type Response = ureq::http::Response<ureq::Body>;
+
+/// The broker's address, the topic and the credentials.
 #[derive(Args, Clone, Debug)]
 pub struct Connection {
-    /// gRPC address of the broker; the prefix https:// enables TLS
-    #[arg(long, env = "TIDEMILL_ADDRESS", default_value = "127.0.0.1:26500", value_parser = BrokerAddress::parse_grpc)]
-    pub address: BrokerAddress,
-    /// HTTP address of the broker
+    /// Address of the broker, either HTTP or gRPC. Use https:// for TLS [default: 127.0.0.1:26500]
+    ///
+    /// The HTTP address, which is also the address of the web console, is enough for every command. If you specify the
+    /// gRPC address, HTTP requests go to port 9600 on the same host.
+    #[arg(long, env = "TIDEMILL_ADDRESS", value_parser = BrokerAddress::parse_grpc, help_heading = HEADING)]
+    address: Option<BrokerAddress>,
+    /// HTTP address of the broker, for setups in which it cannot be derived from --address. If both are set, --address
+    /// must be the gRPC address
     #[arg(
         long,
         env = "TIDEMILL_HTTP_ADDRESS",
-        default_value = "127.0.0.1:9600",
-        value_parser = BrokerAddress::parse_http
+        value_name = "ADDRESS",
+        value_parser = BrokerAddress::parse_http,
+        hide_short_help = true,
+        help_heading = HEADING
     )]
-    pub http_address: BrokerAddress,
-    /// The topic for deployments, new instances, messages and jobs. Keys are found without it, but not under the name
-    /// of another topic [default: default]
-    #[arg(long, env = "TIDEMILL_TOPIC", value_name = "NAME")]
+    http_address: Option<BrokerAddress>,
+    /// Topic to use. A command that takes a key does not need this option, because the key determines the topic
+    /// [default: default]
+    #[arg(long, env = "TIDEMILL_TOPIC", value_name = "NAME", help_heading = HEADING)]
     pub topic: Option<String>,
-    /// Print JSON instead of tables
-    #[arg(long)]
-    pub json: bool,
-    /// Credentials and trusted certificates.
     #[command(flatten)]
     pub login: Login,
+    /// The HTTP address, once it has been derived from `address`.
+    #[arg(skip)]
+    discovered_http: OnceLock<BrokerAddress>,
 }
 
 /// Runs a future to completion.
 pub fn block_on<T>(work: impl Future<Output = Result<T, CliError>>) -> Result<T, CliError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|error| CliError::Other(format!("cannot start a runtime: {error}")))?.block_on(work)
+    runtime
+        .map_err(|error| CliError::Other(format!("cannot start the async runtime: {error}")))?
+        .block_on(work)
 }
 
 /// Wraps a request so that the gateway adds hints for people to its errors; see `tidemill_grpc::metadata`.
@@ -60,9 +80,9 @@ pub fn with_hints<T>(request: T) -> tonic::Request<T> {
 }
 
 /// The root cause of an error, because the messages of the library do not contain it.
-fn causes(error: &dyn std::error::Error) -> String {
-    let behind = std::iter::successors(error.source(), |error| error.source());
-    behind.last().map_or_else(|| error.to_string(), ToString::to_string)
+fn root_cause(error: &dyn std::error::Error) -> String {
+    let sources = std::iter::successors(error.source(), |error| error.source());
+    sources.last().map_or_else(|| error.to_string(), ToString::to_string)
 }
 
 /// Connects to a gRPC endpoint. The client sends the topic and the credentials with every call.
@@ -76,15 +96,16 @@ pub async fn grpc_client(
 ) -> Result<Client, CliError> {
     let endpoint = login.endpoint(address).map_err(CliError::Other)?;
     let channel = endpoint.connect().await.map_err(|error| {
-        CliError::Other(match address.is_tls() {
-            false => format!("no broker answers at {address}; start one with `tidemill start`"),
-            true => match causes(&error) {
-                causes if causes.contains("InvalidContentType") => {
-                    format!("the broker at {address} speaks without TLS: use http://")
-                }
-                causes => format!("no broker answers at {address} by TLS: {causes}; see --ca"),
-            },
-        })
+        let message = match root_cause(&error) {
+            cause if !address.is_tls() => format!(
+                "cannot connect to a broker at {address}: {cause}; check --address, or start a broker with `tidemill dev`"
+            ),
+            cause if cause.contains("InvalidContentType") => {
+                format!("the broker at {address} runs without TLS; use http:// instead")
+            }
+            cause => format!("cannot connect to a broker at {address} over TLS: {cause}; check --address and --ca"),
+        };
+        CliError::Coded(Code::Unavailable, message)
     })?;
     let topic = login.in_topic(topic, address).map_err(CliError::Other)?;
     Ok(GatewayClient::with_interceptor(channel, topic).max_decoding_message_size(64 << 20))
@@ -103,23 +124,55 @@ pub fn in_query(text: &str) -> String {
     encoded
 }
 
+fn request(method: Method, address: &BrokerAddress, path: &str) -> Builder {
+    Request::builder().method(method).uri(format!("{}{path}", address.url()))
+}
+
+fn unreachable_http(address: &BrokerAddress, error: &ureq::Error) -> CliError {
+    let advice = match error {
+        ureq::Error::Io(error) if error.kind() == ErrorKind::ConnectionRefused => {
+            "check that the broker is running, and that this is its HTTP address"
+        }
+        _ => "check the address, which must start with https:// if and only if the broker uses TLS",
+    };
+    let cause = if let ureq::Error::Io(error) = error { error.to_string() } else { error.to_string() };
+    CliError::Coded(Code::Unavailable, format!("the HTTP request to {address} failed: {cause}; {advice}"))
+}
+
+fn successful(response: Response) -> Result<Response, CliError> {
+    let status = response.status();
+    if status.is_success() {
+        return Ok(response);
+    }
+    Err(CliError::from_response(status.as_u16(), &response.into_body().read_to_string().unwrap_or_default()))
+}
+
+fn interrupted(error: impl std::fmt::Display) -> CliError {
+    CliError::Coded(Code::Aborted, format!("the connection broke while reading the response: {error}"))
+}
+
+/// Parses the body of a response. An empty body is `null`.
+fn json_of(response: Response) -> Result<Value, CliError> {
+    let text = response.into_body().with_config().limit(1 << 30).read_to_string().map_err(interrupted)?;
+    if text.is_empty() {
+        return Ok(Value::Null);
+    }
+    serde_json::from_str(&text)
+        .map_err(|error| CliError::Other(format!("the response is not valid JSON: {error}")))
+}
+
+/// The HTTP methods block, and may start a runtime to find the HTTP address. Do not call them from async code. All of them
+/// fail if the broker cannot be reached or responds with an error.
 impl Connection {
-    /// An HTTP client that ignores proxies, as the gRPC client does: web proxies usually do not know the broker.
-    fn agent(&self, time_max: Option<Duration>) -> Result<ureq::Agent, CliError> {
-        let config = ureq::Agent::config_builder().http_status_as_error(false).proxy(None);
-        let config = config.timeout_global(time_max);
-        let config = if self.http_address.is_tls() {
-            config.tls_config(self.login.http_tls().map_err(CliError::Other)?)
-        } else {
-            config
-        };
-        Ok(config.build().into())
+    /// A connection to the default topic of a broker whose addresses are both known.
+    pub fn new(address: BrokerAddress, http_address: BrokerAddress, login: Login) -> Self {
+        let (address, http_address) = (Some(address), Some(http_address));
+        Self { address, http_address, topic: None, login, discovered_http: OnceLock::new() }
     }
 
-    /// Adds the `Authorization` header to an HTTP request.
-    fn with_login<B>(&self, request: ureq::RequestBuilder<B>) -> Result<ureq::RequestBuilder<B>, CliError> {
-        let header = self.login.authorization(&self.http_address).map_err(CliError::Other)?;
-        Ok(header.into_iter().fold(request, |request, header| request.header("authorization", header)))
+    /// A connection to a broker of which one address is known.
+    pub fn from_address(address: BrokerAddress, topic: Option<String>, login: Login) -> Self {
+        Self { address: Some(address), http_address: None, topic, login, discovered_http: OnceLock::new() }
     }
 
     /// Connects to the gRPC endpoint.
@@ -127,7 +180,7 @@ impl Connection {
     /// # Errors
     /// As for [`grpc_client`].
     pub async fn client(&self) -> Result<Client, CliError> {
-        grpc_client(&self.address, self.topic.as_deref(), &self.login).await
+        grpc_client(&self.grpc_address().await?, self.topic.as_deref(), &self.login).await
     }
 
     /// The topic as another parameter of an HTTP query; empty without a topic.
@@ -135,104 +188,95 @@ impl Connection {
         self.topic.as_ref().map_or(String::new(), |topic| format!("&topic={}", in_query(topic)))
     }
 
-    fn get(&self, path: &str) -> Result<ureq::http::Response<ureq::Body>, CliError> {
-        let request = self.agent(None)?.get(format!("{}{path}", self.http_address.url()));
-        self.checked(self.with_login(request)?.call())
+    fn with_topic(&self, request: Builder) -> Builder {
+        self.topic.iter().fold(request, |request, topic| request.header(TOPIC_METADATA, topic))
     }
 
-    fn checked(
-        &self,
-        answer: Result<ureq::http::Response<ureq::Body>, ureq::Error>,
-    ) -> Result<ureq::http::Response<ureq::Body>, CliError> {
-        let answer = answer.map_err(|error| {
-            CliError::Other(format!(
-                "no broker answers HTTP at {}: {error}; see --http-address, which begins with https:// where the \
-                 broker speaks TLS",
-                self.http_address
-            ))
-        })?;
-        let status = answer.status();
-        if status.is_success() {
-            return Ok(answer);
+    /// An HTTP client that ignores proxies, as the gRPC client does: web proxies usually do not know the broker.
+    fn agent(&self, address: &BrokerAddress, timeout: Option<Duration>) -> Result<ureq::Agent, CliError> {
+        let mut config =
+            ureq::Agent::config_builder().http_status_as_error(false).proxy(None).timeout_global(timeout);
+        if address.is_tls() {
+            config = config.tls_config(self.login.http_tls().map_err(CliError::Other)?);
         }
-        let text = answer.into_body().read_to_string().unwrap_or_default();
-        Err(CliError::Answered { status: status.as_u16(), text: text.trim().to_owned() })
+        Ok(config.build().into())
     }
 
-    /// Sends an empty POST request and returns the JSON answer.
-    ///
-    /// # Errors
-    /// No broker answers, the broker refuses the request, or the answer is not JSON.
+    /// Adds the credentials to a request and sends it.
+    fn send(
+        &self,
+        address: &BrokerAddress,
+        request: Builder,
+        body: impl ureq::AsSendBody,
+        timeout: Option<Duration>,
+    ) -> Result<Response, CliError> {
+        let agent = self.agent(address, timeout)?;
+        let authorization = self.login.authorization(address).map_err(CliError::Other)?;
+        let request =
+            authorization.into_iter().fold(request, |request, it| request.header("authorization", it));
+        let request = request.body(body).map_err(|error| {
+            CliError::Coded(Code::InvalidArgument, format!("cannot build the HTTP request: {error}"))
+        })?;
+        successful(agent.run(request).map_err(|error| unreachable_http(address, &error))?)
+    }
+
+    fn send_empty(&self, method: Method, path: &str) -> Result<Response, CliError> {
+        let address = self.http_address(discovery::PROBE_TIMEOUT)?;
+        self.send(&address, request(method, &address, path), (), None)
+    }
+
+    /// Sends a POST request without a body, and returns the JSON response.
     pub fn post_json(&self, path: &str) -> Result<Value, CliError> {
-        let request = self.agent(None)?.post(format!("{}{path}", self.http_address.url()));
-        let answer = self.with_login(request)?.send_empty();
-        Self::json(self.checked(answer)?)
+        let address = self.http_address(discovery::PROBE_TIMEOUT)?;
+        json_of(self.send(&address, request(Method::POST, &address, path), &[0u8; 0], None)?)
     }
 
-    /// Sends a JSON document in a POST request and returns the JSON answer.
-    ///
-    /// # Errors
-    /// No broker answers, the broker refuses the request, or the answer is not JSON.
+    /// Sends a JSON document to the topic in a POST request, and returns the JSON response.
     pub fn post_body(&self, path: &str, body: &Value) -> Result<Value, CliError> {
-        let request = self.agent(None)?.post(format!("{}{path}", self.http_address.url()));
-        let request = self.with_login(request)?.header("content-type", "application/json");
-        let request = self.topic.iter().fold(request, |request, topic| request.header(TOPIC_METADATA, topic));
-        Self::json(self.checked(request.send(body.to_string()))?)
+        self.post_text(path, body.to_string())
     }
 
-    /// Sends a JSON document in a POST request that has no answer.
-    ///
-    /// # Errors
-    /// No broker answers, or the broker refuses the request.
+    /// Like [`Self::post_body`], for a document that is already serialized.
+    pub fn post_text(&self, path: &str, body: String) -> Result<Value, CliError> {
+        let address = self.http_address(discovery::PROBE_TIMEOUT)?;
+        let request = self.with_topic(request(Method::POST, &address, path));
+        json_of(self.send(&address, request.header("content-type", "application/json"), body, None)?)
+    }
+
+    /// Sends a JSON document in a POST request that does not depend on the topic and has no result.
     pub fn post_command(&self, path: &str, body: &Value) -> Result<(), CliError> {
-        let request = self.agent(None)?.post(format!("{}{path}", self.http_address.url()));
-        let request = self.with_login(request)?.header("content-type", "application/json");
-        self.checked(request.send(body.to_string())).map(drop)
+        let address = self.http_address(discovery::PROBE_TIMEOUT)?;
+        let request = request(Method::POST, &address, path).header("content-type", "application/json");
+        self.send(&address, request, body.to_string(), None).map(drop)
     }
 
     /// Sends a DELETE request.
-    ///
-    /// # Errors
-    /// No broker answers, or the broker refuses the request.
     pub fn delete(&self, path: &str) -> Result<(), CliError> {
-        let request = self.agent(None)?.delete(format!("{}{path}", self.http_address.url()));
-        self.checked(self.with_login(request)?.call()).map(drop)
+        self.send_empty(Method::DELETE, path).map(drop)
     }
 
-    /// Requests an optional JSON document. Returns `None` if it is not available soon.
+    /// Requests an optional JSON document, whatever the status of the response. Returns `None` if there is no prompt
+    /// response.
     pub fn glance(&self, path: &str) -> Option<Value> {
+        let address = self.http_address(GLANCE_TIMEOUT).ok()?;
         let request =
-            self.agent(Some(GLANCE_TIME_MAX)).ok()?.get(format!("{}{path}", self.http_address.url()));
-        let answer = self.with_login(request).ok()?.call().ok()?;
-        serde_json::from_str(&answer.into_body().read_to_string().ok()?).ok()
+            self.agent(&address, Some(GLANCE_TIMEOUT)).ok()?.get(format!("{}{path}", address.url()));
+        let authorization = self.login.authorization(&address).ok()?;
+        let request =
+            authorization.into_iter().fold(request, |request, it| request.header("authorization", it));
+        json_of(request.call().ok()?).ok()
     }
 
-    /// Sends a GET request and returns the JSON answer.
-    ///
-    /// # Errors
-    /// No broker answers, the broker refuses the request, or the answer is not JSON.
+    /// Sends a GET request and returns the JSON response.
     pub fn get_json(&self, path: &str) -> Result<Value, CliError> {
-        Self::json(self.get(path)?)
+        json_of(self.send_empty(Method::GET, path)?)
     }
 
-    fn json(answer: ureq::http::Response<ureq::Body>) -> Result<Value, CliError> {
-        let text = answer.into_body().with_config().limit(1 << 30).read_to_string();
-        let text = text.map_err(|error| CliError::Other(format!("the answer broke off: {error}")))?;
-        if text.is_empty() {
-            return Ok(Value::Null);
-        }
-        serde_json::from_str(&text)
-            .map_err(|error| CliError::Other(format!("the answer is no JSON: {error}")))
-    }
-
-    /// Sends a GET request and calls `each` with each line of the answer.
-    ///
-    /// # Errors
-    /// No broker answers, the broker refuses the request, or the connection breaks.
+    /// Sends a GET request and calls `each` with each line of the response.
     pub fn get_lines(&self, path: &str, mut each: impl FnMut(&str)) -> Result<(), CliError> {
-        let body = self.get(path)?.into_body().into_reader();
+        let body = self.send_empty(Method::GET, path)?.into_body().into_reader();
         for line in std::io::BufReader::new(body).lines() {
-            each(&line.map_err(|error| CliError::Other(format!("the answer broke off: {error}")))?);
+            each(&line.map_err(interrupted)?);
         }
         Ok(())
     }

@@ -7,25 +7,26 @@ use tidemill_grpc::proto::gateway::{CreateProcessInstanceRequest, CreateProcessI
 use tonic::{Code, Status};
 
 use super::connection::{Connection, block_on, with_hints};
-use super::{CliError, output, variables};
+use super::error::without_rejection_prefix;
+use super::{CliError, json, output, variables};
 
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// Id of the process, or key of the process definition
+    /// Process ID, or key of a process definition
     #[arg(value_name = "PROCESS")]
     process: String,
-    /// Version of the process; -1 is the latest
+    /// Version of the process, or -1 for the latest version
     #[arg(long, default_value_t = -1, allow_negative_numbers = true)]
     version: i32,
-    /// Variables as a JSON object; @FILE reads it from a file, - from stdin
+    /// Initial variables: a JSON object, @FILE, or - for standard input
     #[arg(long, default_value = "{}", value_name = "JSON")]
     variables: String,
-    /// Wait for the end of the instance and print its variables. After the timeout the instance goes on, and the
-    /// command prints its key
+    /// Wait for the instance to complete, and print its variables. If the timeout expires first, the instance keeps running
+    /// and the command prints its key
     #[arg(long)]
     result: bool,
-    /// Maximum time to wait for the result in seconds
+    /// Maximum time to wait for the result, in seconds
     #[arg(long, default_value_t = 60, value_name = "SECONDS")]
     timeout: u64,
     #[command(flatten)]
@@ -45,7 +46,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     };
     match block_on(create(arguments, request))? {
         Made::Created(created) => arguments.print(&created),
-        Made::Ended(created, variables) if arguments.connection.json => {
+        Made::Ended(created, variables) if json::is_requested() => {
             let mut created = created;
             created["variables"] = serde_json::from_str(&variables).unwrap_or(Value::Null);
             arguments.print(&created);
@@ -54,11 +55,11 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
             arguments.print(&created);
             output::line(&variables);
         }
-        Made::GoesOn(key, why) => {
-            arguments.print(&output::keyed(json!({"processInstanceKey": key})));
+        Made::GoesOn(key, code, why) => {
+            arguments.print(&json::keyed(json!({"processInstanceKey": key})));
             let text =
-                format!("instance {key} of {} was created, but there is no result: {why}", arguments.process);
-            return Err(CliError::Other(text));
+                format!("instance {key} of {} was created, but has no result: {why}", arguments.process);
+            return Err(CliError::Coded(code, text));
         }
     }
     Ok(())
@@ -69,15 +70,16 @@ enum Made {
     Created(Value),
     /// The instance has ended. Holds its variables as JSON text.
     Ended(Value, String),
-    /// The instance was created, but there is no result. Holds its key and the reason.
-    GoesOn(i64, String),
+    /// The instance was created, but there is no result. Holds its key, and the code and text of the error.
+    GoesOn(i64, Code, String),
 }
 
 impl Arguments {
     /// Prints the known fields of the instance.
     fn print(&self, created: &Value) {
-        if self.connection.json {
-            return output::line(&created.to_string());
+        if json::is_requested() {
+            let names = [("bpmnProcessId", "processDefinitionId"), ("version", "processDefinitionVersion")];
+            return json::print_either(json::renamed(created.clone(), &names), created.clone());
         }
         let columns = [
             ("INSTANCE", "processInstanceKey"),
@@ -97,12 +99,12 @@ impl Arguments {
         let key = status.metadata().get(INSTANCE_METADATA)?.to_str().ok()?.parse().ok()?;
         let why = match status.code() {
             Code::DeadlineExceeded => {
-                let look = format!("`tidemill instance {key}` shows what it waits for");
-                format!("it has not ended within {} s and goes on; {look}", self.timeout)
+                let look = format!("`tidemill instance {key}` shows what it is waiting for");
+                format!("it did not complete within {} s and is still running; {look}", self.timeout)
             }
-            _ => status.message().to_owned(),
+            _ => without_rejection_prefix(status.message()).to_owned(),
         };
-        Some(Made::GoesOn(key, why))
+        Some(Made::GoesOn(key, status.code(), why))
     }
 }
 
@@ -111,7 +113,7 @@ async fn create(arguments: &Arguments, request: CreateProcessInstanceRequest) ->
     let refused = || CliError::not_done(format!("cannot create an instance of {}", arguments.process));
     if !arguments.result {
         let it = client.create_process_instance(request).await.map_err(refused())?.into_inner();
-        return Ok(Made::Created(output::keyed(json!({
+        return Ok(Made::Created(json::keyed(json!({
             "processInstanceKey": it.process_instance_key, "bpmnProcessId": it.bpmn_process_id,
             "version": it.version, "processDefinitionKey": it.process_definition_key,
         }))));
@@ -129,5 +131,5 @@ async fn create(arguments: &Arguments, request: CreateProcessInstanceRequest) ->
         "processInstanceKey": it.process_instance_key, "bpmnProcessId": it.bpmn_process_id,
         "version": it.version, "processDefinitionKey": it.process_definition_key,
     });
-    Ok(Made::Ended(output::keyed(created), it.variables))
+    Ok(Made::Ended(json::keyed(created), it.variables))
 }

@@ -17,7 +17,7 @@ use walkdir::WalkDir;
 
 use super::connection::{Connection, block_on, grpc_client};
 use super::login::Login;
-use super::{CliError, output};
+use super::{CliError, json, output};
 
 /// Extensions of the files that are deployed from a directory. Case is ignored.
 const EXTENSIONS: [&str; 3] = ["bpmn", "dmn", "form"];
@@ -65,9 +65,30 @@ impl fmt::Display for Deployed {
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let connection = &arguments.connection;
     let files = expand(&arguments.paths)?;
-    let deployed = deploy_files(&connection.address, connection.topic.as_deref(), &connection.login, &files)?;
-    output::line(&if connection.json { output::keyed(deployed.0).to_string() } else { deployed.to_string() });
+    let address = block_on(connection.grpc_address())?;
+    let deployed = deploy_files(&address, connection.topic.as_deref(), &connection.login, &files)?;
+    match json::is_requested() {
+        true => json::print_either(with_rest_names(deployed.0.clone()), json::keyed(deployed.0)),
+        false => output::line(&deployed.to_string()),
+    }
     Ok(())
+}
+
+/// Renames the fields of a deployment to those of the REST API.
+fn with_rest_names(mut deployed: Value) -> Value {
+    let names = [
+        ("bpmnProcessId", "processDefinitionId"),
+        ("dmnDecisionId", "decisionDefinitionId"),
+        ("dmnDecisionName", "name"),
+        ("decisionKey", "decisionDefinitionKey"),
+        ("dmnDecisionRequirementsId", "decisionRequirementsId"),
+        ("dmnDecisionRequirementsName", "name"),
+    ];
+    for (list, ..) in TYPES {
+        deployed[list] =
+            json::items(&deployed[list]).iter().map(|item| json::renamed(item.clone(), &names)).collect();
+    }
+    json::renamed(deployed, &[("key", "deploymentKey")])
 }
 
 /// Replaces each directory with its resource files. A file that is named more than once is kept only once.

@@ -8,7 +8,7 @@ use tidemill_dmn::{DecisionEvaluator, Program, report};
 use tidemill_feel::MessagePackMap;
 
 use super::feel::{Surroundings, answer_lines};
-use super::{CliError, output};
+use super::{CliError, json, output};
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -19,11 +19,11 @@ pub struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum DmnVerb {
-    /// Evaluate a decision of a DMN file
+    /// Evaluate a decision in a DMN file
     Eval(Eval),
-    /// Read corpus lines from stdin, and write answer lines
+    /// Evaluate conformance test cases from standard input, one per line
     Corpus {
-        /// Directory with the models of the corpus, directly or in its subdirectory dmn-tck
+        /// Directory that contains the models of the test cases, directly or in the subdirectory `dmn-tck`
         #[arg(long, value_name = "DIR")]
         root: PathBuf,
     },
@@ -31,10 +31,10 @@ enum DmnVerb {
 
 #[derive(Args, Debug)]
 struct Eval {
-    /// The DMN file
+    /// DMN file
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Id of the decision
+    /// ID of the decision
     #[arg(value_name = "DECISION")]
     decision: String,
     #[command(flatten)]
@@ -67,6 +67,9 @@ fn evaluate(eval: &Eval) -> Result<(), CliError> {
     let mut evaluator = DecisionEvaluator::new();
     let variables = MessagePackMap(&document);
     let outcome = evaluator.evaluate(&program, &eval.decision, &variables, &environment);
-    output::line(&report(&outcome));
+    match json::is_envelope() {
+        true => json::print_verbatim(serde_json::from_str(&report(&outcome)).unwrap_or_default()),
+        false => output::line(&report(&outcome)),
+    }
     outcome.result.map(|_| ()).map_err(|failure| CliError::Other(failure.to_string()))
 }

@@ -11,7 +11,7 @@ use tidemill_core::io::{Backend, BackendChoice, IoFactory, is_copy_on_write_disa
 use tidemill_core::limits::IO_DEPTH;
 use tidemill_journal::calibrate::{Calibration, FILE_NAME};
 
-use super::{CliError, output};
+use super::{CliError, json, output};
 use tidemill_broker::config::{IoChoice, Settings, core_count};
 
 /// The result of one look, and what to change.
@@ -26,10 +26,6 @@ struct Finding {
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// Print JSON instead of text
-    #[arg(long)]
-    json: bool,
-    /// As a broker would start
     #[command(flatten)]
     settings: Settings,
 }
@@ -41,7 +37,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let place = measuring_place(&config.data_dir);
     if place != config.data_dir {
         let (wanted, place) = (config.data_dir.display(), place.display());
-        output::note(&format!("there is no {wanted} yet: measuring in {place}"));
+        output::note(&format!("{wanted} does not exist yet, so the disk is measured in {place}"));
     }
     let kept = Kept::read(&config.data_dir)?;
     let findings: Vec<Finding> =
@@ -55,13 +51,13 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let advice = |finding: &Finding| Some(format!("{}: {}", finding.subject, finding.advice.as_ref()?));
     diagnosis.advice.extend(findings.iter().filter_map(advice));
     let environment = &diagnosis.calibration.environment;
-    if arguments.json {
+    if json::is_requested() {
         let mut report: Value = serde_json::from_str(&diagnosis.to_json())
-            .map_err(|error| CliError::Other(format!("cannot print what was found: {error}")))?;
+            .map_err(|error| CliError::Other(format!("cannot format the report: {error}")))?;
         report["kept"] = kept.to_json(environment);
         let found = |finding: &Finding| (finding.subject.to_owned(), Value::from(finding.found.as_str()));
         report["machine"] = Value::Object(findings.iter().map(found).collect());
-        output::line(&report.to_string());
+        json::print(report);
     } else {
         for Finding { subject, found, .. } in &findings {
             output::line(&format!("{subject:12} {found}"));
@@ -82,9 +78,8 @@ fn copied_segments(data_dir: &Path, kind: &str) -> Option<String> {
     let count = segments.iter().filter(|segment| is_copy_on_write_disabled(segment) == Some(false)).count();
     (count > 0).then(|| {
         format!(
-            "{count} of {} segments of the log copy on write, as {kind} does by itself: with the broker stopped, copy \
-             the data directory into a new folder with the flag for writing in place (chattr +C, then cp -a \
-             --reflink=never)",
+            "{count} of {} log segments use copy-on-write, which is the default on {kind}; stop the broker and copy the \
+             data directory into a new directory with copy-on-write disabled (chattr +C, then cp -a --reflink=never)",
             segments.len()
         )
     })
@@ -131,16 +126,20 @@ impl Kept {
     /// `environment` is the current backend, kernel and device. A calibration for a different one is repeated.
     fn to_text(&self, environment: &str) -> String {
         let chosen = match self {
-            Self::Nothing => return "in use       nothing yet: the first start measures and chooses".into(),
+            Self::Nothing => {
+                return "in use       nothing yet; the broker selects a write method when it first starts"
+                    .into();
+            }
             Self::Unreadable => {
                 return format!(
-                    "in use       unknown, {FILE_NAME} is unreadable: the next start chooses anew"
+                    "in use       unknown, because {FILE_NAME} is unreadable; the broker recalibrates at its next start"
                 );
             }
             Self::Choice(chosen) => chosen,
         };
         let mut text = format!(
-            "in use       {}, 4 KiB in {} us, on busy cores in {} us; up to {} at once, a second one from {} KiB on",
+            "in use       {}; a 4 KiB write takes {} us ({} us on busy cores); up to {} concurrent writes of \
+             at least {} KiB",
             chosen.method.name(),
             chosen.idle_write_ns / 1000,
             chosen.busy_write_ns / 1000,
@@ -149,7 +148,7 @@ impl Kept {
         );
         if chosen.environment != environment {
             text += &format!(
-                "\noutdated     chosen on '{}', this is '{environment}': the next start chooses anew",
+                "\noutdated     calibrated on '{}', but this is '{environment}'; the broker recalibrates at its next start",
                 chosen.environment
             );
         }

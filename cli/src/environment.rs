@@ -6,6 +6,7 @@ use clap::{Arg, Command, CommandFactory};
 
 use super::Cli;
 use crate::profile::PROFILE;
+use crate::worker::JOB_VARIABLES;
 use tidemill_broker::config::nearest;
 
 const PREFIX: &str = "TIDEMILL_";
@@ -29,10 +30,10 @@ impl Unread {
 
 impl std::fmt::Display for Unread {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(out, "the environment variable {} is no setting and has no effect", self.name)?;
+        write!(out, "the environment variable {} is not a known setting and is ignored", self.name)?;
         match &self.near {
             Some(near) => write!(out, "; did you mean {near}?"),
-            None => write!(out, "; `tidemill start --help` has those that are"),
+            None => write!(out, "; see `tidemill start --help` for the valid names"),
         }
     }
 }
@@ -57,6 +58,8 @@ pub fn unread(verb: &str) -> Vec<Unread> {
 fn among(verb: &str, variables: impl Iterator<Item = (String, String)>) -> Vec<Unread> {
     let all = Cli::command();
     let (mut known, mut meant) = (BTreeSet::from([PROFILE.to_owned()]), BTreeSet::new());
+    // A program that `tidemill worker` runs may call `tidemill` itself.
+    known.extend(JOB_VARIABLES.map(str::to_owned));
     read_by(&all, &mut known);
     read_by(all.find_subcommand(verb).expect("a verb of the command line"), &mut meant);
     let is_unread = |(name, value): &(String, String)| {

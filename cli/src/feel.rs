@@ -4,11 +4,12 @@ use std::borrow::Cow;
 use std::io::{self, BufRead, IsTerminal, Read, Write};
 
 use clap::{Args, Subcommand};
+use serde_json::Value;
 use tidemill_core::time::Clock;
 use tidemill_feel::{Environment, Evaluator, Expression, MessagePackMap, Zone};
 use tidemill_model::encoding;
 
-use super::{CliError, output, variables};
+use super::{CliError, json, output, variables};
 use tidemill_broker::config::TimeZone;
 
 /// Command-line options.
@@ -24,13 +25,13 @@ enum FeelVerb {
     Eval(Eval),
     /// Evaluate expressions interactively, one per line
     Repl(Repl),
-    /// Read corpus lines from stdin, and write answer lines
+    /// Evaluate conformance test cases from standard input, one per line
     Corpus,
 }
 
 #[derive(Args, Debug)]
 struct Eval {
-    /// The expression, with or without a leading `=`; `-` reads it from stdin, for example because it is long
+    /// Expression to evaluate, with or without a leading `=`, or `-` to read it from standard input
     #[arg(value_name = "EXPRESSION", allow_hyphen_values = true)]
     expression: String,
     #[command(flatten)]
@@ -46,10 +47,10 @@ struct Repl {
 /// The context of expressions.
 #[derive(Args, Debug)]
 pub struct Surroundings {
-    /// Variables as a JSON object; @FILE reads it from a file, - from stdin
+    /// Variables: a JSON object, @FILE, or - for standard input
     #[arg(long, default_value = "{}", value_name = "JSON")]
     variables: String,
-    /// Time zone of now() and today(): an offset or a region [default: the machine's]
+    /// Time zone for `now()` and `today()`: a region or a UTC offset [default: the system time zone]
     #[arg(long, value_name = "ZONE", allow_hyphen_values = true)]
     zone: Option<String>,
 }
@@ -62,7 +63,7 @@ impl Surroundings {
     pub fn environment(&self) -> Result<Environment, CliError> {
         let zone = match &self.zone {
             Some(name) => {
-                Zone::parse(name).ok_or_else(|| CliError::Other(format!("--zone {name}: no such zone")))?
+                Zone::parse(name).ok_or_else(|| CliError::Other(format!("unknown time zone '{name}'")))?
             }
             None => TimeZone::resolve(None).map_err(|error| CliError::Other(error.to_string()))?.zone,
         };
@@ -76,7 +77,9 @@ impl Surroundings {
     /// The variables are not a JSON object, or they come from stdin and the expressions do as well.
     pub fn document(&self, is_stdin_taken: bool) -> Result<Vec<u8>, CliError> {
         if is_stdin_taken && self.variables == "-" {
-            return Err(CliError::Other("--variables -: stdin is read for expressions already".into()));
+            return Err(CliError::Other(
+                "cannot read both the variables and the expressions from standard input".into(),
+            ));
         }
         variables::document_of(&self.variables)
     }
@@ -93,8 +96,13 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
                 "-" => text_of_stdin()?,
                 text => text.to_owned(),
             };
-            let value = evaluate(&text, &document, &environment).map_err(CliError::Other)?;
-            output::line(&value);
+            let evaluated = evaluate(&text, &document, &environment);
+            let (text, value) =
+                evaluated.map_err(|problem| CliError::Coded(tonic::Code::InvalidArgument, problem))?;
+            match json::is_requested() {
+                true => json::print(serde_json::json!({"value": value, "text": text})),
+                false => output::line(&text),
+            }
             Ok(())
         }
         FeelVerb::Repl(repl) => run_repl(&repl.surroundings),
@@ -102,8 +110,8 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     }
 }
 
-/// Returns the value in FEEL syntax after the warnings, or an error that points at the wrong character.
-fn evaluate(text: &str, document: &[u8], environment: &Environment) -> Result<String, String> {
+/// Prints the warnings, and returns the value in FEEL syntax and as JSON. An error points at the invalid character.
+fn evaluate(text: &str, document: &[u8], environment: &Environment) -> Result<(String, Value), String> {
     let text = text.strip_prefix('=').unwrap_or(text);
     let expression = Expression::parse(text).map_err(|error| error.rendering())?;
     if let Some(error) = expression.lone_equality() {
@@ -112,7 +120,10 @@ fn evaluate(text: &str, document: &[u8], environment: &Environment) -> Result<St
     let mut evaluator = Evaluator::new();
     let variables = MessagePackMap(document);
     let printed = match evaluator.evaluate(&expression, &variables, environment) {
-        Ok(value) => value.to_string(),
+        Ok(value) if json::is_requested() => {
+            (value.to_string(), serde_json::from_str(&value.to_json()).unwrap_or_default())
+        }
+        Ok(value) => (value.to_string(), Value::Null),
         Err(failure) => return Err(failure.to_string()),
     };
     for warning in evaluator.warnings() {
@@ -142,7 +153,7 @@ fn run_repl(surroundings: &Surroundings) -> Result<(), CliError> {
         let line = line.map_err(|error| CliError::Other(format!("cannot read stdin: {error}")))?;
         if !line.trim().is_empty() {
             match evaluate(&line, &document, &environment) {
-                Ok(value) => output::line(&value),
+                Ok((text, _)) => output::line(&text),
                 Err(problem) => output::note(&problem),
             }
         }
@@ -165,7 +176,7 @@ pub fn answer_lines(mut answer: impl FnMut(&str) -> String) -> Result<(), CliErr
         match writeln!(out, "{}", answer(&line)).and_then(|()| out.flush()) {
             Ok(()) => {}
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
-                output::note("nobody reads the answers any more");
+                output::note("stopping because standard output was closed");
                 return Ok(());
             }
             Err(error) => return Err(CliError::Other(format!("cannot write to stdout: {error}"))),

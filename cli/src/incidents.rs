@@ -4,11 +4,26 @@ use std::collections::BTreeMap;
 use std::iter::once;
 
 use clap::Args;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tidemill_record::partition_of_key;
 
 use super::connection::{Connection, STATE_ENTRIES_MAX};
+use super::json::{self, items};
 use super::{CliError, output};
+
+/// The fields of an incident in `--output json`, named as in the REST API.
+pub const FIELDS: [&str; 10] = [
+    "incidentKey",
+    "state",
+    "errorType",
+    "errorMessage",
+    "processDefinitionId",
+    "processDefinitionKey",
+    "processInstanceKey",
+    "elementId",
+    "elementInstanceKey",
+    "jobKey",
+];
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -17,12 +32,25 @@ pub struct Arguments {
     connection: Connection,
 }
 
+/// Queries the open incidents of all partitions. This does not need the history.
+pub fn list(connection: &Connection) -> Result<Value, CliError> {
+    connection.get_json(&format!("/query/incidents?{}", connection.topic_query()))
+}
+
+/// Converts an item of [`list`] to the format of `--output json`.
+pub fn normalized(item: &Value) -> Value {
+    let mut incident = json::renamed(item["incident"].clone(), &[("bpmnProcessId", "processDefinitionId")]);
+    (incident["incidentKey"], incident["state"]) = (item["key"].clone(), "ACTIVE".into());
+    json::selected(&incident, &FIELDS)
+}
+
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    let answer =
-        arguments.connection.get_json(&format!("/query/incidents?{}", arguments.connection.topic_query()))?;
-    if arguments.connection.json {
-        output::line(&answer.to_string());
+    let answer = list(&arguments.connection)?;
+    if json::is_requested() {
+        let incidents: Value = items(&answer).iter().map(normalized).collect();
+        let data = json!({"items": incidents, "incompletePartitions": full_partitions(&answer)});
+        json::print_either(data, answer.clone());
     } else {
         let names =
             ["errorType", "bpmnProcessId", "processInstanceKey", "elementId", "jobKey", "errorMessage"];
@@ -31,7 +59,8 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     }
     for partition in full_partitions(&answer) {
         output::note(&format!(
-            "partition {partition} shows {STATE_ENTRIES_MAX} incidents at most: it may have more than these"
+            "only the first {STATE_ENTRIES_MAX} incidents of partition {partition} are listed; \
+             use `tidemill search incidents` to see the rest"
         ));
     }
     Ok(())
@@ -51,10 +80,6 @@ pub fn rows(incidents: &Value, names: &[&str]) -> Vec<Vec<String>> {
     items(incidents).iter().map(row).collect()
 }
 
-fn items(incidents: &Value) -> &[Value] {
-    incidents.as_array().map(Vec::as_slice).unwrap_or_default()
-}
-
 /// Partitions whose list of incidents has the maximum length, so that it may be incomplete.
 fn full_partitions(incidents: &Value) -> Vec<i64> {
     let mut counts = BTreeMap::new();
@@ -70,7 +95,6 @@ fn full_partitions(incidents: &Value) -> Vec<i64> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
     use tidemill_record::compose_key;
     use tidemill_record::value::{IncidentValue, Value as _};
 

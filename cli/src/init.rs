@@ -9,28 +9,28 @@ use clap::{Arg, Args, Command};
 use tidemill_broker::config::Settings;
 use toml::{Table, Value};
 
+use super::help::split_default;
 use super::{CliError, output};
 
 /// Explanations are broken into lines of at most so many characters.
 const WIDTH: usize = 100;
 
 const HEAD: &str = "\
-# Settings of a Tidemill broker, for `tidemill start --config FILE`.
+# Configuration of a Tidemill broker. Use it with `tidemill start --config FILE`.
 #
-# Lines with a # in front have no effect; they show the default, or an example where the default depends on the
-# machine. A flag of `tidemill start` and a variable such as TIDEMILL_DATA_DIR win over this file.
+# Each commented-out setting shows its default, or an example if there is no fixed default.
+# Command-line options and environment variables such as TIDEMILL_DATA_DIR override this file.
 ";
 
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// The file to write; `-` prints it instead
+    /// File to write, or `-` for standard output
     #[arg(default_value = "tidemill.toml", value_name = "FILE")]
     file: PathBuf,
-    /// Replace the file if it exists
+    /// Overwrite the file if it exists
     #[arg(long)]
     force: bool,
-    /// What is set here counts in the file; with --config, also what that file sets
     #[command(flatten)]
     settings: Settings,
 }
@@ -54,7 +54,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let written = options.open(&arguments.file).and_then(|mut file| file.write_all(text.as_bytes()));
     written.map_err(|error| match error.kind() {
         std::io::ErrorKind::AlreadyExists => {
-            CliError::Other(format!("{path} exists; --force replaces it, `tidemill init -` only prints"))
+            CliError::Other(format!("{path} already exists; use --force to overwrite it"))
         }
         _ => CliError::Other(format!("cannot write {path}: {error}")),
     })?;
@@ -72,7 +72,7 @@ fn render(set: &Table) -> String {
     let mut parts: Vec<(&str, String)> = Vec::new();
     for argument in command.get_arguments() {
         let Some(name) = argument.get_long().filter(|name| *name != "config") else { continue };
-        let heading = argument.get_help_heading().unwrap_or("The broker");
+        let heading = argument.get_help_heading().unwrap_or("General");
         let at = parts.iter().position(|(known, _)| *known == heading).unwrap_or_else(|| {
             parts.push((heading, String::new()));
             parts.len() - 1
@@ -112,13 +112,15 @@ fn explained(text: &str) -> String {
 /// The default if it is a value, otherwise something that the setting accepts.
 fn example(name: &str, argument: &Arg) -> String {
     let help = help(argument);
-    let default = help.rsplit_once("[default: ").and_then(|(_, rest)| rest.split([',', ';', ']']).next());
+    let default = split_default(&help).1.and_then(|default| default.split([',', ';']).next());
     // Others are explanations: "one per core", "--peer-addr".
-    let default = default.filter(|text| !text.contains(' ') && !text.starts_with("--") && *text != "nowhere");
+    let default =
+        default.filter(|text| !text.contains(' ') && !text.starts_with("--") && *text != "disabled");
     let kind = argument.get_value_names().and_then(|names| names.first()).map_or("", |name| name.as_str());
     let file = format!("/etc/tidemill/{name}");
     let usual = match kind {
         "N" => "1",
+        "BYTES" => "2GiB",
         "FILE" => file.as_str(),
         "ADDR" => "127.0.0.1:9601",
         "HOST:PORT" | "HOST:PORT,..." => "broker-0.example:26502",

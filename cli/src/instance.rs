@@ -1,27 +1,25 @@
-//! `tidemill instance`: shows the state of a process instance, including all commands acknowledged before.
+//! `tidemill instance`: shows the state of a process instance, including the effects of all acknowledged commands.
 
 use clap::Args;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tidemill_record::partition_of_key;
+use tonic::Code;
 
 use super::connection::{Connection, STATE_ENTRIES_MAX};
+use super::json::{self, items};
 use super::{CliError, ended_instance, incidents, output};
+
+/// The lists in the description of an instance.
+pub const LISTS: [&str; 3] = ["elements", "variables", "incidents"];
 
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// Key of the process instance, as `tidemill create` printed it
+    /// Key of the process instance, as shown by `tidemill create` or `tidemill search instances`
     #[arg(value_name = "KEY")]
     key: i64,
     #[command(flatten)]
     connection: Connection,
-}
-
-/// How a partition says that it does not have an instance.
-const GONE: &str = "no process instance";
-
-fn items(list: &Value) -> &[Value] {
-    list.as_array().map(Vec::as_slice).unwrap_or_default()
 }
 
 fn rows(list: &Value, names: &[&str]) -> Vec<Vec<String>> {
@@ -35,40 +33,36 @@ fn section(title: &str, heads: &[&str], rows: &[Vec<String>]) {
     }
 }
 
-/// Adds a hint about the instance's history to the error if the partition does not have the instance. Other errors stay
-/// the same.
-fn with_history(error: CliError, key: i64, topic: Option<&str>) -> CliError {
-    match error {
-        CliError::Answered { status: 404, text } if text.starts_with(GONE) => {
-            let topic = topic.map_or(String::new(), |topic| format!(" --topic {topic}"));
-            let records = format!("tidemill records --partition {}{topic}", partition_of_key(key));
-            CliError::Other(format!("{text}; it may have ended: `{records}` has its history"))
-        }
-        // No partition creates such keys, so the instance does not exist, even while partitions are unavailable.
-        CliError::Answered { status: 503, .. } if partition_of_key(key) < 1 => {
-            CliError::Other(format!("no process instance has the key {key}"))
-        }
-        other => other,
+/// Queries the current state of an instance. Returns `None` if its partition has no active instance with this key.
+pub fn running(connection: &Connection, key: i64) -> Result<Option<Value>, CliError> {
+    match connection.get_json(&format!("/query/instance/{key}?{}", connection.topic_query())) {
+        Ok(instance) => Ok(Some(instance)),
+        Err(CliError::Answered { status: 404, text }) if text.starts_with("no process instance") => Ok(None),
+        Err(error) => Err(error.for_key("process instance", key)),
     }
+}
+
+/// The error for an instance that is neither active nor in the history.
+fn not_found(key: i64, topic: Option<&str>) -> CliError {
+    let topic = topic.map_or(String::new(), |topic| format!(" --topic {topic}"));
+    let message = format!(
+        "no process instance has the key {key}; it may have ended without being kept in the history, in which case \
+         `tidemill records --partition {}{topic}` may still show its records",
+        partition_of_key(key)
+    );
+    CliError::Coded(Code::NotFound, message)
 }
 
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let Arguments { key, connection } = arguments;
-    let path = format!("/query/instance/{key}?{}", connection.topic_query());
-    let instance = match connection.get_json(&path) {
-        Ok(instance) => instance,
-        Err(error) => {
-            let is_gone =
-                matches!(&error, CliError::Answered { status: 404, text } if text.starts_with(GONE));
-            return match ended_instance::find(connection, *key).filter(|_| is_gone) {
-                Some(instance) => ended_instance::show(&instance, connection),
-                None => Err(with_history(error, *key, connection.topic.as_deref())),
-            };
-        }
+    let Some(instance) = running(connection, *key)? else {
+        let ended = ended_instance::find(connection, *key);
+        ended_instance::show(ended.ok_or_else(|| not_found(*key, connection.topic.as_deref()))?);
+        return Ok(());
     };
-    if connection.json {
-        output::line(&instance.to_string());
+    if json::is_requested() {
+        json::print_either(normalized(&instance), instance);
         return Ok(());
     }
     let process = |name: &str| output::cell(&instance[name]);
@@ -88,24 +82,54 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let mut variables = rows(&instance["variables"], &["name", "value", "scopeKey"]);
     for (row, variable) in variables.iter_mut().zip(items(&instance["variables"])) {
         if variable["isTruncated"] == true {
-            row[1] = format!("({} bytes, more than an answer holds)", variable["valueBytes"]);
+            row[1] = format!("({} bytes, too large to show)", variable["valueBytes"]);
         }
     }
     section("variables", &["NAME", "VALUE", "SCOPE"], &variables);
     let incidents =
         incidents::rows(&instance["incidents"], &["errorType", "elementId", "jobKey", "errorMessage"]);
     section("incidents", &["KEY", "TYPE", "ELEMENT", "JOB", "MESSAGE"], &incidents);
-    let lists = ["elements", "variables", "incidents"].into_iter();
-    // Older brokers do not say which lists are incomplete; they cut lists at this length.
-    let is_cut = |name: &&str| match instance["incomplete"].as_array() {
-        Some(cut) => cut.iter().any(|it| it == name),
-        None => items(&instance[*name]).len() >= STATE_ENTRIES_MAX,
-    };
-    let cut: Vec<&str> = lists.filter(is_cut).collect();
-    if !cut.is_empty() {
-        output::note(&format!("there are more {} than an answer holds", cut.join(" and ")));
+    let truncated = truncated_lists(&instance);
+    if !truncated.is_empty() {
+        output::note(&format!("the instance has more {} than can be shown", truncated.join(" and ")));
     }
     Ok(())
+}
+
+fn truncated_lists(instance: &Value) -> Vec<&'static str> {
+    // Older brokers do not report which lists are incomplete; they truncate lists at this length.
+    let is_truncated = |name: &&str| match instance["incomplete"].as_array() {
+        Some(names) => names.iter().any(|it| it == name),
+        None => items(&instance[*name]).len() >= STATE_ENTRIES_MAX,
+    };
+    LISTS.into_iter().filter(is_truncated).collect()
+}
+
+/// Converts an active instance to the format of `--output json`, which finished instances share.
+fn normalized(instance: &Value) -> Value {
+    let element = |element: &Value| {
+        let wait = |wait: &Value| json::renamed(wait.clone(), &[("bpmnProcessId", "processDefinitionId")]);
+        json!({
+            "elementInstanceKey": element["elementInstanceKey"], "processInstanceKey": element["processInstanceKey"],
+            "elementId": element["elementId"], "type": element["bpmnElementType"], "state": "ACTIVE",
+            "startDate": null, "endDate": null, "waitsFor": items(&element["waitsFor"]).iter().map(wait).collect::<Value>(),
+        })
+    };
+    let variable = |variable: &Value| {
+        json!({
+            "name": variable["name"], "value": variable["value"], "scopeKey": variable["scopeKey"],
+            "isTruncated": variable["isTruncated"] == true,
+        })
+    };
+    json!({
+        "processInstanceKey": instance["processInstanceKey"], "processDefinitionKey": instance["processDefinitionKey"],
+        "processDefinitionId": instance["bpmnProcessId"], "processDefinitionVersion": instance["version"],
+        "state": if instance["state"] == "SET_ASIDE" { "SET_ASIDE" } else { "ACTIVE" }, "startDate": null, "endDate": null,
+        "elements": items(&instance["elements"]).iter().map(element).collect::<Value>(),
+        "variables": items(&instance["variables"]).iter().map(variable).collect::<Value>(),
+        "incidents": items(&instance["incidents"]).iter().map(incidents::normalized).collect::<Value>(),
+        "incomplete": truncated_lists(instance),
+    })
 }
 
 /// Formats what an element waits for as a table cell.
@@ -116,28 +140,30 @@ fn waits_for(waits: &[Value]) -> String {
 fn wait_text(wait: &Value) -> String {
     let text = |name: &str| output::cell(&wait[name]);
     match wait["type"].as_str().unwrap_or_default() {
-        "MESSAGE" => format!("message '{}' with key '{}'", text("messageName"), text("correlationKey")),
-        "TIMER" => format!("timer due {}", text("dueDateText")),
+        "MESSAGE" => {
+            format!("message '{}' with correlation key '{}'", text("messageName"), text("correlationKey"))
+        }
+        "TIMER" => format!("timer due at {}", text("dueDateText")),
         "SIGNAL" => format!("signal '{}'", text("signalName")),
         "CALLED_PROCESS_INSTANCE" => {
             format!("instance {} of {}", text("processInstanceKey"), text("bpmnProcessId"))
         }
         "USER_TASK" => match text("assignee").as_str() {
-            "" => format!("user task {} of nobody yet", text("userTaskKey")),
-            assignee => format!("user task {} of {assignee}", text("userTaskKey")),
+            "" => format!("user task {} (unassigned)", text("userTaskKey")),
+            assignee => format!("user task {} (assigned to {assignee})", text("userTaskKey")),
         },
         "INCIDENT" => format!("incident {}: {}", text("incidentKey"), text("errorType")),
-        "JOIN" => format!("other flows at '{}'", text("elementId")),
+        "JOIN" => format!("other incoming flows of '{}'", text("elementId")),
         "JOB" => {
-            let job = format!("job {} of type '{}'", text("jobKey"), text("jobType"));
-            match text("state").as_str() {
-                "ACTIVATED" => format!("{job}, {} has it until {}", text("worker"), text("deadlineText")),
-                "ACTIVATABLE" => format!("{job}, no worker has it"),
+            let state = match text("state").as_str() {
+                "ACTIVATED" => format!("activated by {} until {}", text("worker"), text("deadlineText")),
+                "ACTIVATABLE" => "waiting for a worker".to_owned(),
                 _ if !wait["recurringTime"].is_null() => {
-                    format!("{job}, tried again at {}", text("recurringTimeText"))
+                    format!("next retry at {}", text("recurringTimeText"))
                 }
-                state => format!("{job}, {}", state.to_lowercase().replace('_', " ")),
-            }
+                state => state.to_lowercase().replace('_', " "),
+            };
+            format!("job {} of type '{}' ({state})", text("jobKey"), text("jobType"))
         }
         // From a newer broker.
         other => other.to_lowercase().replace('_', " "),
@@ -146,44 +172,35 @@ fn wait_text(wait: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
-    fn waits_are_told_in_words() {
+    fn wait_states_are_described() {
         let check = |wait: Value, expected: &str| assert_eq!(wait_text(&wait), expected);
         check(
             json!({"type": "MESSAGE", "messageName": "paid", "correlationKey": "o-1"}),
-            "message 'paid' with key 'o-1'",
+            "message 'paid' with correlation key 'o-1'",
         );
         check(
             json!({"type": "TIMER", "dueDate": 1, "dueDateText": "2026-01-01T10:00:00Z"}),
-            "timer due 2026-01-01T10:00:00Z",
+            "timer due at 2026-01-01T10:00:00Z",
         );
         let job = json!({"type": "JOB", "jobKey": 7, "jobType": "pay", "state": "ACTIVATED", "worker": "w",
             "deadlineText": "T"});
-        check(job, "job 7 of type 'pay', w has it until T");
+        check(job, "job 7 of type 'pay' (activated by w until T)");
         check(
             json!({"type": "JOB", "jobKey": 7, "jobType": "pay", "state": "FAILED"}),
-            "job 7 of type 'pay', failed",
+            "job 7 of type 'pay' (failed)",
         );
-        check(json!({"type": "USER_TASK", "userTaskKey": 8, "assignee": ""}), "user task 8 of nobody yet");
+        check(json!({"type": "USER_TASK", "userTaskKey": 8, "assignee": ""}), "user task 8 (unassigned)");
         check(json!({"type": "FULL_MOON"}), "full moon");
-        assert_eq!(waits_for(&[]), "", "a broker of before says nothing");
+        assert_eq!(waits_for(&[]), "", "older brokers do not report wait states");
     }
 
     #[test]
-    fn an_instance_that_is_gone_has_a_history() {
-        let check = |text: &str, topic, expected: &str| {
-            let error = CliError::Answered { status: 404, text: text.into() };
-            assert_eq!(with_history(error, tidemill_record::compose_key(2, 5), topic).to_string(), expected);
-        };
-        let gone = "no process instance has the key 5";
-        let history =
-            |flags| format!("{gone}; it may have ended: `tidemill records {flags}` has its history");
-        check(gone, None, &history("--partition 2"));
-        check(gone, Some("orders"), &history("--partition 2 --topic orders"));
-        check("topic 'x' has no partition 2", None, "404: topic 'x' has no partition 2");
+    fn the_error_for_a_missing_instance_points_to_its_records() {
+        let message = |topic| not_found(tidemill_record::compose_key(2, 5), topic).to_string();
+        assert!(message(None).contains("`tidemill records --partition 2`"));
+        assert!(message(Some("orders")).contains("`tidemill records --partition 2 --topic orders`"));
     }
 }

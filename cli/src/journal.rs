@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use serde_json::json;
 
-use super::{CliError, output};
+use super::{CliError, json, output};
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -16,24 +16,21 @@ pub struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum JournalVerb {
-    /// Check all segments and show their content
+    /// Verify the journal of a partition and summarize its contents
     Inspect(Inspect),
 }
 
 #[derive(Args, Debug)]
 struct Inspect {
-    /// Data directory of the broker, which must not be running
+    /// Data directory of the broker. The broker must be stopped
     #[arg(long, env = "TIDEMILL_DATA_DIR", default_value = "tidemill-data", value_name = "DIR")]
     data_dir: PathBuf,
-    /// The partition
+    /// Partition to inspect
     #[arg(long, default_value_t = 1)]
     partition: u32,
-    /// Print the records as JSON lines
+    /// Print the records as JSON lines instead of a summary
     #[arg(long)]
     records: bool,
-    /// Print JSON instead of tables
-    #[arg(long)]
-    json: bool,
 }
 
 /// Runs the subcommand.
@@ -45,37 +42,40 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
 
 fn run_inspect(inspect: &Inspect) -> Result<(), CliError> {
     let inspected = tidemill_broker::start::inspect_journal(&inspect.data_dir, inspect.partition, |line| {
-        if inspect.records {
+        if inspect.records && json::is_envelope() {
+            json::print_record(serde_json::from_str(line).unwrap_or_default());
+        } else if inspect.records {
             output::line(line);
         }
     });
     let found = inspected.map_err(CliError::Other)?;
     let report = &found.report;
     if inspect.records {
+        json::start_stream();
         return Ok(());
     }
-    if inspect.json {
+    if json::is_requested() {
         let damaged: Vec<String> = report.damaged.iter().map(ToString::to_string).collect();
         let found = json!({
             "firstIndex": report.first_index, "lastIndex": report.last_index, "watermark": report.watermark,
             "segments": report.segment_count, "tornBytes": report.torn_bytes, "entries": found.entry_count,
             "records": found.record_count, "recordBytes": found.record_bytes, "damaged": damaged,
         });
-        output::line(&found.to_string());
+        json::print(found);
         return Ok(());
     }
     let rows = [
-        ("entries", format!("{}..={}", report.first_index, report.last_index)),
-        ("known durable (watermark)", report.watermark.to_string()),
+        ("entries", format!("{} to {}", report.first_index, report.last_index)),
+        ("durable up to (watermark)", report.watermark.to_string()),
         ("records", found.record_count.to_string()),
-        ("bytes of records", found.record_bytes.to_string()),
+        ("record bytes", found.record_bytes.to_string()),
         ("segments", report.segment_count.to_string()),
         ("torn bytes at the end", report.torn_bytes.to_string()),
     ];
     let rows: Vec<_> = rows.into_iter().map(|(name, value)| vec![name.to_owned(), value]).collect();
-    output::table(&["WHAT", "FOUND"], &rows);
+    output::table(&["PROPERTY", "VALUE"], &rows);
     for damage in &report.damaged {
-        output::line(&format!("damage: {damage}"));
+        output::line(&format!("corruption: {damage}"));
     }
     Ok(())
 }

@@ -7,8 +7,9 @@ use tidemill_grpc::InTopic;
 use tidemill_tools::load::{Connector, LoadOptions, run as run_load};
 use tonic::transport::Endpoint;
 
+use super::connection::{Connection, block_on};
 use super::login::Login;
-use super::{CliError, output};
+use super::{CliError, json, output};
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -35,11 +36,14 @@ impl Connector for Login {
 
 /// Runs the subcommand. It fails unless instances were acknowledged and all of them completed exactly once.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    let report =
-        run_load(&arguments.options, &arguments.login, &mut |line| output::note(line), interrupted());
+    let run = |options: &LoadOptions| {
+        run_load(options, &arguments.login, &mut |line| output::note(line), interrupted())
+    };
+    let report = run(&arguments.options)
+        .or_else(|error| with_grpc_addresses(arguments).map_or(Err(error), |it| run(&it)));
     let report = report.map_err(|error| CliError::Other(error.to_string()))?;
-    if arguments.options.json {
-        output::line(&report.to_json().to_string());
+    if json::is_requested() {
+        json::print(report.to_json());
     } else {
         output::line(report.to_text().trim_end());
     }
@@ -49,13 +53,31 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     }
 }
 
+/// The options with each HTTP address replaced by the broker's gRPC address, or `None` if there is nothing to replace. This
+/// is only tried after a run has failed, so that a measurement includes no extra requests.
+fn with_grpc_addresses(Arguments { options, login }: &Arguments) -> Option<LoadOptions> {
+    // Standard input cannot be read a second time.
+    let reads_stdin = options.variables.as_deref().is_some_and(|path| path.as_os_str() == "-");
+    if options.rest.is_some() || reads_stdin {
+        return None;
+    }
+    let resolve = |address: &BrokerAddress| {
+        block_on(
+            Connection::from_address(address.clone(), options.topic.clone(), login.clone()).grpc_address(),
+        )
+        .ok()
+    };
+    let address: Vec<BrokerAddress> = options.address.iter().map(resolve).collect::<Option<_>>()?;
+    (address != options.address).then(|| LoadOptions { address, ..options.clone() })
+}
+
 /// Returns at the first Ctrl-C. The second one ends the program at once.
 async fn interrupted() {
     if tokio::signal::ctrl_c().await.is_err() {
         // Without a handler, Ctrl-C ends the program as usual.
         std::future::pending::<()>().await;
     }
-    output::note("interrupted: the report of what was done follows; Ctrl-C again ends at once");
+    output::note("interrupted; finishing the report (press Ctrl-C again to exit immediately)");
     tokio::spawn(async {
         if tokio::signal::ctrl_c().await.is_ok() {
             std::process::exit(i32::from(ExitCode::Forced.code()));

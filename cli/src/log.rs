@@ -1,10 +1,10 @@
-//! `tidemill log`: shows and changes what a running broker logs.
+//! `tidemill log`: shows or changes the log levels of a running broker.
 
 use clap::Args;
 use serde_json::{Value, json};
 
 use super::connection::Connection;
-use super::{CliError, output};
+use super::{CliError, json, output};
 
 /// The logger whose level counts where a module has none of its own.
 const ROOT: &str = "ROOT";
@@ -12,8 +12,8 @@ const ROOT: &str = "ROOT";
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// A level (off, error, warn, info, debug, trace) for everything, or MODULE=LEVEL such as tidemill_raft=debug;
-    /// `MODULE=` takes the module's own level back. Without one, the levels are shown
+    /// New default level (off, error, warn, info, debug or trace), or `MODULE=LEVEL` for one module. `MODULE=` resets a
+    /// module to the default level. Without arguments, the current levels are shown
     #[arg(value_name = "LEVEL")]
     levels: Vec<String>,
     #[command(flatten)]
@@ -29,14 +29,14 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         let module = module.trim();
         if module.is_empty() || !module.chars().all(|it| it.is_ascii_alphanumeric() || "_:".contains(it)) {
             return Err(CliError::Other(format!(
-                "'{module}' is no module; an example is tidemill_raft=debug"
+                "invalid module name '{module}'; expected a value such as tidemill_raft=debug"
             )));
         }
         connection.post_body(&format!("/actuator/loggers/{module}"), &json!({ "configuredLevel": level }))?;
     }
     let answer = connection.get_json("/actuator/loggers")?;
-    if connection.json {
-        output::line(&answer.to_string());
+    if json::is_requested() {
+        json::print(answer);
         return Ok(());
     }
     let loggers = answer["loggers"].as_object().into_iter().flatten();

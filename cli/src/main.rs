@@ -1,5 +1,5 @@
-//! The `tidemill` binary: broker, client and tools in one, with one file per subcommand. Data goes to stdout, as tables
-//! or as JSON with `--json`. Everything else goes to stderr.
+//! The `tidemill` binary, which contains the broker, the command-line client and the tools. Each subcommand has its own
+//! module. Results go to standard output, as text or as JSON. Notes and errors go to standard error.
 
 mod backup;
 mod batch;
@@ -7,23 +7,30 @@ mod bench;
 mod bulk;
 mod cancel;
 mod cluster;
+mod complete;
 mod completions;
 mod connection;
 mod create;
+mod delete;
 mod deploy;
 mod dev;
 mod dmn;
 mod doctor;
 mod ended_instance;
 mod environment;
+mod error;
 mod feel;
+mod help;
 mod incidents;
 mod init;
 mod instance;
 mod journal;
+mod json;
 mod load;
 mod log;
 mod login;
+mod migrate;
+mod modify;
 mod output;
 mod processes;
 mod profile;
@@ -33,6 +40,8 @@ mod resolve;
 mod retry;
 mod role;
 mod search;
+mod set_variables;
+mod signal;
 mod sim;
 mod sinks;
 mod start;
@@ -45,14 +54,13 @@ mod worker;
 
 use std::process::ExitCode;
 
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{ArgMatches, FromArgMatches, Parser, Subcommand};
 
-use output::CliError;
+use error::CliError;
+use json::Format;
 use version::{VERSION, long_version};
 
-/// A workflow broker for BPMN processes: durable, fast, one binary, one data directory.
-///
-/// Start a broker with `tidemill start`; clients of Zeebe / Camunda 8 connect to it on port 26500.
+/// A durable workflow broker for BPMN processes, compatible with Camunda 8 clients.
 #[derive(Parser, Debug)]
 #[command(name = "tidemill", version = VERSION, long_version = long_version(), propagate_version = true, max_term_width = 100)]
 struct Cli {
@@ -60,82 +68,140 @@ struct Cli {
     verb: Verb,
 }
 
+// Each command also needs a group in `help.rs` and an example in `help/examples.rs`.
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// Run a broker for local development, with purge and the controllable clock enabled
+    /// Run a broker for local development
+    ///
+    /// The broker listens on the loopback interface, with the history, the controllable clock and purge enabled. Its data is
+    /// temporary unless you specify --data-dir.
     Dev(Box<dev::Arguments>),
-    /// Run a broker until SIGTERM or Ctrl-C
+    /// Run a broker
+    ///
+    /// The broker runs in the foreground until it receives SIGTERM or you press Ctrl-C.
     #[command(after_help = start::exit_codes())]
     Start(Box<start::Arguments>),
-    /// Write a configuration file that explains every setting of a broker
+    /// Write a configuration file that documents every setting
+    ///
+    /// Settings that you specify as options, or in the file given with --config, are enabled in the new file. All others are
+    /// commented out.
     Init(Box<init::Arguments>),
-    /// Show the brokers, the partitions and their health
-    Status(status::Arguments),
-    /// Plan, show and change a cluster
-    Cluster(cluster::Arguments),
-    /// Create and list topics
-    Topic(topic::Arguments),
-    /// Log in at an OpenID Connect provider, for all subcommands that follow
-    Login(login::Arguments),
-    /// Forget the login of `tidemill login`
-    Logout(login::LogoutArguments),
-    /// Add, change and remove users
-    User(user::Arguments),
-    /// Show the permissions of roles
-    Role(role::Arguments),
+    /// Check this machine and the broker's settings, and recommend changes
+    Doctor(Box<doctor::Arguments>),
     /// Deploy BPMN, DMN and form files
+    ///
+    /// The deployment is atomic: if one file is invalid, nothing is deployed. A file that has not changed keeps its version.
     Deploy(deploy::Arguments),
-    /// Create a process instance
+    /// Start a process instance
     // Its own --version is the version of the process.
     #[command(disable_version_flag = true)]
     Create(create::Arguments),
-    /// Work on jobs of a type: complete them, fail them, or show them
+    /// Handle jobs by running a program, or complete or fail them
     Worker(worker::Arguments),
+    /// Complete a job or a user task
+    Complete(complete::Arguments),
     /// Publish a message
     Publish(publish::Arguments),
-    /// Cancel a process instance, or all that a filter finds
-    Cancel(cancel::Arguments),
-    /// Resolve an incident
-    Resolve(resolve::Arguments),
-    /// Resolve all incidents that a filter finds; their jobs get retries first
-    Retry(retry::Arguments),
-    /// List, show, suspend, resume and cancel batch operations
-    Batch(batch::Arguments),
-    /// Show a process instance: elements, variables, incidents; an ended one with its steps in time, from the history
+    /// Broadcast a signal
+    ///
+    /// The signal reaches every process instance that is waiting for it, and starts every process that has a matching signal
+    /// start event.
+    Signal(signal::Arguments),
+    /// List deployed processes and their active instances
+    Processes(processes::Arguments),
+    /// Show the elements, variables and incidents of a process instance
+    ///
+    /// For an active instance, the output shows what each element is waiting for. A finished instance is read from the
+    /// history, with the start and end time of each element.
     Instance(instance::Arguments),
     /// List open incidents
     Incidents(incidents::Arguments),
-    /// Search active and ended process instances, jobs, incidents and user tasks
+    /// Search the history for process instances, jobs, incidents or user tasks
     Search(search::Arguments),
-    /// List deployed processes and the number of their active instances
-    Processes(processes::Arguments),
-    /// Back up running brokers; list, verify, restore and delete backups
-    Backup(backup::Arguments),
-    /// Show, pause, skip, resume and remove sinks of the log, such as the history
-    Sinks(sinks::Arguments),
     /// Print the committed records of a partition as JSON lines
     Records(records::Arguments),
-    /// Put load on a gateway, measure it, and check exactly-once completion
-    Load(load::Arguments),
+    /// Resolve an incident
+    ///
+    /// The process instance retries the step that failed. If the incident belongs to a job that has no retries left, the job
+    /// is given another retry first.
+    Resolve(resolve::Arguments),
+    /// Resolve all incidents that match a filter
+    ///
+    /// The command shows the matching incidents, asks for confirmation, and starts a batch operation.
+    Retry(retry::Arguments),
+    /// Set variables of a process instance
+    SetVariables(set_variables::Arguments),
+    /// Move, activate or terminate elements of a process instance
+    ///
+    /// All instructions are applied together, or not at all. Terminating the last active element cancels the instance.
+    Modify(modify::Arguments),
+    /// Migrate a process instance to another process version
+    #[command(disable_version_flag = true)]
+    Migrate(migrate::Arguments),
+    /// Cancel a process instance, or all instances that match a filter
+    Cancel(cancel::Arguments),
+    /// Delete a deployed resource or a finished process instance
+    Delete(delete::Arguments),
+    /// Monitor and control batch operations
+    Batch(batch::Arguments),
+    /// Show the brokers and the health of their partitions
+    ///
+    /// The command exits with status 1 if a partition is unhealthy, has no leader, or is missing a replica.
+    Status(status::Arguments),
+    /// Plan, inspect and change a cluster
+    Cluster(cluster::Arguments),
+    /// Create and list topics
+    Topic(topic::Arguments),
+    /// Create, verify, restore and delete backups
+    Backup(backup::Arguments),
+    /// Show and control the sinks that read the log, such as the history
+    Sinks(sinks::Arguments),
+    /// Show or change the log levels of a running broker
+    Log(log::Arguments),
     /// Inspect the journal of a stopped broker
     Journal(journal::Arguments),
-    /// Examine this machine, data directory and settings, and recommend changes; takes the flags of `start`
-    Doctor(Box<doctor::Arguments>),
-    /// Show and change what a running broker logs
-    Log(log::Arguments),
-    /// Measure a broker, or a layer of it, beside what the bare machine does
-    Bench(bench::Arguments),
-    /// Simulate clusters with faults; each run is reproducible from its seed
-    Sim(sim::Arguments),
-    /// Evaluate decisions
-    Dmn(dmn::Arguments),
-    /// Evaluate FEEL expressions
+    /// Log in with an OpenID Connect provider
+    ///
+    /// The token is stored next to the profile, and later commands use it automatically.
+    Login(login::Arguments),
+    /// Log out and delete the stored token
+    Logout(login::LogoutArguments),
+    /// Manage the users in a users file
+    User(user::Arguments),
+    /// Show roles and their permissions
+    Role(role::Arguments),
+    /// Evaluate FEEL expressions without a broker
     Feel(feel::Arguments),
-    /// Print what a shell needs to complete commands of tidemill
+    /// Evaluate DMN decisions without a broker
+    Dmn(dmn::Arguments),
+    /// Generate load, and verify that every instance completes exactly once
+    Load(load::Arguments),
+    /// Benchmark a broker or one of its components
+    Bench(bench::Arguments),
+    /// Run deterministic simulations of a cluster with injected faults
+    Sim(sim::Arguments),
+    /// Print a shell completion script
     Completions(completions::Arguments),
-    /// Write the pages for `man` into a folder
+    /// Write the man pages or the reference documentation to a directory
     #[command(hide = true)]
     Manual(completions::ManualArguments),
+}
+
+/// The options of the innermost subcommand.
+fn innermost(matches: &ArgMatches) -> &ArgMatches {
+    matches.subcommand().map_or(matches, |(_, inner)| innermost(inner))
+}
+
+/// Prints the help or a usage error, and exits.
+fn exit_with_usage(error: &clap::Error) -> ! {
+    if error.use_stderr() {
+        Format::of_unparsed(std::env::args_os()).select();
+        let text = error.to_string();
+        let first_paragraph = text.trim_start_matches("error: ").split("\n\n").next().unwrap_or_default();
+        let message = first_paragraph.split_whitespace().collect::<Vec<_>>().join(" ");
+        json::finish(Some(&CliError::Coded(tonic::Code::InvalidArgument, message)));
+    }
+    error.exit()
 }
 
 fn main() -> ExitCode {
@@ -143,15 +209,21 @@ fn main() -> ExitCode {
     let is_client = std::env::args_os().nth(1).is_none_or(|verb| verb != "start" && verb != "dev");
     let profile = match is_client.then(profile::read).transpose() {
         Ok(profile) => profile.unwrap_or_default(),
-        Err(error) => return output::complain(&error),
+        Err(error) => {
+            Format::of_unparsed(std::env::args_os()).select();
+            return output::complain(&error);
+        }
     };
-    let matches = profile::apply(environment::without_empty(Cli::command()), &profile).get_matches();
-    let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    let command = profile::apply(environment::without_empty(help::command()), &profile);
+    let matches = command.try_get_matches().unwrap_or_else(|error| exit_with_usage(&error));
+    let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| exit_with_usage(&error));
+    Format::of(&matches).select();
     let verb = matches.subcommand_name().expect("there is always a verb");
     // A broker writes the warnings to its log instead.
-    if verb != "start" && verb != "dev" {
+    if is_client {
         let misspelt = environment::unread(verb).into_iter().filter(environment::Unread::is_misspelt);
         misspelt.for_each(|unread| output::note(&output::escaped(&unread.to_string())));
+        connection::warn_of_mixed_addresses(innermost(&matches));
     }
     let done = match cli.verb {
         Verb::Dev(arguments) => return dev::run(*arguments),
@@ -168,6 +240,12 @@ fn main() -> ExitCode {
         Verb::Create(arguments) => create::run(&arguments),
         Verb::Worker(arguments) => worker::run(&arguments),
         Verb::Publish(arguments) => publish::run(&arguments),
+        Verb::Complete(arguments) => complete::run(&arguments),
+        Verb::Signal(arguments) => signal::run(&arguments),
+        Verb::SetVariables(arguments) => set_variables::run(&arguments),
+        Verb::Modify(arguments) => modify::run(&arguments),
+        Verb::Migrate(arguments) => migrate::run(&arguments),
+        Verb::Delete(arguments) => delete::run(&arguments),
         Verb::Cancel(arguments) => cancel::run(&arguments),
         Verb::Resolve(arguments) => resolve::run(&arguments),
         Verb::Retry(arguments) => retry::run(&arguments),
@@ -187,11 +265,14 @@ fn main() -> ExitCode {
         Verb::Sim(arguments) => sim::run(&arguments),
         Verb::Dmn(arguments) => dmn::run(&arguments),
         Verb::Feel(arguments) => feel::run(&arguments),
-        Verb::Completions(arguments) => completions::run(&arguments, Cli::command()),
-        Verb::Manual(arguments) => completions::write_manual(&arguments, Cli::command()),
+        Verb::Completions(arguments) => completions::run(&arguments, help::command()),
+        Verb::Manual(arguments) => completions::write_manual(&arguments, help::command()),
     };
     match done {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(()) => {
+            json::finish(None);
+            ExitCode::SUCCESS
+        }
         Err(error) => output::complain(&error),
     }
 }

@@ -6,7 +6,7 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::connection::Connection;
-use super::{CliError, output};
+use super::{CliError, json, output};
 
 /// Maximum length of the list.
 const LISTED_MAX: usize = 10_000;
@@ -14,7 +14,7 @@ const LISTED_MAX: usize = 10_000;
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// Include earlier versions
+    /// List all versions, not only the latest one
     #[arg(long)]
     all: bool,
     #[command(flatten)]
@@ -43,8 +43,12 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         definition["runningInstances"] = all.into();
         definition["runningInstancesWithIncident"] = stopped.into();
     }
-    if connection.json {
-        definitions.iter().for_each(|definition| output::line(&definition.to_string()));
+    if json::is_legacy() {
+        definitions.into_iter().for_each(json::print);
+        return Ok(());
+    }
+    if json::is_envelope() {
+        json::print(definitions.into());
         return Ok(());
     }
     let fields = [
@@ -56,7 +60,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         "runningInstancesWithIncident",
     ];
     let row = |definition: &Value| fields.iter().map(|field| output::cell(&definition[*field])).collect();
-    let heads = ["KEY", "PROCESS", "VERSION", "NAME", "RUNNING", "WITH INCIDENT"];
+    let heads = ["KEY", "PROCESS", "VERSION", "NAME", "ACTIVE", "WITH INCIDENT"];
     output::table(&heads, &definitions.iter().map(row).collect::<Vec<_>>());
     Ok(())
 }

@@ -2,8 +2,7 @@
 //! environment variables, and these over the profile.
 //!
 //! ```toml
-//! address = "https://broker.example:26500"
-//! http-address = "https://broker.example:9600"
+//! address = "https://broker.example:9600"
 //! ca = "/etc/ssl/tidemill.pem"
 //! user = "ann"
 //! password = "..."
@@ -15,7 +14,7 @@ use std::path::PathBuf;
 
 use clap::{Arg, Command};
 
-use super::output::CliError;
+use super::CliError;
 
 /// The environment variable that overrides the profile's path.
 pub const PROFILE: &str = "TIDEMILL_PROFILE";
@@ -51,7 +50,8 @@ pub fn profile_path() -> Option<(PathBuf, bool)> {
 /// Reads the profile, if there is one.
 pub fn read() -> Result<BTreeMap<String, String>, CliError> {
     let Some((path, is_named)) = profile_path() else { return Ok(BTreeMap::new()) };
-    let failed = |error: String| CliError::Other(format!("the profile {}: {error}", path.display()));
+    let failed =
+        |error: String| CliError::Other(format!("cannot use the profile {}: {error}", path.display()));
     let text = match std::fs::read_to_string(&path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound && !is_named => return Ok(BTreeMap::new()),
         read => read.map_err(|error| failed(error.to_string()))?,
@@ -59,7 +59,8 @@ pub fn read() -> Result<BTreeMap<String, String>, CliError> {
     let profile = parse(&text).map_err(failed)?;
     let has_secret = SECRETS.iter().any(|name| profile.contains_key(*name));
     if has_secret && std::fs::metadata(&path).is_ok_and(|file| file.mode() & 0o077 != 0) {
-        let fix = format!("others can read the secrets in it; `chmod 600 {}` ends that", path.display());
+        let fix =
+            format!("it contains secrets, but other users can read it; run `chmod 600 {}`", path.display());
         return Err(failed(fix));
     }
     Ok(profile)
@@ -70,14 +71,14 @@ fn parse(text: &str) -> Result<BTreeMap<String, String>, String> {
     let profile: BTreeMap<String, String> = toml::from_str(text)
         .map_err(|error| error.message().lines().next().unwrap_or_default().to_owned())?;
     match profile.keys().find(|key| !KEYS.contains(&key.as_str())) {
-        Some(key) => Err(format!("it has no setting '{key}'; there are {}", KEYS.join(", "))),
+        Some(key) => Err(format!("unknown setting '{key}'; the valid settings are {}", KEYS.join(", "))),
         None => Ok(profile),
     }
 }
 
-/// Adds the profile's values to a command as defaults, except to `tidemill start`, which has other options.
+/// Adds the profile's values to a command as defaults, except to the commands that run a broker.
 pub fn apply(verb: Command, profile: &BTreeMap<String, String>) -> Command {
-    if profile.is_empty() || verb.get_name() == "start" {
+    if profile.is_empty() || matches!(verb.get_name(), "start" | "dev") {
         return verb;
     }
     let told = |argument: Arg| {

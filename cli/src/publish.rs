@@ -6,7 +6,7 @@ use tidemill_grpc::metadata::UNKNOWN_NAME_METADATA;
 use tidemill_grpc::proto::gateway::PublishMessageRequest;
 
 use super::connection::{Connection, block_on, with_hints};
-use super::{CliError, output, variables};
+use super::{CliError, json, output, variables};
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -14,16 +14,16 @@ pub struct Arguments {
     /// Name of the message
     #[arg(value_name = "NAME")]
     name: String,
-    /// Correlation key, which selects the instance
+    /// Correlation key, which selects the process instance that receives the message
     #[arg(long, default_value = "", value_name = "KEY")]
     correlation_key: String,
-    /// Time to live in seconds, during which instances can still subscribe
+    /// How long the message is buffered for instances that subscribe later, in seconds
     #[arg(long, default_value_t = 0, value_name = "SECONDS")]
     time_to_live: i64,
-    /// Unique id; while a message with this id lives, another one is refused
+    /// Message ID for deduplication. A message is rejected while another one with the same ID is buffered
     #[arg(long, default_value = "", value_name = "ID")]
     message_id: String,
-    /// Variables as a JSON object; @FILE reads it from a file, - from stdin
+    /// Variables to send with the message: a JSON object, @FILE, or - for standard input
     #[arg(long, default_value = "{}", value_name = "JSON")]
     variables: String,
     #[command(flatten)]
@@ -43,17 +43,17 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
             variables,
             ..Default::default()
         };
-        let refused = CliError::not_done(format!("cannot publish {}", arguments.name));
+        let refused = CliError::not_done(format!("cannot publish message '{}'", arguments.name));
         client.publish_message(with_hints(request)).await.map_err(refused)
     })?;
     let is_unknown = answer.metadata().contains_key(UNKNOWN_NAME_METADATA);
     let key = answer.into_inner().key;
-    let json = arguments.connection.json;
-    output::line(&if json {
-        output::keyed(json!({"key": key})).to_string()
-    } else {
-        format!("message {key}")
-    });
+    match json::is_requested() {
+        true => json::print_either(json!({"messageKey": key}), json::keyed(json!({"key": key}))),
+        false => {
+            output::line(&output::escaped(&format!("published message '{}' (key {key})", arguments.name)))
+        }
+    }
     if is_unknown {
         output::note(&arguments.nobody_waits());
     }
@@ -68,9 +68,10 @@ impl Arguments {
             key => format!("with the correlation key '{key}'"),
         };
         let rest = match time_to_live {
-            ..=0 => "it is gone; --time-to-live keeps one for instances to come".to_owned(),
-            seconds => format!("it is kept for {seconds} s"),
+            ..=0 => "it was discarded; use --time-to-live to buffer a message".to_owned(),
+            seconds => format!("it is buffered for {seconds} s"),
         };
-        output::escaped(&format!("nobody waits for a message '{name}' {key}: {rest}")).into_owned()
+        output::escaped(&format!("no process instance is waiting for the message '{name}' {key}, so {rest}"))
+            .into_owned()
     }
 }

@@ -4,22 +4,22 @@ use clap::Args;
 use serde_json::Value;
 
 use super::connection::Connection;
-use super::{CliError, output};
+use super::{CliError, json, output};
 
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// The partition
+    /// Partition to read
     #[arg(long, default_value_t = 1)]
     partition: u32,
-    /// First position. If the broker has deleted it already (--log-retention-bytes), the error names the first
-    /// available one [default: the first available one]
+    /// Position of the first record. If the broker has already deleted that record, the error message contains the oldest
+    /// available position [default: the oldest available position]
     #[arg(long, value_name = "POSITION")]
     from: Option<i64>,
-    /// Continue with new records as they are committed
+    /// Keep running and print new records as they are committed
     #[arg(long)]
     follow: bool,
-    /// Also print keys as texts, for programs that read numbers as JavaScript does
+    /// Add a string copy of each key, for programs that cannot represent 64-bit integers
     #[arg(long)]
     key_text: bool,
     #[command(flatten)]
@@ -33,6 +33,7 @@ const WAIT_MS: u32 = 5_000;
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let mut next = arguments.from.unwrap_or(0);
     let mut broken = None;
+    json::start_stream();
     loop {
         let wait = if arguments.follow { WAIT_MS } else { 0 };
         let topic = arguments.connection.topic_query();
@@ -41,14 +42,19 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
             format!("/records?partition={}&from={next}&wait_ms={wait}{keys}{topic}", arguments.partition);
         let before = next;
         arguments.connection.get_lines(&path, |line| {
-            let position =
-                serde_json::from_str::<Value>(line).ok().and_then(|record| record["position"].as_i64());
-            match position {
+            let record = serde_json::from_str::<Value>(line).unwrap_or_default();
+            match record["position"].as_i64() {
                 Some(position) => {
-                    output::line(line);
+                    if json::is_envelope() {
+                        json::print_record(record)
+                    } else {
+                        output::line(line)
+                    }
                     next = position + 1;
                 }
-                None => broken = Some(format!("a line of the answer is no record: {line:.100}")),
+                None => {
+                    broken = Some(format!("the response contains a line that is not a record: {line:.100}"))
+                }
             }
         })?;
         if let Some(broken) = broken {

@@ -1,10 +1,14 @@
-//! `tidemill resolve`: resolves an incident, optionally after changing the job's retries or the variables.
+//! `tidemill resolve`: resolves an incident, after setting variables or the retries of its job if necessary.
 
 use clap::Args;
-use tidemill_grpc::proto::gateway::{ResolveIncidentRequest, SetVariablesRequest, UpdateJobRetriesRequest};
+use serde_json::json;
+use tidemill_grpc::Client;
+use tidemill_grpc::proto::gateway::{ResolveIncidentRequest, UpdateJobRetriesRequest};
+use tonic::{Code, Status};
 
 use super::connection::{Connection, block_on};
-use super::{CliError, output, variables};
+use super::json::{self, items, key_of};
+use super::{CliError, incidents, output, set_variables, variables};
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -14,57 +18,125 @@ pub struct Arguments {
     /// Key of the incident
     #[arg(value_name = "KEY")]
     key: i64,
-    /// First set the retries of the incident's job to this number; needs --job
-    #[arg(long, requires = "job", value_name = "N")]
+    /// Number of retries to give the incident's job if it has none left [default: 1]
+    #[arg(long, value_name = "N")]
     retries: Option<i32>,
-    /// Key of the incident's job
-    #[arg(long, value_name = "KEY")]
-    job: Option<i64>,
-    /// First set these variables: a JSON object, @FILE, or - for stdin; needs --scope
-    #[arg(long, requires = "scope", value_name = "JSON")]
+    /// Variables to set first: a JSON object, @FILE, or - for standard input
+    #[arg(long, value_name = "JSON")]
     variables: Option<String>,
-    /// Key of the element instance or process instance whose variables are set
+    /// Key of the element instance or process instance on which --variables are set [default: the incident's element
+    /// instance]
     #[arg(long, value_name = "KEY")]
     scope: Option<i64>,
+    /// Key of a job that gets --retries even if it has retries left
+    #[arg(long, value_name = "KEY", hide_short_help = true)]
+    job: Option<i64>,
     #[command(flatten)]
     connection: Connection,
 }
 
-/// Runs the subcommand. If a later step fails, the error names the completed ones.
+/// The changes that were made before the incident was resolved.
+#[derive(Debug, Default)]
+struct Changes {
+    scope_key: Option<i64>,
+    job_key: Option<i64>,
+    retries: Option<i32>,
+}
+
+impl Changes {
+    fn descriptions(&self) -> Vec<String> {
+        let variables = self.scope_key.map(|key| format!("updated the variables of {key}"));
+        let retries = self
+            .job_key
+            .zip(self.retries)
+            .map(|(key, count)| format!("set the retries of job {key} to {count}"));
+        variables.into_iter().chain(retries).collect()
+    }
+}
+
+/// Runs the subcommand. If a step fails, a note lists the steps that succeeded.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    let variables = arguments.variables.as_deref().map(variables::read).transpose()?;
-    let mut done = Vec::new();
-    let resolved = block_on(resolve(arguments, variables, &mut done));
-    if resolved.is_err() && !done.is_empty() {
-        output::note(&format!("done before that, and not taken back: {}", done.join(", ")));
+    let key = arguments.key;
+    let variables = match arguments.variables.as_deref().map(variables::read).transpose()? {
+        None => None,
+        Some(variables) => {
+            Some((arguments.scope.map_or_else(|| element_of(&arguments.connection, key), Ok)?, variables))
+        }
+    };
+    let mut changes = Changes::default();
+    let resolved = block_on(resolve(arguments, variables, &mut changes));
+    let mut steps = changes.descriptions();
+    if resolved.is_err() && !steps.is_empty() {
+        output::note(&format!("these steps succeeded and were not undone: {}", steps.join(", ")));
     }
     resolved?;
-    let text =
-        if arguments.connection.json { "{}".to_owned() } else { format!("resolved {}", arguments.key) };
-    output::line(&text);
+    if json::is_requested() {
+        let Changes { scope_key, job_key, retries } = changes;
+        let data = json!({"incidentKey": key, "jobKey": job_key, "retries": retries, "scopeKey": scope_key});
+        json::print_either(data, json!({}));
+    } else {
+        steps.push(format!("resolved incident {key}"));
+        output::line(&steps.join("\n"));
+    }
     Ok(())
+}
+
+/// Finds the element instance of an open incident: in the history if there is one, and otherwise in the current state.
+fn element_of(connection: &Connection, key: i64) -> Result<i64, CliError> {
+    let stored = connection.get_json(&format!("/v2/incidents/{key}")).unwrap_or_default();
+    if let Some(element) = key_of(&stored["elementInstanceKey"]).filter(|_| stored["state"] == "ACTIVE") {
+        return Ok(element);
+    }
+    let open = incidents::list(connection)?;
+    let incident = items(&open).iter().find(|item| item["key"] == key);
+    incident.and_then(|item| key_of(&item["incident"]["elementInstanceKey"])).ok_or_else(|| {
+        let message = format!(
+            "cannot find an open incident with the key {key}; check the key, or specify where to set the variables with \
+             --scope"
+        );
+        CliError::Coded(Code::NotFound, message)
+    })
 }
 
 async fn resolve(
     arguments: &Arguments,
-    variables: Option<String>,
-    done: &mut Vec<String>,
+    variables: Option<(i64, String)>,
+    changes: &mut Changes,
 ) -> Result<(), CliError> {
-    let mut client = arguments.connection.client().await?;
+    let (key, mut client) = (arguments.key, arguments.connection.client().await?);
     if let (Some(retries), Some(job_key)) = (arguments.retries, arguments.job) {
-        let request = UpdateJobRetriesRequest { job_key, retries, ..Default::default() };
-        let refused = CliError::not_done(format!("cannot give job {job_key} more retries"));
-        client.update_job_retries(request).await.map_err(refused)?;
-        done.push(format!("job {job_key} has {retries} retries"));
+        set_retries(&mut client, job_key, retries, changes).await?;
     }
-    if let (Some(variables), Some(scope)) = (variables, arguments.scope) {
-        let request = SetVariablesRequest { element_instance_key: scope, variables, ..Default::default() };
-        let refused = CliError::not_done(format!("cannot set variables of {scope}"));
-        client.set_variables(request).await.map_err(refused)?;
-        done.push(format!("variables of {scope} are set"));
+    if let Some((scope_key, variables)) = variables {
+        set_variables::set(&mut client, scope_key, variables, false).await?;
+        changes.scope_key = Some(scope_key);
     }
-    let request = ResolveIncidentRequest { incident_key: arguments.key, ..Default::default() };
-    let refused = CliError::not_done(format!("cannot resolve incident {}", arguments.key));
-    client.resolve_incident(request).await.map_err(refused)?;
+    let request = ResolveIncidentRequest { incident_key: key, ..Default::default() };
+    let mut response = client.resolve_incident(request).await;
+    if let Some(job_key) = response.as_ref().err().and_then(job_without_retries) {
+        set_retries(&mut client, job_key, arguments.retries.unwrap_or(1), changes).await?;
+        response = client.resolve_incident(request).await;
+    }
+    let failed = CliError::not_done(format!("cannot resolve incident {key}"));
+    response.map(drop).map_err(|status| failed(status).for_key("incident", key))
+}
+
+async fn set_retries(
+    client: &mut Client,
+    job_key: i64,
+    retries: i32,
+    changes: &mut Changes,
+) -> Result<(), CliError> {
+    let request = UpdateJobRetriesRequest { job_key, retries, ..Default::default() };
+    let failed = CliError::not_done(format!("cannot set the retries of job {job_key}"));
+    client.update_job_retries(request).await.map_err(|status| failed(status).for_key("job", job_key))?;
+    (changes.job_key, changes.retries) = (Some(job_key), Some(retries));
     Ok(())
+}
+
+/// The job that a rejection names as having no retries. The message is stable because it matches Zeebe's. Unlike a lookup,
+/// reading it needs neither the history nor a list of all incidents.
+fn job_without_retries(status: &Status) -> Option<i64> {
+    let (before, _) = status.message().split_once("' has no retries left")?;
+    before.rsplit_once("job with key '")?.1.parse().ok()
 }

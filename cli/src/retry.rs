@@ -1,4 +1,4 @@
-//! `tidemill retry`: resolves all incidents that a filter finds. Their jobs get retries first.
+//! `tidemill retry`: resolves all incidents that match a filter. Jobs without retries get new ones first.
 
 use clap::Args;
 use serde_json::{Map, Value, json};
@@ -9,17 +9,17 @@ use super::{CliError, bulk};
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// Conditions for incidents, all of which must hold, as in `tidemill search incidents`: `errorType=JOB_NO_RETRIES`,
-    /// `errorMessage~timeout*`, or a filter of the API as JSON; may be repeated
+    /// Condition for the incidents, written as for `tidemill search incidents` or as a REST API filter in JSON. Can be
+    /// repeated, and all conditions must match
     #[arg(long, value_name = "CONDITION", required_unless_present_any = ["instances", "all"])]
     filter: Vec<String>,
-    /// Conditions for their process instances, as in `tidemill search instances`; may be repeated
+    /// Condition for their process instances, written as for `tidemill search instances`. Can be repeated
     #[arg(long, value_name = "CONDITION")]
     instances: Vec<String>,
-    /// Resolve every open incident of the topic
+    /// Resolve all open incidents in the topic
     #[arg(long, conflicts_with_all = ["filter", "instances"])]
     all: bool,
-    /// Retries of jobs that have none left
+    /// Number of retries to give each job that has none left
     #[arg(long, value_name = "N", default_value_t = 1)]
     retries: i32,
     #[command(flatten)]

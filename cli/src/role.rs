@@ -7,7 +7,7 @@ use serde_json::json;
 use tidemill_identity::access::Directory;
 use tidemill_identity::{Allowance, Permission, ROLES};
 
-use super::{CliError, output};
+use super::{CliError, json, output};
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -24,12 +24,9 @@ enum Verb {
 
 #[derive(Args, Debug)]
 struct List {
-    /// Also show the roles of this file
+    /// Also list the custom roles in this users file
     #[arg(long, env = "TIDEMILL_USERS_FILE", value_name = "FILE")]
     users_file: Option<PathBuf>,
-    /// Print JSON instead of a table
-    #[arg(long)]
-    json: bool,
 }
 
 /// Runs the subcommand.
@@ -40,16 +37,16 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let built_in = ROLES.iter().map(|role| (role.name, role.permissions.into()));
     let own = directory.own_roles().map(|(name, allowance)| (name, allowance.clone()));
     let roles: Vec<(&str, Allowance)> = built_in.chain(own).collect();
-    if arguments.json {
+    if json::is_requested() {
         let roles =
             roles.iter().map(|(name, allowance)| json!({"name": name, "permissions": names(allowance)}));
         let all = Permission::ALL.iter().map(|it| json!({"name": it.name(), "meaning": it.meaning()}));
         let document = json!({"roles": roles.collect::<Vec<_>>(), "permissions": all.collect::<Vec<_>>()});
-        output::line(&document.to_string());
+        json::print_either(json::renamed(document.clone(), &[("roles", "items")]), document);
         return Ok(());
     }
     let columns: Vec<&str> = ["PERMISSION"].into_iter().chain(roles.iter().map(|(name, ..)| *name)).collect();
-    let columns: Vec<&str> = columns.into_iter().chain(["MEANING"]).collect();
+    let columns: Vec<&str> = columns.into_iter().chain(["DESCRIPTION"]).collect();
     let row = |permission: &Permission| {
         let has = |(_, allowance): &(&str, Allowance)| match allowance.ids(*permission) {
             Some(ids) => ids.join(", "),

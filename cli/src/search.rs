@@ -7,7 +7,7 @@ use clap::{Args, ValueEnum};
 use serde_json::{Map, Value, json};
 
 use super::connection::Connection;
-use super::{CliError, output};
+use super::{CliError, json, output};
 
 /// Maximum number of items per request.
 const PAGE: usize = 1_000;
@@ -33,7 +33,7 @@ const FLAGS: [&str; 4] =
 enum Kind {
     /// Process instances
     Instances,
-    /// Incidents, open and resolved ones
+    /// Open and resolved incidents
     Incidents,
     /// Jobs
     Jobs,
@@ -103,23 +103,25 @@ impl Kind {
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// The kind of entity
+    /// What to search for
     #[arg(value_enum)]
     kind: Kind,
-    /// Conditions, all of which must hold: a field of the API, an operator, and a value. Operators are = != > >= < <=,
-    /// and ~ for a pattern with * and ?. Variables of an instance are `var.NAME=VALUE`
+    /// Conditions that must all match, each written as a REST API field name, an operator and a value
+    ///
+    /// The operators are `=`, `!=`, `>`, `>=`, `<`, `<=`, and `~` for a pattern with the wildcards `*` and `?`. Use
+    /// `var.NAME=VALUE` to match a variable.
     #[arg(value_name = "CONDITION")]
     conditions: Vec<String>,
-    /// An additional filter of the API as JSON
+    /// Additional REST API filter in JSON
     #[arg(long, value_name = "JSON")]
     filter: Option<String>,
-    /// Sort by this field; a `-` before it sorts in descending order
+    /// Field to sort by. Prefix it with `-` for descending order
     #[arg(long, value_name = "FIELD", allow_hyphen_values = true)]
     sort: Option<String>,
     /// Maximum number of results
     #[arg(long, value_name = "N", default_value_t = 50)]
     limit: usize,
-    /// Search again every N seconds and print changes, until interrupted
+    /// Repeat the search every N seconds (2 if N is omitted), and print the results when they change
     #[arg(long, value_name = "N", num_args = 0..=1, require_equals = true, default_missing_value = "2")]
     watch: Option<u64>,
     #[command(flatten)]
@@ -138,7 +140,8 @@ struct Found {
 
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    let filter = filter(arguments.filter.as_deref(), &arguments.conditions).map_err(CliError::Other)?;
+    let filter = filter(arguments.filter.as_deref(), &arguments.conditions);
+    let filter = filter.map_err(|problem| CliError::Coded(tonic::Code::InvalidArgument, problem))?;
     let found = find(arguments, &filter)?;
     show(arguments, &found, &[]);
     let Some(seconds) = arguments.watch else { return Ok(()) };
@@ -147,7 +150,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         std::thread::sleep(Duration::from_secs(seconds.max(1)));
         let found = find(arguments, &filter)?;
         if found != last {
-            if !arguments.connection.json {
+            if !json::is_requested() {
                 output::line("");
             }
             show(arguments, &found, &last.items);
@@ -189,10 +192,13 @@ fn find(arguments: &Arguments, filter: &Map<String, Value>) -> Result<Found, Cli
 /// Returns a note for each reason why a page may be incomplete.
 fn limits(page: &Value) -> impl Iterator<Item = String> {
     let notes = [
-        ("missingPartitions", "partitions {} are missing: no broker that holds them can be reached"),
-        ("incompletePartitions", "the history of partitions {} is catching up, so items may be missing"),
-        ("isSampled", "the history does not keep every ended instance; see --history of `tidemill start`"),
-        ("completeSince", "the history is complete for instances that started since {}"),
+        (
+            "missingPartitions",
+            "results from partitions {} are missing, because their brokers are unreachable",
+        ),
+        ("incompletePartitions", "the history of partitions {} is catching up, so results may be missing"),
+        ("isSampled", "the history does not keep every ended instance; see the broker's --history setting"),
+        ("completeSince", "the history is complete only for instances that started after {}"),
     ];
     let present = notes.into_iter().filter(|(field, _)| !page[*field].is_null());
     present.map(|(field, note)| {
@@ -204,7 +210,11 @@ fn limits(page: &Value) -> impl Iterator<Item = String> {
 fn show(arguments: &Arguments, found: &Found, before: &[Value]) {
     let Found { items, total, limits } = found;
     limits.iter().for_each(|limit| output::note(limit));
-    if arguments.connection.json {
+    if json::is_envelope() {
+        let data = json!({"items": items, "totalItems": total, "warnings": limits});
+        return if arguments.watch.is_some() { json::print_event(data) } else { json::print(data) };
+    }
+    if json::is_legacy() {
         let news = items.iter().filter(|item| !before.contains(item));
         news.for_each(|item| output::line(&item.to_string()));
         return;
@@ -214,7 +224,10 @@ fn show(arguments: &Arguments, found: &Found, before: &[Value]) {
     let heads: Vec<&str> = columns.iter().map(|(head, _)| *head).collect();
     output::table(&heads, &items.iter().map(row).collect::<Vec<_>>());
     if total.as_u64().is_some_and(|total| total > items.len() as u64) {
-        output::note(&format!("{} of {total} or more; see --limit", items.len()));
+        output::note(&format!(
+            "showing {} of at least {total} results; use --limit to see more",
+            items.len()
+        ));
     }
 }
 
@@ -231,8 +244,8 @@ pub fn filter(json: Option<&str>, conditions: &[String]) -> Result<Map<String, V
             Ok(Value::Object(members)) => {
                 members.iter().try_for_each(|(name, value)| require(&mut filter, name, value))?;
             }
-            Ok(_) => return Err("--filter has to be a JSON object".into()),
-            Err(error) => return Err(format!("--filter is no JSON: {error}")),
+            Ok(_) => return Err("--filter must be a JSON object".into()),
+            Err(error) => return Err(format!("--filter is not valid JSON: {error}")),
         }
     }
     for condition in conditions {
@@ -246,7 +259,7 @@ fn add(condition: &str, filter: &mut Map<String, Value>) -> Result<(), String> {
     let first = places.min_by_key(|(place, sign, _)| (*place, usize::MAX - sign.len()));
     let Some((place, sign, operator)) = first.filter(|(place, ..)| *place > 0) else {
         return Err(format!(
-            "'{condition}' is no condition: write FIELD=VALUE, or != > >= < <= ~ in place of ="
+            "invalid condition '{condition}': expected FIELD=VALUE, or one of the operators != > >= < <= ~"
         ));
     };
     let (field, text) = (&condition[..place], &condition[place + sign.len()..]);
@@ -263,10 +276,10 @@ fn add(condition: &str, filter: &mut Map<String, Value>) -> Result<(), String> {
     }
     let value = match field {
         _ if NUMBERS.contains(&field) => {
-            json!(text.parse::<i64>().map_err(|_| format!("{field} is a number"))?)
+            json!(text.parse::<i64>().map_err(|_| format!("{field} must be a number"))?)
         }
         _ if FLAGS.contains(&field) => {
-            json!(text.parse::<bool>().map_err(|_| format!("{field} is true or false"))?)
+            json!(text.parse::<bool>().map_err(|_| format!("{field} must be true or false"))?)
         }
         _ => json!(text),
     };
@@ -277,7 +290,7 @@ fn add(condition: &str, filter: &mut Map<String, Value>) -> Result<(), String> {
         Some(tests) if !tests.contains_key(operator) => drop(tests.insert(operator.to_owned(), value)),
         Some(tests) if operator == "$neq" => {
             let excluded = tests.entry("$notIn").or_insert_with(|| json!([]));
-            excluded.as_array_mut().ok_or("$notIn has to be a list")?.push(value);
+            excluded.as_array_mut().ok_or("$notIn must be a list")?.push(value);
         }
         _ => require(filter, field, &json!({operator: value}))?,
     }
@@ -299,8 +312,8 @@ fn require(filter: &mut Map<String, Value>, name: &str, value: &Value) -> Result
             if is_unset(alternatives) {
                 *alternatives = json!([{}]);
             }
-            for alternative in alternatives.as_array_mut().ok_or("$or has to be a list")? {
-                require(alternative.as_object_mut().ok_or("$or has to be a list of objects")?, name, value)?;
+            for alternative in alternatives.as_array_mut().ok_or("$or must be a list")? {
+                require(alternative.as_object_mut().ok_or("$or must be a list of objects")?, name, value)?;
             }
         }
     }

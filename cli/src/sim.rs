@@ -3,7 +3,7 @@
 use clap::Args;
 use tidemill_tools::linear::JobsEnd;
 
-use super::{CliError, output};
+use super::{CliError, json, output};
 use tidemill_simulator::{
     CLUSTER_SCENARIOS, Counts, FAULTS_SECONDS, LOSS_SCENARIOS, Plan, SCENARIOS, Shares, Trace,
     cluster_scenarios,
@@ -12,64 +12,61 @@ use tidemill_simulator::{
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// Run this seed
+    /// Seed to run
     #[arg(long, value_name = "NUMBER")]
     seed: Option<u64>,
-    /// Run a range of seeds; its end is exclusive
+    /// Range of seeds to run. The end is exclusive
     #[arg(long, value_name = "FROM..TO", conflicts_with = "seed", value_parser = read_range)]
     seeds: Option<(u64, u64)>,
-    /// Run this number of random seeds
+    /// Number of random seeds to run
     #[arg(long, value_name = "COUNT")]
     fresh: Option<u64>,
-    /// Duration of the phase with faults, in simulated seconds
+    /// How long faults are injected, in simulated seconds
     #[arg(long, default_value_t = FAULTS_SECONDS, value_name = "SECONDS")]
     seconds: u64,
     /// Number of brokers [default: chosen by the seed]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=9))]
     brokers: Option<u8>,
-    /// Add larger faults to random clusters: sent snapshots, wiped and damaged disks, membership changes, interrupted
-    /// elections
+    /// Also inject larger faults: snapshot transfers, wiped and corrupt disks, membership changes and interrupted elections
     #[arg(long, conflicts_with = "scenario")]
     losses: bool,
-    /// Make runs comparable: three brokers by default, --losses, and clients that reach a thousand acknowledged
-    /// commands per run. A run that is too slow for that takes up to twice the seconds. Also prints how many runs had
-    /// elections, repairs and other events
+    /// Use a standard workload so that runs are comparable, and report how many runs had elections, repairs and other events
+    ///
+    /// This implies --losses and, by default, three brokers. Each run continues until 1,000 commands have been acknowledged,
+    /// for up to twice the time given with --seconds.
     #[arg(long, conflicts_with = "scenario")]
     full: bool,
-    /// Run a named scenario instead of a random one. `list` prints the names, `clusters` runs all scenarios with
-    /// several brokers, `losses` all that lose disks, entries or members
+    /// Run a named scenario instead of a random one. `list` prints the names, `clusters` runs all multi-broker scenarios, and
+    /// `losses` runs all scenarios that lose disks, entries or members
     #[arg(long, value_name = "NAME")]
     scenario: Option<String>,
-    /// Plant this fault; the run succeeds if the simulator finds it
+    /// Enable this deliberate bug. The run succeeds if the simulator detects it
     #[cfg(feature = "sabotage")]
     #[arg(long, value_name = "NAME")]
     sabotage: Option<String>,
-    /// Instead check a history of clients, with one operation per line as JSON. --history writes such files, here and
-    /// in `tidemill load`
+    /// Check a recorded operation history for linearizability instead of running a simulation. The --history option of `sim`
+    /// and `load` writes such files
     #[arg(long, value_name = "FILE", conflicts_with_all = ["seed", "seeds", "fresh", "scenario"])]
     check_history: Option<std::path::PathBuf>,
-    /// Only the completions in the checked history ended its jobs, as with `tidemill load`
+    /// Assume that jobs ended only through the completions in the checked history, as with `tidemill load`
     #[arg(long, requires = "check_history")]
     jobs_end_by_completion: bool,
-    /// Write the history of the last run's clients to this file
+    /// Write the client operations of the last run to this file
     #[arg(long, value_name = "FILE")]
     history: Option<std::path::PathBuf>,
     /// Print one line per event
     #[arg(long)]
     trace: bool,
-    /// Print counts as JSON
-    #[arg(long)]
-    json: bool,
-    /// Number of threads; each runs its own seeds
+    /// Number of seeds to run in parallel
     #[arg(long, default_value_t = 1, value_name = "COUNT")]
     threads: usize,
 }
 
 fn read_range(text: &str) -> Result<(u64, u64), String> {
-    let (from, to) = text.split_once("..").ok_or("a range is written FROM..TO")?;
+    let (from, to) = text.split_once("..").ok_or("expected a range in the form FROM..TO")?;
     let number = |text: &str| text.parse::<u64>().map_err(|error| format!("{text}: {error}"));
     let (from, to) = (number(from)?, number(to)?);
-    if from < to { Ok((from, to)) } else { Err(format!("no seed is in {from}..{to}")) }
+    if from < to { Ok((from, to)) } else { Err(format!("the range {from}..{to} is empty")) }
 }
 
 /// Runs the subcommand.
@@ -84,7 +81,11 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
                 .chain(cluster_scenarios())
                 .map(|(name, what)| vec![name.to_owned(), what.to_owned()])
                 .collect();
-            output::table(&["scenario", "what happens"], &rows);
+            let item = |row: &Vec<String>| serde_json::json!({"name": row[0], "description": row[1]});
+            match json::is_envelope() {
+                true => json::print(rows.iter().map(item).collect()),
+                false => output::table(&["SCENARIO", "DESCRIPTION"], &rows),
+            }
             return Ok(());
         }
         Some("clusters") => CLUSTER_SCENARIOS.iter().map(|(name, _)| Some(*name)).collect(),
@@ -142,7 +143,7 @@ impl Arguments {
         let all = tidemill_partition::sabotage::ALL;
         let found = all.iter().find(|(known, _)| known == name);
         let names = || all.map(|(known, _)| known).join(", ");
-        let unknown = || CliError::Other(format!("no fault is called {name}; there are {}", names()));
+        let unknown = || CliError::Other(format!("unknown fault '{name}'; the known faults are {}", names()));
         found.map(|(_, fault)| Some(*fault)).ok_or_else(unknown)
     }
 }
@@ -153,15 +154,18 @@ fn check_history(path: &std::path::Path, by_completion: bool) -> Result<(), CliE
     let history = tidemill_tools::linear::read(&text).map_err(failed)?;
     let jobs_end = if by_completion { JobsEnd::ByCompletion } else { JobsEnd::ByThemselves };
     let key_count = tidemill_tools::linear::check(&history, jobs_end).map_err(failed)?;
-    output::line(&format!("{} operations on {key_count} keys are linearizable", history.len()));
+    match json::is_envelope() {
+        true => json::print(serde_json::json!({"operationCount": history.len(), "keyCount": key_count})),
+        false => output::line(&format!("{} operations on {key_count} keys are linearizable", history.len())),
+    }
     Ok(())
 }
 
 fn find(name: &str) -> Result<&'static str, CliError> {
     let found = SCENARIOS.into_iter().chain(cluster_scenarios()).find(|(known, _)| *known == name);
-    found
-        .map(|(known, _)| known)
-        .ok_or_else(|| CliError::Other(format!("no scenario is called {name}; --scenario list names them")))
+    found.map(|(known, _)| known).ok_or_else(|| {
+        CliError::Other(format!("unknown scenario '{name}'; use `--scenario list` to see the names"))
+    })
 }
 
 fn seeds_of(arguments: &Arguments) -> Result<Vec<u64>, CliError> {
@@ -212,7 +216,7 @@ fn run_all(arguments: &Arguments, plans: &[Plan]) -> (Counts, Shares, Vec<String
                 next.store(plans.len(), std::sync::atomic::Ordering::Relaxed);
             }
             if let Some(violation) = outcome.violation {
-                output::note(&format!("seed {}: {violation}\n  again: {}", plan.seed, plan.command()));
+                output::note(&format!("seed {}: {violation}\n  to reproduce: {}", plan.seed, plan.command()));
                 failures.push(plan.seed.to_string());
             }
         }
@@ -245,13 +249,13 @@ fn print_counts(
     if arguments.full {
         rows.extend(shares.rows().map(|(name, number)| (name.replace(' ', "_"), number)));
     }
-    if arguments.json {
+    if json::is_requested() {
         let map: serde_json::Map<String, serde_json::Value> =
             rows.into_iter().map(|(name, number)| (name, number.into())).collect();
-        output::line(&serde_json::Value::Object(map).to_string());
+        json::print(map.into());
         return;
     }
     let rows: Vec<Vec<String>> =
         rows.into_iter().map(|(name, number)| vec![name.replace('_', " "), number.to_string()]).collect();
-    output::table(&["what", "count"], &rows);
+    output::table(&["EVENT", "COUNT"], &rows);
 }

@@ -4,10 +4,12 @@ use clap::{Args, Subcommand};
 use serde_json::Value;
 
 use super::connection::{Connection, in_query};
-use super::{CliError, output};
+use super::{CliError, json, output};
 
 /// Command-line options.
 #[derive(Args, Debug)]
+// The connection options are accepted before and after a subcommand.
+#[command(mut_args(|argument| argument.global(true)))]
 pub struct Arguments {
     #[command(subcommand)]
     verb: Option<Verb>,
@@ -17,25 +19,29 @@ pub struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// Pause a sink; the log keeps its records up to the limit
+    /// Pause a sink. The log retains its unread records up to a limit
     Pause {
         /// Name of the sink
         name: String,
-        /// Resume automatically after this number of seconds, at most a day
+        /// Resume automatically after this many seconds (at most one day)
         #[arg(long, value_name = "N", default_value_t = 3600)]
         seconds: u64,
     },
-    /// End a sink's backpressure; it loses the records beyond its limit, until it is resumed or the broker restarts
+    /// Stop a lagging sink from applying backpressure
+    ///
+    /// The sink loses the records that exceed its lag limit, until you resume it or the broker restarts.
     Skip {
         /// Name of the sink
         name: String,
     },
-    /// Resume a paused sink, and undo `skip`
+    /// Resume a paused sink, or undo `skip`
     Resume {
         /// Name of the sink
         name: String,
     },
-    /// Stop a sink and delete its data, until the broker starts with it again
+    /// Stop a sink and delete its data
+    ///
+    /// The sink returns if it is still configured when the broker restarts.
     Remove {
         /// Name of the sink
         name: String,
@@ -54,8 +60,8 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         Some(Verb::Skip { name }) => connection.post_json(&format!("/sinks/{}/skip", in_query(name))),
         Some(Verb::Remove { name }) => connection.post_json(&format!("/sinks/{}/remove", in_query(name))),
     }?;
-    if connection.json {
-        output::line(&answer.to_string());
+    if json::is_requested() {
+        json::print_either(json::renamed(answer.clone(), &[("sinks", "items")]), answer);
         return Ok(());
     }
     let fields = [

@@ -9,9 +9,10 @@ use tidemill_cluster::DEFAULT_TOPIC;
 use tidemill_grpc::metadata::{NEXT_TOPIC_METADATA, TOPIC_METADATA};
 use tidemill_grpc::proto::gateway::partition::{PartitionBrokerHealth, PartitionBrokerRole};
 use tidemill_grpc::proto::gateway::{TopologyRequest, TopologyResponse};
+use tonic::Code;
 
 use super::connection::{Connection, block_on, with_hints};
-use super::{CliError, output};
+use super::{CliError, json, output};
 
 /// Value of the gRPC protocol.
 const HEALTHY: &str = "HEALTHY";
@@ -23,7 +24,7 @@ const LOOK_AGAIN: Duration = Duration::from_secs(1);
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// Wait until the partitions of all topics (or of --topic) are healthy with all replicas, at most this long
+    /// Wait up to this many seconds until all partitions are healthy and fully replicated
     #[arg(long, value_name = "SECONDS")]
     wait: Option<u64>,
     #[command(flatten)]
@@ -48,26 +49,30 @@ fn complaint(rows: &[(i32, &str, &str)], partition_count: i32, replica_count: i3
     };
     let unhealthy = with(&|_, health| health != HEALTHY);
     if !unhealthy.is_empty() {
-        return Some(format!("not healthy: partition {}; /health of a broker says why", named(unhealthy)));
+        return Some(format!(
+            "unhealthy partitions: {}; see the broker's /health endpoint for the reason",
+            named(unhealthy)
+        ));
     }
     let led = with(&|role, _| role == LEADER).into_iter().collect::<BTreeSet<i32>>();
     let leaderless: Vec<i32> =
         with(&|_, _| true).into_iter().filter(|partition| !led.contains(partition)).collect();
     if !leaderless.is_empty() {
-        return Some(format!("without a leader: partition {}", named(leaderless)));
+        return Some(format!("partitions without a leader: {}", named(leaderless)));
     }
     let missing = partition_count - led.len() as i32;
     if missing > 0 {
         return Some(format!(
-            "{missing} of {partition_count} partitions are with brokers that are not there"
+            "{missing} of {partition_count} partitions are on brokers that are unavailable"
         ));
     }
     // A missing broker has no rows for its replicas.
     let replicas = |wanted: i32| rows.iter().filter(|(partition, ..)| *partition == wanted).count() as i32;
     let lacking: Vec<i32> =
         led.into_iter().filter(|partition| replicas(*partition) < replica_count).collect();
-    (!lacking.is_empty())
-        .then(|| format!("fewer than {replica_count} replicas are there: partition {}", named(lacking)))
+    (!lacking.is_empty()).then(|| {
+        format!("fewer than {replica_count} replicas are available for partitions: {}", named(lacking))
+    })
 }
 
 /// Runs the subcommand. It fails if a partition is not healthy.
@@ -86,14 +91,10 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     }
 }
 
-/// Whether waiting can help: not where the broker does not know who asks, or is not the one that was meant.
+/// Whether waiting can help. It cannot if the credentials or the TLS settings are wrong.
 fn may_mend(error: &CliError) -> bool {
-    match error {
-        CliError::Refused { status, .. } => {
-            !matches!(status.code(), tonic::Code::Unauthenticated | tonic::Code::PermissionDenied)
-        }
-        other => !other.to_string().contains("TLS"),
-    }
+    let is_tls_error = !matches!(error, CliError::Refused { .. }) && error.to_string().contains("TLS");
+    !is_tls_error && !matches!(error.code(), Code::Unauthenticated | Code::PermissionDenied)
 }
 
 /// The name of a topic and its topology.
@@ -116,7 +117,7 @@ fn request_topics(connection: &Connection) -> Result<Vec<Topic>, CliError> {
             };
             name = String::from_utf8_lossy(next.as_bytes()).into_owned();
             if topics.iter().any(|(known, _)| *known == name) {
-                let text = "cannot list the topics: a proxy seems to remove the metadata";
+                let text = "cannot list the topics: a proxy appears to be removing the gRPC metadata";
                 return Err(CliError::Other(format!("{text} `{TOPIC_METADATA}`")));
             }
             request = with_hints(TopologyRequest {});
@@ -188,8 +189,8 @@ fn summary_json(topics: &[Topic]) -> Value {
 }
 
 fn show(arguments: &Arguments, topics: &[Topic]) -> Result<(), CliError> {
-    if arguments.connection.json {
-        output::line(&summary_json(topics).to_string());
+    if json::is_requested() {
+        json::print(summary_json(topics));
     } else {
         print(topics);
     }
@@ -198,16 +199,13 @@ fn show(arguments: &Arguments, topics: &[Topic]) -> Result<(), CliError> {
     warn_of_full_disks(&health);
     tell_memory(&health);
     tell_open_doors(&health);
-    complaint_about(topics).map_or(Ok(()), |text| Err(CliError::Other(text)))
+    complaint_about(topics).map_or(Ok(()), |text| Err(CliError::Coded(Code::Unavailable, text)))
 }
 
 /// Tells which partitions the broker loads after its start, and how far it is.
 fn tell_loading(health: &Value) {
     for loading in health["partitions_loading"].as_array().into_iter().flatten() {
-        output::note(&format!(
-            "partition {} is being loaded: {} %",
-            loading["partition"], loading["percent"]
-        ));
+        output::note(&format!("partition {} is loading: {}%", loading["partition"], loading["percent"]));
     }
 }
 
@@ -215,7 +213,7 @@ fn tell_loading(health: &Value) {
 fn warn_of_full_disks(health: &Value) {
     for broker in health["brokers_with_full_disk"].as_array().into_iter().flatten() {
         output::note(&format!(
-            "the disk of broker {broker} is nearly full: it takes no new work; free some space"
+            "the disk of broker {broker} is nearly full, so the broker is refusing new work; free some space"
         ));
     }
 }
@@ -228,16 +226,18 @@ fn tell_memory(health: &Value) {
     let uses = health["memory_use_bytes"].as_object().into_iter().flatten();
     let uses: Vec<String> =
         uses.filter_map(|(name, bytes)| Some(format!("{name} {}", mib(bytes)?))).collect();
-    output::note(&format!("memory: {taken} of {budget} taken ({})", uses.join(", ")));
+    output::note(&format!("memory: {taken} of {budget} used ({})", uses.join(", ")));
     let on_disk = health["rows_on_disk_bytes"].as_object().into_iter().flatten();
     let on_disk = on_disk.filter(|(_, bytes)| bytes.as_u64() > Some(0));
     let on_disk: Vec<String> =
         on_disk.filter_map(|(table, bytes)| Some(format!("{table} {}", mib(bytes)?))).collect();
     if !on_disk.is_empty() {
-        output::note(&format!("on the disk instead of in memory: {}", on_disk.join(", ")));
+        output::note(&format!("spilled to disk: {}", on_disk.join(", ")));
     }
     if health["memory_nearly_full"] == true {
-        output::note("new instances are refused: complete or cancel some, or raise --memory");
+        output::note(
+            "memory is nearly full, so new instances are refused; complete or cancel instances, or increase --memory",
+        );
     }
 }
 
@@ -277,13 +277,13 @@ mod tests {
         check(&[first, (2, LEADER, HEALTHY), (2, follower, HEALTHY)], None);
         check(
             &[first, (2, LEADER, HEALTHY), (2, follower, unhealthy)],
-            Some("not healthy: partition 2; /health of a broker says why"),
+            Some("unhealthy partitions: 2; see the broker's /health endpoint for the reason"),
         );
         check(
             &[first, (2, follower, HEALTHY), (2, follower, HEALTHY)],
-            Some("without a leader: partition 2"),
+            Some("partitions without a leader: 2"),
         );
-        check(&[first], Some("1 of 2 partitions are with brokers that are not there"));
+        check(&[first], Some("1 of 2 partitions are on brokers that are unavailable"));
     }
 
     /// Without a broker the table is shorter, but all its remaining rows are healthy.
@@ -292,7 +292,7 @@ mod tests {
         let leader = |partition| (partition, LEADER, HEALTHY);
         let follower = |partition| (partition, "FOLLOWER", HEALTHY);
         let rows = [leader(1), follower(1), leader(2)];
-        let expected = "fewer than 2 replicas are there: partition 2";
+        let expected = "fewer than 2 replicas are available for partitions: 2";
         assert_eq!(complaint(&rows, 2, 2).as_deref(), Some(expected));
         assert_eq!(complaint(&[leader(1), follower(1), leader(2), follower(2)], 2, 2), None);
         assert_eq!(complaint(&[leader(7), follower(7)], 1, 2), None, "only the default topic starts at 1");

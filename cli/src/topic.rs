@@ -4,7 +4,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use serde_json::Value;
 
 use super::connection::Connection;
-use super::{CliError, output};
+use super::{CliError, json, output};
 use tidemill_broker::config::PlacementChoice;
 
 /// Command-line options.
@@ -16,10 +16,11 @@ pub struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// Create a topic with its own partitions; repeating the same command changes nothing
+    /// Create a topic
     ///
-    /// Clients select a topic with the gRPC metadata `tidemill-topic`, or by the tenant that is bound to it.
-    /// Deployments, instances, messages and jobs of one topic are never visible in another.
+    /// A topic has its own partitions, deployments, instances, messages and jobs. Clients select it with the `tidemill-topic`
+    /// header, or through the tenant that is bound to it. Creating a topic that already exists with the same settings has no
+    /// effect.
     Create(Create),
     /// List topics and their partitions
     List(List),
@@ -27,18 +28,18 @@ enum Verb {
 
 #[derive(Args, Debug)]
 struct Create {
-    /// Name of the topic: at most 64 letters, digits, '.', '_' and '-'
+    /// Name of the topic: up to 64 letters, digits, periods, underscores and hyphens
     name: String,
-    /// Number of partitions, which get the next free numbers
+    /// Number of partitions
     #[arg(long, default_value_t = 1, value_name = "N")]
     partitions: u32,
-    /// Number of copies of each partition [default: as for the default topic, at most one per broker]
+    /// Number of replicas of each partition [default: the same as for the default topic, at most one per broker]
     #[arg(long, value_name = "N")]
     replication_factor: Option<u32>,
-    /// Tenant whose requests go to the topic
+    /// Tenant whose requests are routed to this topic
     #[arg(long, value_name = "TENANT")]
     tenant: Option<String>,
-    /// Placement of new instances [default: the brokers' --placement]
+    /// How new instances are assigned to partitions [default: the broker's --placement setting]
     #[arg(long, value_enum)]
     placement: Option<PlacementChoice>,
     #[command(flatten)]
@@ -66,13 +67,13 @@ fn check(what: &str, text: &str) -> Result<(), CliError> {
         return Ok(());
     }
     Err(CliError::Other(format!(
-        "{what} should be 1 to 64 letters, digits, '.', '_' and '-', but is '{text}'"
+        "{what} must consist of 1 to 64 letters, digits, '.', '_' and '-', but is '{text}'"
     )))
 }
 
 impl Create {
     fn run(&self) -> Result<(), CliError> {
-        check("a topic's name", &self.name)?;
+        check("the topic name", &self.name)?;
         let (name, partitions) = (&self.name, self.partitions);
         let mut path = format!("/topics?name={name}&partitions={partitions}");
         if let Some(factor) = self.replication_factor {
@@ -86,8 +87,8 @@ impl Create {
             path.push_str(&format!("&placement={}", value.get_name()));
         }
         let topic = self.connection.post_json(&path)?;
-        if self.connection.json {
-            output::line(&topic.to_string());
+        if json::is_requested() {
+            json::print(topic);
         } else {
             output::line(&format!("topic {name} has partitions {}", partitions_of(&topic)));
         }
@@ -107,8 +108,8 @@ fn partitions_of(topic: &Value) -> String {
 impl List {
     fn run(&self) -> Result<(), CliError> {
         let document = self.connection.get_json("/topics")?;
-        if self.connection.json {
-            output::line(&document.to_string());
+        if json::is_requested() {
+            json::print_either(document["topics"].clone(), document);
             return Ok(());
         }
         let topics = document["topics"].as_array().map_or(&[][..], Vec::as_slice);

@@ -4,11 +4,11 @@ use std::io::Read;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use serde_json::json;
-use tidemill_identity::access::{Directory, UserChange};
+use serde_json::{Value, json};
+use tidemill_identity::access::{Directory, Entry, List as Membership, UserChange};
 use tidemill_identity::{AccessError, AccessFile, TenantScope};
 
-use super::{CliError, output};
+use super::{CliError, json, output};
 
 /// Maximum length of the input with a password. A longer one is refused as a password.
 const STDIN_BYTES_MAX: u64 = 64 * 1024;
@@ -22,19 +22,19 @@ pub struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// Add a user; brokers that use the file accept the user at once
+    /// Add a user. Running brokers pick up the change immediately
     Add(Add),
     /// Change a user's password
     SetPassword(SetPassword),
-    /// Remove a user; brokers refuse the user from then on
+    /// Remove a user. Running brokers pick up the change immediately
     Remove(Remove),
-    /// List users with their roles and tenants
+    /// List users with their roles, groups and tenants
     List(List),
 }
 
 #[derive(Args, Debug)]
 struct File {
-    /// The file from the brokers' --users-file; it is created if it does not exist
+    /// Users file of the brokers. `user add` creates it if it does not exist
     #[arg(long, env = "TIDEMILL_USERS_FILE", value_name = "FILE")]
     users_file: PathBuf,
 }
@@ -43,14 +43,19 @@ struct File {
 struct Add {
     /// Name of the user
     name: String,
-    /// Role of the user: admin, operator, worker, reader, or a role of the file; may be repeated
-    #[arg(long, value_name = "ROLE", required = true)]
+    /// Role to grant: admin, operator, worker, reader, or a role defined in the users file. Can be repeated
+    #[arg(long, value_name = "ROLE", required_unless_present = "group")]
     role: Vec<String>,
-    /// Tenant that the user can access, * for all; may be repeated [default: the default tenant]
+    /// Group to add the user to. The user gets the roles and tenants that the users file defines for the group. Can be
+    /// repeated
+    #[arg(long, value_name = "GROUP", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    group: Vec<String>,
+    /// Tenant that the user can access, or `*` for all tenants. Can be repeated [default: the tenants of the user's groups, or
+    /// the default tenant]
     #[arg(long, value_name = "ID")]
     tenant: Vec<String>,
-    /// Read the password from the first line of stdin (at least 8 characters); without a password, the user logs in
-    /// with a certificate or token
+    /// Read the password (at least 8 characters) from the first line of standard input. A user without a password can
+    /// authenticate only with a certificate or a token
     #[arg(long)]
     password_stdin: bool,
     #[command(flatten)]
@@ -61,7 +66,7 @@ struct Add {
 struct SetPassword {
     /// Name of the user
     name: String,
-    /// Read the password from the first line of stdin (at least 8 characters)
+    /// Read the new password (at least 8 characters) from the first line of standard input
     #[arg(long, required = true)]
     password_stdin: bool,
     #[command(flatten)]
@@ -80,18 +85,13 @@ struct Remove {
 struct List {
     #[command(flatten)]
     file: File,
-    /// Print JSON instead of a table
-    #[arg(long)]
-    json: bool,
 }
 
 /// Reads the first line of stdin.
 fn password() -> Result<String, CliError> {
     let mut text = String::new();
     let read = std::io::stdin().take(STDIN_BYTES_MAX).read_to_string(&mut text);
-    read.map_err(|error| {
-        CliError::Other(format!("the password cannot be read from standard input: {error}"))
-    })?;
+    read.map_err(|error| CliError::Other(format!("cannot read the password from standard input: {error}")))?;
     Ok(text.lines().next().unwrap_or_default().to_owned())
 }
 
@@ -106,22 +106,45 @@ fn edit(
     done.map_err(|error| CliError::Other(error.to_string()))
 }
 
+/// Adds a user to a group. The group does not have to be defined, because it may only be a candidate group of user tasks.
+fn join(users: &mut AccessFile, name: &str, group: &str) -> Result<(), AccessError> {
+    if !users.has(Entry::Group(group))? {
+        let warning =
+            format!("warning: the users file does not define the group '{group}', so it grants no roles");
+        output::note(&output::escaped(&warning));
+    }
+    users.give(Entry::User(name), Membership::Groups, group).map(drop)
+}
+
+fn confirm(name: &str, done: &str) -> Result<(), CliError> {
+    output::result(json!({"name": name}), &format!("{done} '{name}'"));
+    Ok(())
+}
+
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     match &arguments.verb {
-        Verb::Add(Add { name, role, tenant, password_stdin, file }) => {
+        Verb::Add(Add { name, role, group, tenant, password_stdin, file }) => {
             let change = UserChange {
                 password: password_stdin.then(password).transpose()?,
                 roles: Some(role.clone()),
                 tenants: (!tenant.is_empty()).then(|| tenant.clone()),
             };
-            edit(file, |users| users.add(name, &change))
+            edit(file, |users| {
+                users.add(name, &change)?;
+                group.iter().try_for_each(|group| join(users, name, group))
+            })?;
+            confirm(name, "added user")
         }
         Verb::SetPassword(SetPassword { name, file, .. }) => {
             let change = UserChange { password: Some(password()?), ..UserChange::default() };
-            edit(file, |users| users.change(name, &change))
+            edit(file, |users| users.change(name, &change))?;
+            confirm(name, "changed the password of user")
         }
-        Verb::Remove(Remove { name, file }) => edit(file, |users| users.remove(name)),
+        Verb::Remove(Remove { name, file }) => {
+            edit(file, |users| users.remove(name))?;
+            confirm(name, "removed user")
+        }
         Verb::List(arguments) => list(arguments),
     }
 }
@@ -133,20 +156,25 @@ fn list(arguments: &List) -> Result<(), CliError> {
         TenantScope::All => vec!["*".to_owned()],
         TenantScope::Only(ids) => ids.iter().cloned().collect(),
     };
-    if arguments.json {
+    if json::is_requested() {
         let users = directory.users().map(|(user, has_password)| {
             json!({
                 "name": user.name, "roles": user.roles, "groups": user.groups,
                 "tenants": tenants(&user.tenants), "hasPassword": has_password,
             })
         });
-        output::line(&json!({ "users": users.collect::<Vec<_>>() }).to_string());
+        let users: Value = users.collect();
+        json::print_either(users.clone(), json!({ "users": users }));
         return Ok(());
     }
     let row = |(user, has_password): (&tidemill_identity::Caller, bool)| {
         let login = if has_password { "password" } else { "certificate, token" };
-        vec![user.name.clone(), user.roles.join(", "), tenants(&user.tenants).join(", "), login.to_owned()]
+        let (roles, groups) = (user.roles.join(", "), user.groups.join(", "));
+        vec![user.name.clone(), roles, groups, tenants(&user.tenants).join(", "), login.to_owned()]
     };
-    output::table(&["NAME", "ROLES", "TENANTS", "LOGIN"], &directory.users().map(row).collect::<Vec<_>>());
+    output::table(
+        &["NAME", "ROLES", "GROUPS", "TENANTS", "LOGIN"],
+        &directory.users().map(row).collect::<Vec<_>>(),
+    );
     Ok(())
 }

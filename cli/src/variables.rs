@@ -7,6 +7,7 @@ use std::io::{self, Read};
 use tidemill_core::limits::MESSAGE_BYTES_MAX;
 use tidemill_model::encoding;
 use tidemill_record::message_pack::{EMPTY_DOCUMENT, NIL, is_document};
+use tonic::Code;
 
 use super::CliError;
 
@@ -38,16 +39,29 @@ fn read_checked(given: &str) -> Result<(String, Vec<u8>), CliError> {
         ),
         (text, None) => ("--variables".to_owned(), Ok(text.to_owned())),
     };
-    let told = |problem: String| CliError::Other(format!("{source}: {problem}"));
-    let text = text.map_err(told)?;
+    let parsed = text.and_then(parse);
+    parsed.map_err(|problem| CliError::Coded(Code::InvalidArgument, format!("{source}: {problem}")))
+}
+
+/// Reads the output of a program. Blank output is an empty object.
+///
+/// # Errors
+/// The output is not a JSON object.
+pub fn from_output(bytes: &[u8]) -> Result<String, String> {
+    let text = encoding::decode(bytes).map_err(|error| error.to_string())?;
+    parse(text.into_owned()).map(|(text, _)| text)
+}
+
+/// Validates a JSON object, and returns it as text and as MessagePack.
+fn parse(text: String) -> Result<(String, Vec<u8>), String> {
     let text = if text.trim().is_empty() { "{}".to_owned() } else { text };
     let mut document = Vec::new();
-    tidemill_record::json_to_message_pack(&text, &mut document).map_err(|error| told(error.to_string()))?;
+    tidemill_record::json_to_message_pack(&text, &mut document).map_err(|error| error.to_string())?;
     if document == NIL {
         return Ok(("{}".to_owned(), EMPTY_DOCUMENT.to_vec()));
     }
     if !is_document(&document) {
-        return Err(told("a JSON object is needed, like {\"name\": 1}".to_owned()));
+        return Err("expected a JSON object, such as {\"name\": 1}".to_owned());
     }
     Ok((text, document))
 }
@@ -58,11 +72,11 @@ fn bounded(from: impl Read) -> Result<String, String> {
     let read = from.take(MESSAGE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes);
     read.map_err(|error| error.to_string())?;
     if bytes.len() > MESSAGE_BYTES_MAX {
-        return Err(format!("it has more than the {MESSAGE_BYTES_MAX} bytes that a broker takes"));
+        return Err(format!("it exceeds the limit of {MESSAGE_BYTES_MAX} bytes"));
     }
     let text = encoding::decode(&bytes).map(Cow::into_owned).map_err(|error| error.to_string())?;
     if text.trim().is_empty() {
-        return Err("it is empty; write {} for no variables".to_owned());
+        return Err("it is empty; use {} for no variables".to_owned());
     }
     Ok(text)
 }
@@ -108,6 +122,6 @@ mod tests {
             check(in_file(blank).unwrap_err(), &["--variables from ", "it is empty"]);
         }
         check(read("@/not/there.json").unwrap_err().to_string(), &["/not/there.json", "No such file"]);
-        check(read("[1]").unwrap_err().to_string(), &["--variables: a JSON object is needed"]);
+        check(read("[1]").unwrap_err().to_string(), &["--variables: expected a JSON object"]);
     }
 }

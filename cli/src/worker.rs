@@ -1,154 +1,324 @@
-//! `tidemill worker`: works on jobs, from a terminal or a script.
+//! `tidemill worker`: handles jobs, either with a fixed action or by running a program.
+
+mod program;
+
+pub use program::JOB_VARIABLES;
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use serde_json::json;
+use serde_json::{Value, json};
+use tidemill_core::limits::MESSAGE_BYTES_MAX;
 use tidemill_grpc::Client;
 use tidemill_grpc::metadata::UNKNOWN_NAME_METADATA;
 use tidemill_grpc::proto::gateway::{
     ActivateJobsRequest, ActivatedJob, CompleteJobRequest, FailJobRequest, ThrowErrorRequest,
 };
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tonic::{Code, Status};
 
 use super::connection::{Connection, block_on, with_hints};
-use super::{CliError, output, variables};
+use super::error::{may_be_done, without_rejection_prefix};
+use super::{CliError, json, output, variables};
+use program::{Outcome, Program};
+
+/// Maximum number of jobs per request for a fixed action. A program gets one job at a time, because the timeout of a job
+/// starts when it is activated.
+const BATCH_SIZE: u64 = 32;
+/// A program's job stays locked this much longer than the timeout, so that the failure is reported before another worker
+/// can activate the job.
+const REPORT_TIME_MS: i64 = 5_000;
+/// The size of a completion request without its variables.
+const OTHER_FIELDS_BYTES_MAX: usize = 32;
 
 /// What to do with each job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Action {
-    /// Complete it with --variables
+    /// Complete the job with --variables
     Complete,
-    /// Complete it with its own variables
+    /// Complete the job with its own variables
     Echo,
-    /// Fail it with --message, and with one retry less
+    /// Fail the job with --message, which uses up one retry
     Fail,
-    /// Throw the BPMN error --error-code
+    /// Throw a BPMN error with --error-code
     Throw,
 }
 
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// Type of the jobs
+    /// Job type to handle
     #[arg(value_name = "TYPE")]
     job_type: String,
-    /// What to do with each job
+    /// Program to run for each job. It is started directly, not through a shell
+    ///
+    /// The program gets the job's variables as a JSON object on standard input. If it exits with status 0, the job is
+    /// completed with the JSON object on its standard output, which may be empty. Otherwise the job fails, and the end of
+    /// the program's standard error becomes the error message.
+    #[arg(long, value_name = "PROGRAM", conflicts_with_all = ["action", "variables", "message", "error_code"])]
+    exec: Option<PathBuf>,
+    /// Arguments for the program
+    #[arg(last = true, value_name = "ARGS", requires = "exec")]
+    arguments: Vec<OsString>,
+    /// What to do with each job if there is no program
     #[arg(long, value_enum, default_value = "complete")]
     action: Action,
-    /// Variables for completed jobs as a JSON object; @FILE reads it from a file, - from stdin
+    /// Variables for `--action complete` and `--action throw`: a JSON object, @FILE, or - for standard input
     #[arg(long, default_value = "{}", value_name = "JSON")]
     variables: String,
-    /// Error message of failed jobs
+    /// Error message for `--action fail` and `--action throw`
     #[arg(long, default_value = "failed by tidemill worker")]
     message: String,
-    /// Delay in milliseconds before a failed job can be activated again
+    /// Error code for `--action throw`
+    #[arg(long, default_value = "error", value_name = "CODE")]
+    error_code: String,
+    /// Delay in milliseconds before a failed job is retried
     #[arg(long, default_value_t = 0, value_name = "MS")]
     back_off: i64,
-    /// Error code of the thrown BPMN error
-    #[arg(long, default_value = "error")]
-    error_code: String,
-    /// Stop after this number of jobs [default: never]
+    /// Exit after this many jobs [default: no limit]
     #[arg(long, value_name = "N")]
     jobs: Option<u64>,
-    /// Name of this worker
+    /// Worker name that is recorded on activated jobs
     #[arg(long, default_value = "tidemill-worker")]
     name: String,
-    /// Seconds until an unfinished job can be activated again
-    #[arg(long, default_value_t = 60, value_name = "SECONDS")]
+    /// Job timeout in seconds. After this time, a program is killed and its job fails
+    #[arg(long, default_value_t = 60, value_name = "SECONDS", value_parser = clap::value_parser!(i64).range(1..))]
     timeout: i64,
     #[command(flatten)]
     connection: Connection,
 }
 
-/// Runs the subcommand. Invalid variables are refused before a job is activated, because that job would stay locked.
-pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    let variables = variables::read(&arguments.variables)?;
-    block_on(work(arguments, &variables))
+/// How a job is finished.
+enum Report {
+    Complete { variables: String },
+    Fail { message: String },
+    Throw { variables: String },
 }
 
-/// Works until the maximum number of jobs is reached. Fails if the broker refused the outcome of a job.
-async fn work(arguments: &Arguments, variables: &str) -> Result<(), CliError> {
-    let mut client = arguments.connection.client().await?;
-    let mut left = arguments.jobs.unwrap_or(u64::MAX);
-    let (mut is_first, mut refused_count) = (true, 0);
-    while left > 0 {
+/// The signals that stop a worker with a program. The program is in another process group, so it does not get them.
+struct StopSignals([Signal; 2]);
+
+impl StopSignals {
+    fn new() -> Result<Self, CliError> {
+        let listen =
+            |kind| signal(kind).map_err(|error| CliError::Other(format!("cannot handle signals: {error}")));
+        Ok(Self([listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?]))
+    }
+
+    /// Runs a future, unless a signal arrives first.
+    async fn unless_stopped<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
+        let [interrupt, terminate] = &mut self.0;
+        tokio::select! {
+            biased;
+            _ = interrupt.recv() => None,
+            _ = terminate.recv() => None,
+            result = work => Some(result),
+        }
+    }
+}
+
+struct Worker<'a> {
+    arguments: &'a Arguments,
+    client: Client,
+    jobs_left: u64,
+    has_polled: bool,
+    /// The number of jobs whose outcome the broker did not confirm.
+    unconfirmed_count: u64,
+}
+
+/// Runs the subcommand. The options are checked before any job is activated, because that job would stay locked.
+pub fn run(arguments: &Arguments) -> Result<(), CliError> {
+    let variables = variables::read(&arguments.variables)?;
+    let timeout = Duration::from_secs(arguments.timeout.unsigned_abs());
+    let program = arguments
+        .exec
+        .as_deref()
+        .map(|name| Program::find(name, &arguments.arguments, timeout))
+        .transpose()?;
+    json::start_stream();
+    block_on(async {
+        let (client, jobs_left) = (arguments.connection.client().await?, arguments.jobs.unwrap_or(u64::MAX));
+        let mut worker = Worker { arguments, client, jobs_left, has_polled: false, unconfirmed_count: 0 };
+        match &program {
+            Some(program) => worker.run_program(program).await?,
+            None => worker.run_action(&variables).await?,
+        }
+        match worker.unconfirmed_count {
+            0 => Ok(()),
+            count => Err(CliError::Other(format!(
+                "the broker did not confirm the outcome of {count} job(s); unfinished jobs are retried after their timeout"
+            ))),
+        }
+    })
+}
+
+impl Worker<'_> {
+    async fn run_action(&mut self, variables: &str) -> Result<(), CliError> {
+        while self.jobs_left > 0 {
+            for job in self.activate(BATCH_SIZE, 0).await? {
+                let report = match self.arguments.action {
+                    Action::Complete => Report::Complete { variables: variables.to_owned() },
+                    Action::Echo => Report::Complete { variables: job.variables.clone() },
+                    Action::Fail => Report::Fail { message: self.arguments.message.clone() },
+                    Action::Throw => Report::Throw { variables: variables.to_owned() },
+                };
+                let response = self.send(&job, &report).await;
+                self.print(&job, &report, response);
+            }
+        }
+        Ok(())
+    }
+
+    async fn run_program(&mut self, program: &Program) -> Result<(), CliError> {
+        let mut signals = StopSignals::new()?;
+        while self.jobs_left > 0 {
+            let Some(jobs) = signals.unless_stopped(self.activate(1, REPORT_TIME_MS)).await else { break };
+            for job in jobs? {
+                let mut report = match signals.unless_stopped(program.run(&job)).await {
+                    Some(Ok(Outcome::Succeeded(variables))) => Report::Complete { variables },
+                    Some(Ok(Outcome::Failed(message))) => Report::Fail { message },
+                    Some(Err(error)) => return self.release(&job, &error.to_string()).await.and(Err(error)),
+                    None => return self.release(&job, "the worker was stopped").await,
+                };
+                let mut response = self.send(&job, &report).await;
+                // Otherwise the job would time out, and the program would produce the same result forever.
+                if let (Report::Complete { variables }, Err(status)) = (&report, &response)
+                    && is_invalid_result(variables, status)
+                {
+                    let reason = without_rejection_prefix(status.message());
+                    report = Report::Fail {
+                        message: format!("the broker rejected the result variables: {reason}"),
+                    };
+                    response = self.send(&job, &report).await;
+                }
+                self.print(&job, &report, response);
+            }
+        }
+        Ok(())
+    }
+
+    /// Polls for jobs once. The result is empty if the long poll times out.
+    async fn activate(&mut self, count_max: u64, extra_time_ms: i64) -> Result<Vec<ActivatedJob>, CliError> {
+        let job_type = &self.arguments.job_type;
         let request = ActivateJobsRequest {
-            r#type: arguments.job_type.clone(),
-            worker: arguments.name.clone(),
-            timeout: arguments.timeout.saturating_mul(1_000),
-            max_jobs_to_activate: left.min(32) as i32,
+            r#type: job_type.clone(),
+            worker: self.arguments.name.clone(),
+            timeout: self.arguments.timeout.saturating_mul(1_000).saturating_add(extra_time_ms),
+            max_jobs_to_activate: self.jobs_left.min(count_max) as i32,
             ..Default::default()
         };
         // Only the first request asks for hints, because a process may be deployed while the worker waits.
-        let request = if is_first { with_hints(request) } else { tonic::Request::new(request) };
-        let batches =
-            client.activate_jobs(request).await.map_err(CliError::refused("cannot activate jobs"))?;
-        if is_first && batches.metadata().contains_key(UNKNOWN_NAME_METADATA) {
-            let text = format!("no process has jobs of the type '{}'; waiting for some", arguments.job_type);
-            output::note(&output::escaped(&text));
+        let request = if self.has_polled { tonic::Request::new(request) } else { with_hints(request) };
+        self.has_polled = true;
+        let response =
+            self.client.activate_jobs(request).await.map_err(CliError::refused("cannot activate jobs"))?;
+        if response.metadata().contains_key(UNKNOWN_NAME_METADATA) {
+            output::note(&output::escaped(&format!(
+                "no deployed process uses the job type '{job_type}'; waiting anyway"
+            )));
         }
-        is_first = false;
-        let mut batches = batches.into_inner();
-        while let Some(batch) = batches.message().await.map_err(CliError::refused("cannot receive jobs"))? {
-            for job in batch.jobs {
-                left = left.saturating_sub(1);
-                refused_count += u64::from(!finish(arguments, variables, &mut client, job).await);
+        let (mut batches, mut jobs) = (response.into_inner(), Vec::new());
+        loop {
+            match batches.message().await {
+                Ok(Some(batch)) => jobs.extend(batch.jobs),
+                Err(status) if jobs.is_empty() => {
+                    return Err(CliError::refused("cannot receive jobs")(status));
+                }
+                // The jobs received so far are locked, so they are handled. The next poll reports a lasting error.
+                Ok(None) | Err(_) => break,
+            }
+        }
+        self.jobs_left = self.jobs_left.saturating_sub(jobs.len() as u64);
+        Ok(jobs)
+    }
+
+    async fn send(&mut self, job: &ActivatedJob, report: &Report) -> Result<(), Status> {
+        let (job_key, arguments) = (job.key, self.arguments);
+        match report {
+            Report::Complete { variables } => {
+                let request =
+                    CompleteJobRequest { job_key, variables: variables.clone(), ..Default::default() };
+                self.client.complete_job(request).await.map(drop)
+            }
+            Report::Fail { message } => {
+                let request = FailJobRequest {
+                    job_key,
+                    retries: (job.retries - 1).max(0),
+                    error_message: message.clone(),
+                    retry_back_off: arguments.back_off,
+                    ..Default::default()
+                };
+                self.client.fail_job(request).await.map(drop)
+            }
+            Report::Throw { variables } => {
+                let request = ThrowErrorRequest {
+                    job_key,
+                    error_code: arguments.error_code.clone(),
+                    error_message: arguments.message.clone(),
+                    variables: variables.clone(),
+                };
+                self.client.throw_error(request).await.map(drop)
             }
         }
     }
-    match refused_count {
-        0 => Ok(()),
-        count => {
-            let text = "the broker gives them out again when their time is over";
-            Err(CliError::Other(format!("{count} job(s) were not finished, see above; {text}")))
+
+    /// Makes a job available to other workers without using up a retry.
+    async fn release(&mut self, job: &ActivatedJob, reason: &str) -> Result<(), CliError> {
+        let error_message = reason.to_owned();
+        let request =
+            FailJobRequest { job_key: job.key, retries: job.retries, error_message, ..Default::default() };
+        let failed = CliError::not_done(format!("cannot release job {}", job.key));
+        let response =
+            tokio::time::timeout(Duration::from_millis(REPORT_TIME_MS as u64), self.client.fail_job(request));
+        response
+            .await
+            .unwrap_or_else(|_| Err(Status::deadline_exceeded("the request timed out")))
+            .map_err(failed)?;
+        output::note(&format!("released job {} for other workers", job.key));
+        Ok(())
+    }
+
+    fn print(&mut self, job: &ActivatedJob, report: &Report, response: Result<(), Status>) {
+        self.unconfirmed_count += u64::from(response.is_err());
+        let (outcome, word, message) = match (&response, report) {
+            (Ok(()), Report::Complete { .. }) => ("COMPLETED", "completed".to_owned(), None),
+            (Ok(()), Report::Fail { message }) => ("FAILED", "failed".to_owned(), Some(&**message)),
+            (Ok(()), Report::Throw { .. }) => {
+                ("ERROR_THROWN", "threw".to_owned(), Some(&*self.arguments.message))
+            }
+            (Err(status), _) if may_be_done(status) => {
+                ("UNKNOWN", format!("outcome unknown: {}", status.message()), Some(status.message()))
+            }
+            (Err(status), _) => {
+                ("REJECTED", format!("refused: {}", status.message()), Some(status.message()))
+            }
+        };
+        let mut event = json!({
+            "jobKey": job.key, "processInstanceKey": job.process_instance_key, "elementId": job.element_id,
+            "retries": job.retries, "variables": job.variables, "outcome": word,
+        });
+        if json::is_legacy() {
+            json::print(json::keyed(event));
+        } else if json::is_envelope() {
+            event["variables"] = serde_json::from_str(&job.variables).unwrap_or(Value::Null);
+            (event["outcome"], event["errorMessage"]) = (outcome.into(), message.into());
+            json::print_event(event);
+        } else {
+            let detail = match (report, &response) {
+                (Report::Fail { message }, Ok(())) => message,
+                _ => &job.variables,
+            };
+            let location = format!("{} of instance {}", job.element_id, job.process_instance_key);
+            output::line(&output::escaped(&format!("{word}  job {}  {location}  {detail}", job.key)));
         }
     }
 }
 
-/// Completes, fails or prints a job as requested. Returns `false` if the broker refused that.
-async fn finish(arguments: &Arguments, variables: &str, client: &mut Client, job: ActivatedJob) -> bool {
-    let variables = match arguments.action {
-        Action::Echo => job.variables.clone(),
-        _ => variables.to_owned(),
-    };
-    let done = match arguments.action {
-        Action::Complete | Action::Echo => {
-            let request = CompleteJobRequest { job_key: job.key, variables, ..Default::default() };
-            client.complete_job(request).await.map(|_| "completed")
-        }
-        Action::Fail => {
-            let request = FailJobRequest {
-                job_key: job.key,
-                retries: (job.retries - 1).max(0),
-                error_message: arguments.message.clone(),
-                retry_back_off: arguments.back_off,
-                ..Default::default()
-            };
-            client.fail_job(request).await.map(|_| "failed")
-        }
-        Action::Throw => {
-            let request = ThrowErrorRequest {
-                job_key: job.key,
-                error_code: arguments.error_code.clone(),
-                error_message: arguments.message.clone(),
-                variables,
-            };
-            client.throw_error(request).await.map(|_| "threw")
-        }
-    };
-    let is_done = done.is_ok();
-    let done = match done {
-        Ok(done) => done.to_owned(),
-        Err(status) if output::may_be_done(&status) => format!("outcome unknown: {}", status.message()),
-        Err(status) => format!("refused: {}", status.message()),
-    };
-    if arguments.connection.json {
-        let line = output::keyed(json!({
-            "jobKey": job.key, "processInstanceKey": job.process_instance_key, "elementId": job.element_id,
-            "retries": job.retries, "variables": job.variables, "outcome": done,
-        }));
-        output::line(&line.to_string());
-    } else {
-        let place = format!("{} of instance {}", job.element_id, job.process_instance_key);
-        output::line(&output::escaped(&format!("{done}  job {}  {place}  {}", job.key, job.variables)));
-    }
-    is_done
+/// Whether the broker will never accept these result variables. RESOURCE_EXHAUSTED usually means backpressure, but it also
+/// reports a request that exceeds the size limit.
+fn is_invalid_result(variables: &str, status: &Status) -> bool {
+    let is_too_large = variables.len() + OTHER_FIELDS_BYTES_MAX > MESSAGE_BYTES_MAX;
+    status.code() == Code::InvalidArgument || (status.code() == Code::ResourceExhausted && is_too_large)
 }

@@ -104,7 +104,8 @@ def worker(broker):
 @suite.check("the HTTP address in place of the gRPC one is suspected")
 def wrong_port(broker):
     refused(broker, ["gRPC address"], "status", "--address", broker.http)
-    refused(broker, ["gRPC address"], "load", "--address", broker.http)
+    # `load` has only one address option, so it finds the gRPC endpoint itself.
+    broker.run("load", "--address", broker.http, "--warmup", "0", "--duration", "0.2", "--concurrency", "1", "--quiet")
 
 
 def load(broker, *arguments):
@@ -197,15 +198,15 @@ def waits(broker):
     job = eventually("a job", lambda: [wait for element in instance_of(broker, key)["elements"]
                                        for wait in element["waitsFor"] if wait["type"] == "JOB"])[0]
     expect(job["jobKeyText"] == str(job["jobKey"]) and job["state"] == "ACTIVATABLE", f"{job}")
-    said(broker.run("instance", key).stdout, "WAITS FOR", f"of type '{job['jobType']}', no worker has it")
+    said(broker.run("instance", key).stdout, "WAITS FOR", f"of type '{job['jobType']}' (waiting for a worker)")
     key = waiting_for_payment(broker, "o-1")
-    said(broker.run("instance", key).stdout, "message 'payment' with key 'o-1'")
+    said(broker.run("instance", key).stdout, "message 'payment' with correlation key 'o-1'")
 
 
 @suite.check("an instance that goes on without its result is told with its key")
 def late_result(broker):
     for flags in ([], ["--json"]):
-        done = refused(broker, ["was created", "goes on", "`tidemill instance "],
+        done = refused(broker, ["was created", "is still running", "`tidemill instance "],
                        "create", "order", "--variables", '{"total": 5}', "--result", "--timeout", "1", *flags)
         key = done.stderr.split("instance ")[1].split()[0]
         said(done.stdout, key)
@@ -234,7 +235,7 @@ def cancelled_result(broker):
 @suite.check("names that nobody knows are told")
 def unknown_names(broker):
     done = broker.run("publish", "nobody-waits", "--correlation-key", "o-7")
-    said(done.stderr, "nobody waits for a message 'nobody-waits' with the correlation key 'o-7'")
+    said(done.stderr, "no process instance is waiting for the message 'nobody-waits' with the correlation key 'o-7'")
     waiting_for_payment(broker, "o-2")
     done = broker.run("publish", "payment", "--correlation-key", "o-2")
     expect(not done.stderr, f"somebody waits: {done.stderr}")
@@ -246,7 +247,7 @@ def unknown_names(broker):
         worker.kill()
         return worker.communicate()[1].decode()
 
-    said(worker_says("chekc-credit"), "no process has jobs of the type 'chekc-credit'")
+    said(worker_says("chekc-credit"), "no deployed process uses the job type 'chekc-credit'")
     expect(not worker_says("ship"), "the order has such jobs")
 
 
@@ -291,9 +292,9 @@ def unhealthy(broker):
     try:
         def told():
             done = alone.run("status", check=False)
-            return done if "partition 1" in done.stderr else None
+            return done if "partitions" in done.stderr and ": 1" in done.stderr else None
         expect(eventually("a status", told).returncode == 1, "it is no failure")
-        said(alone.log(), "TIDEMILL_PARTITION is no setting", "did you mean TIDEMILL_PARTITIONS?", f"data_dir={alone.data_dir}")
+        said(alone.log(), "TIDEMILL_PARTITION is not a known setting", "did you mean TIDEMILL_PARTITIONS?", f"data_dir={alone.data_dir}")
         expect("SERVICE_HOST" not in alone.log(), "orchestrators set that")
     finally:
         alone.__exit__()

@@ -63,11 +63,11 @@ def verdicts(survivor, lost, *words):
 
 def order(survivor, lost):
     """Looks first, which changes nothing; then does it, twice, which is the same as once."""
-    refused(survivor, f"broker {survivor.node} is not lost", *command(survivor, [survivor]))
+    refused(survivor, f"broker {survivor.node} cannot be declared lost", *command(survivor, [survivor]))
     assert verdicts(survivor, lost[:1]) == {"goesOn"}, "two of three are left"
     assert verdicts(survivor, lost) == {"force"}
     told = survivor.run(*command(survivor, lost)).stdout
-    assert "Nothing was changed yet" in told and " UTC" in told, told
+    assert "Nothing has been changed" in told and " UTC" in told, told
     assert verdicts(survivor, lost) == {"force"}
     assert verdicts(survivor, lost, "--yes") == {"ordered"}
     assert verdicts(survivor, lost, "--yes") == {"ordered"}

@@ -104,7 +104,7 @@ def stuck(cluster, _options):
     assert first.get("/health")["partitions_without_leader"] == [4, 7] and first.get("/health/ready")["ready"]
     began = time.monotonic()
     first.run("cluster", "add-node", "--node", 4, "--no-wait")
-    refused(first, "partition 4 lacks a leader", "cluster", "remove-node", "--node", 3, "--wait-seconds", 30)
+    refused(first, "partition 4 is waiting for a leader", "cluster", "remove-node", "--node", 3, "--wait-seconds", 30)
     until("all others have moved", lambda: moves_of(first) == {4: "a leader", 7: "a leader"})
     took = time.monotonic() - began
     replicas = replicas_of(first)

@@ -78,11 +78,11 @@ impl FromStr for To {
         let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
         let now_ms = i64::try_from(now.map_err(|error| error.to_string())?.as_millis()).unwrap_or(i64::MAX);
         match read(text, now_ms) {
-            Some(ms) if ms > now_ms => Err(format!("{} is still to come", time_text(ms))),
+            Some(ms) if ms > now_ms => Err(format!("{} is in the future", time_text(ms))),
             Some(ms) => Ok(Self::Time(ms)),
             None => Err(
-                "a time is 2026-01-31T14:30:05+01:00, '2026-01-31 14:30 Europe/Berlin', '2026-01-31 14:30', which is \
-                 UTC, or latest"
+                "expected `latest` or a time such as 2026-01-31T14:30:05+01:00, '2026-01-31 14:30 Europe/Berlin' or \
+                 '2026-01-31 14:30' (UTC)"
                     .to_owned(),
             ),
         }
@@ -141,7 +141,7 @@ mod tests {
     #[test]
     fn what_is_still_to_come_is_refused() {
         assert_eq!("Latest".parse(), Ok(To::Latest));
-        assert!("2999-01-01".parse::<To>().unwrap_err().contains("still to come"));
+        assert!("2999-01-01".parse::<To>().unwrap_err().contains("in the future"));
         assert!("x".parse::<To>().unwrap_err().contains("UTC"));
     }
 }

@@ -103,7 +103,7 @@ async fn accept(listener: TcpListener, server: HealthServer<Bare>) -> Result<(),
 /// Command-line options of the process.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// Where it writes
+    /// Directory for the file that the server writes
     #[arg(long, value_name = "DIR")]
     directory: PathBuf,
 }
@@ -154,7 +154,7 @@ impl BareServer {
     pub fn start(folder: &Path) -> Result<Self, CliError> {
         let arguments = ["bench", "bare-server", "--directory", &folder.display().to_string()];
         let mut process = Child::start(&arguments.map(str::to_owned))?;
-        let failed = || CliError::Other("the bare gRPC server does not start".to_owned());
+        let failed = || CliError::Other("the baseline gRPC server did not start".to_owned());
         let address = process.first_line().ok_or_else(failed)?;
         let address = BrokerAddress::parse_grpc(&address).map_err(|_| failed())?;
         Ok(Self { process, address })
@@ -184,7 +184,9 @@ impl BareServer {
                     Ok(())
                 }
             };
-            drive(load, seconds, operation).await.map_err(CliError::refused("the bare gRPC server failed"))
+            drive(load, seconds, operation)
+                .await
+                .map_err(CliError::refused("the baseline gRPC server failed"))
         })?;
         Ok((driven, self.process.cpu_seconds() - before))
     }

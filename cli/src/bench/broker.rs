@@ -59,15 +59,14 @@ pub fn start_broker(data: &Path, flags: &[(&str, String)], settings: &[&str]) ->
 /// Which broker is measured.
 #[derive(Args, Clone, Debug)]
 pub struct Target {
-    /// gRPC address of a broker that runs already [default: one is started, with its data in a temporary folder below the
-    /// current directory]
+    /// gRPC address of a running broker to measure [default: start a temporary broker below the current directory]
     // Without an environment variable: a load is put on a broker only when it is named here.
     #[arg(long, value_name = "ADDRESS", value_parser = BrokerAddress::parse_grpc)]
     address: Option<BrokerAddress>,
-    /// Its HTTP address, to see where its time goes
+    /// HTTP address of that broker, for a breakdown of the latency by stage
     #[arg(long, value_name = "ADDRESS", requires = "address", value_parser = BrokerAddress::parse_http)]
     http_address: Option<BrokerAddress>,
-    /// Flags of `tidemill start` for the broker that is started, such as "--partitions 4"
+    /// Options of `tidemill start` for the temporary broker, such as "--partitions 4"
     #[arg(
         long,
         value_name = "FLAGS",
@@ -82,7 +81,9 @@ pub struct Target {
 
 /// A broker that can be measured.
 pub struct Measured {
-    /// Where it is.
+    /// Its gRPC address.
+    pub address: BrokerAddress,
+    /// The connection to it.
     pub connection: Connection,
     /// Whether the HTTP address is known.
     has_http: bool,
@@ -109,14 +110,13 @@ impl Target {
     pub fn open(&self, folder: &Path) -> Result<Measured, CliError> {
         if let Some(address) = &self.address {
             let http_address = self.http_address.clone().map_or_else(|| http_of("127.0.0.1:9600"), Ok)?;
-            let connection = Connection {
+            let connection = Connection::new(address.clone(), http_address, self.login.clone());
+            return Ok(Measured {
                 address: address.clone(),
-                http_address,
-                topic: None,
-                json: false,
-                login: self.login.clone(),
-            };
-            return Ok(Measured { connection, has_http: self.http_address.is_some(), process: None });
+                connection,
+                has_http: self.http_address.is_some(),
+                process: None,
+            });
         }
         let mut ended = String::new();
         for attempt in 0..ATTEMPT_COUNT {
@@ -125,12 +125,12 @@ impl Target {
                 Err(code) if code == Some(i32::from(ExitCode::Port.code())) => {}
                 Err(code) => {
                     let code = code.map_or("a signal".to_owned(), |code| format!("exit code {code}"));
-                    return Err(CliError::Other(format!("the broker to measure ended with {code}")));
+                    return Err(CliError::Other(format!("the temporary broker exited with {code}")));
                 }
             }
-            ended = format!("its ports were taken {} times", attempt + 1);
+            ended = format!("its ports were in use in {} attempts", attempt + 1);
         }
-        Err(CliError::Other(format!("the broker to measure does not start: {ended}")))
+        Err(CliError::Other(format!("cannot start the temporary broker: {ended}")))
     }
 
     /// Starts a broker and waits until it serves. The inner error is the exit code of one that has ended instead.
@@ -140,13 +140,7 @@ impl Target {
         let settings: Vec<&str> = self.settings.split_whitespace().collect();
         let mut process = start_broker(data, &flags, &settings)?;
         let address = BrokerAddress::parse_grpc(&grpc).map_err(|error| CliError::Other(error.to_string()))?;
-        let connection = Connection {
-            address,
-            http_address: http_of(&http)?,
-            topic: None,
-            json: false,
-            login: Login::default(),
-        };
+        let connection = Connection::new(address.clone(), http_of(&http)?, Login::default());
         let begin = Instant::now();
         while connection.get_json("/health/ready").is_err() {
             if let Some(status) = process.ended() {
@@ -154,11 +148,11 @@ impl Target {
             }
             if begin.elapsed() > START_MAX {
                 let seconds = START_MAX.as_secs();
-                return Err(CliError::Other(format!("the broker to measure is not ready after {seconds} s")));
+                return Err(CliError::Other(format!("the temporary broker was not ready after {seconds} s")));
             }
             std::thread::sleep(LOOK_AGAIN);
         }
-        Ok(Ok(Measured { connection, has_http: true, process: Some(process) }))
+        Ok(Ok(Measured { address, connection, has_http: true, process: Some(process) }))
     }
 }
 
@@ -171,7 +165,7 @@ impl Measured {
     pub fn name(&self) -> String {
         match &self.process {
             Some(_) => "a broker on this machine".to_owned(),
-            None => format!("the broker at {}", self.connection.address),
+            None => format!("the broker at {}", self.address),
         }
     }
 

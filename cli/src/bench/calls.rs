@@ -25,7 +25,8 @@ pub const IN_FLIGHT_MAX: usize = 4_096;
 /// Those of the future; the system gives no runtime.
 pub fn run_local<T>(work: impl Future<Output = Result<T, CliError>>) -> Result<T, CliError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| CliError::Other(format!("cannot start a runtime: {error}")))?;
+    let runtime =
+        runtime.map_err(|error| CliError::Other(format!("cannot start the async runtime: {error}")))?;
     LocalSet::new().block_on(&runtime, work)
 }
 
@@ -36,7 +37,8 @@ pub fn run_local<T>(work: impl Future<Output = Result<T, CliError>>) -> Result<T
 pub async fn connect(login: &Login, address: &BrokerAddress) -> Result<Channel, CliError> {
     let endpoint = login.endpoint(address).map_err(CliError::Other)?;
     let connected = endpoint.initial_connection_window_size(CONNECTION_WINDOW_BYTES).connect().await;
-    connected.map_err(|error| CliError::Other(format!("no gRPC server answers at {address}: {error}")))
+    connected
+        .map_err(|error| CliError::Other(format!("cannot connect to the gRPC server at {address}: {error}")))
 }
 
 /// Measured operations.

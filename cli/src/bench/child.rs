@@ -16,7 +16,7 @@ const END_MAX: Duration = Duration::from_secs(60);
 const LOOK_AGAIN: Duration = Duration::from_millis(2);
 
 fn failed(error: &std::io::Error) -> CliError {
-    CliError::Other(format!("cannot start another process of this program: {error}"))
+    CliError::Other(format!("cannot start a child process: {error}"))
 }
 
 /// Another process of this program.

@@ -28,7 +28,7 @@ fn options(broker: &Measured, load: Load, seconds: f64) -> LoadOptions {
         Load::PerSecond(rate) => (Mode::Open, rate, IN_FLIGHT_MAX),
     };
     LoadOptions {
-        address: vec![broker.connection.address.clone()],
+        address: vec![broker.address.clone()],
         rest: None,
         topic: None,
         bpmn: None,
@@ -88,7 +88,7 @@ fn run_instances(broker: &Measured, load: Load, seconds: f64) -> Result<(Row, Op
 /// Two calls that answer when a write is durable are the least.
 pub const COMPARISON: Comparison = Comparison {
     subject: "e2e",
-    about: |broker| format!("Whole instances on {broker}, from their creation to their result."),
+    about: |broker| format!("Process instances on {broker}, measured from creation to result."),
     limit: ("raw: two bare calls, two durable writes", Answer::WhenDurable, 2),
     measure: run_instances,
 };

@@ -10,10 +10,10 @@ use crate::CliError;
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// Instances in each round
+    /// Number of instances per round
     #[arg(long, default_value_t = 5_000, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..=100_000))]
     instances: u64,
-    /// Number of rounds; rates are medians
+    /// Number of rounds. The median rate is reported
     #[arg(long, default_value_t = 11, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=1_000))]
     rounds: u16,
     #[command(flatten)]

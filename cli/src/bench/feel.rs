@@ -11,13 +11,13 @@ use crate::CliError;
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// Evaluations of the expression in each round; the table has a hundredth of them
+    /// Number of expression evaluations per round. The decision table is evaluated 1% as often
     #[arg(long, default_value_t = 200_000, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     evaluations: u32,
-    /// Number of rounds; the best one counts
+    /// Number of rounds. The best one is reported
     #[arg(long, default_value_t = 9, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=1_000))]
     rounds: u16,
-    /// Write the decision table to this file, to measure another engine with it
+    /// Write the decision table to this file, so that other engines can be measured with it
     #[arg(long, value_name = "FILE")]
     table: Option<PathBuf>,
     #[command(flatten)]

@@ -6,7 +6,7 @@ use clap::Args;
 use tidemill_bench::report::{Origin, Report};
 
 use crate::version::VERSION;
-use crate::{CliError, output};
+use crate::{CliError, json, output};
 
 /// Options whose values are nobody's business.
 const SECRETS: [&str; 3] = ["--password", "--token", "--client-secret"];
@@ -14,10 +14,7 @@ const SECRETS: [&str; 3] = ["--password", "--token", "--client-secret"];
 /// Command-line options of all subjects.
 #[derive(Args, Clone, Debug)]
 pub struct Form {
-    /// Print JSON instead of a table
-    #[arg(long)]
-    pub json: bool,
-    /// Also write the results to this file, as an HTML page with curves
+    /// Also write the results to this file as an HTML page with charts
     #[arg(long, value_name = "FILE")]
     pub page: Option<PathBuf>,
 }
@@ -42,7 +39,11 @@ impl Form {
     /// # Errors
     /// The file cannot be written.
     pub fn show(&self, report: &Report) -> Result<(), CliError> {
-        output::line(&if self.json { report.to_json().to_string() } else { report.to_text() });
+        if json::is_requested() {
+            json::print(report.to_json())
+        } else {
+            output::line(&report.to_text())
+        }
         let Some(path) = &self.page else { return Ok(()) };
         let origin = Origin {
             command: command(std::env::args()),

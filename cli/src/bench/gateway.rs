@@ -14,8 +14,8 @@ use crate::CliError;
 
 async fn client(broker: &Measured) -> Result<Client, CliError> {
     let connection = &broker.connection;
-    let channel = connect(&connection.login, &connection.address).await?;
-    let topic = connection.login.in_topic(None, &connection.address).map_err(CliError::Other)?;
+    let channel = connect(&connection.login, &broker.address).await?;
+    let topic = connection.login.in_topic(None, &broker.address).map_err(CliError::Other)?;
     Ok(GatewayClient::with_interceptor(channel, topic))
 }
 
@@ -40,7 +40,7 @@ fn ask(broker: &Measured, load: Load, seconds: f64) -> Result<Row, CliError> {
 /// A call that answers at once is the least.
 pub const COMPARISON: Comparison = Comparison {
     subject: "gateway",
-    about: |broker| format!("Calls of {broker} that need neither engine nor disk."),
+    about: |broker| format!("Calls to {broker} that involve neither the engine nor the disk."),
     limit: ("raw: a call of a bare gRPC server", Answer::AtOnce, 1),
     measure: |broker, load, seconds| Ok((ask(broker, load, seconds)?, None)),
 };

@@ -6,14 +6,14 @@ use clap::Args;
 use tidemill_bench::instructions::{self, Counted, MARGIN, PATHS, Walk};
 
 use super::gateway_call;
-use crate::{CliError, output};
+use crate::{CliError, json, output};
 
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// Compare with the counts in this file; exit with an error when a path takes more instructions
+    /// Compare with the counts in this file, and fail if a path needs significantly more instructions
     #[arg(long, value_name = "FILE")]
     baseline: Option<PathBuf>,
-    /// Write the counts to the file of --baseline instead
+    /// Update the --baseline file instead of comparing with it
     #[arg(long, requires = "baseline")]
     renew: bool,
 }
@@ -53,12 +53,15 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let mut counted = Counted::new();
     for (path, _) in all_paths() {
         let Some(count) = of_path(path)? else {
-            output::line("skipped: valgrind is missing, and nothing else counts the same on all machines");
+            output::line("skipped: valgrind is not installed");
             return Ok(());
         };
         counted.insert(path.to_owned(), count.round());
     }
     let as_json = serde_json::to_string_pretty(&counted).expect("names and numbers");
+    if json::is_envelope() {
+        json::print(serde_json::json!(counted));
+    }
     let Some(file) = &arguments.baseline else {
         output::line(&as_json);
         return Ok(());
@@ -76,6 +79,6 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     }
     let share = MARGIN * 100.0;
     Err(CliError::Other(format!(
-        "a path takes over {share:.0} % more instructions than committed; where that is meant, add --renew"
+        "a path needs over {share:.0}% more instructions than the baseline; if that is intended, run with --renew"
     )))
 }

@@ -23,40 +23,41 @@ const TOTAL_ROUND_MS: u64 = 30_000;
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// Directory on the measured disk
+    /// Directory on the disk to measure
     #[arg(long, default_value = ".", value_name = "DIR")]
     directory: PathBuf,
-    /// Sizes of a record in bytes [default: 256,4096; 1024 with --total]
+    /// Record sizes in bytes [default: 256,4096; 1024 with --total]
     #[arg(long, value_delimiter = ',', value_name = "BYTES,...", value_parser = ByteCount::within::<0, { usize::MAX }>)]
     sizes: Option<Vec<usize>>,
-    /// Numbers of records in flight [default: 1,64,1024; 1024 with --total]
+    /// Numbers of concurrent records to measure [default: 1,64,1024; 1024 with --total]
     #[arg(long, value_delimiter = ',', value_name = "COUNT,...")]
     in_flight: Option<Vec<usize>>,
-    /// Number of rounds of each subject; subjects take turns [default: 11; 1 with --total]
+    /// Number of rounds. The journal and the baseline are measured in alternating rounds
+    /// [default: 11; 1 with --total]
     #[arg(long, value_name = "COUNT")]
     rounds: Option<usize>,
-    /// Duration of a round [default: 250; 30000 with --total]
+    /// Duration of a round in milliseconds [default: 250; 30000 with --total]
     #[arg(long, value_name = "MS")]
     round_ms: Option<u64>,
-    /// Method for durable writes [default: calibrated now]
+    /// Method for durable writes [default: determined by calibration]
     #[arg(long, value_name = "NAME")]
     method: Option<String>,
-    /// Store so many bytes of records, such as 2G, or as many as a round has time for, and keep them all in the log
+    /// Append this many bytes, such as 2G, and retain all of them. The measurement stops early when the round ends
     #[arg(long, value_name = "BYTES")]
     total: Option<ByteCount>,
-    /// Measure what a record costs where nothing is written
+    /// Measure the cost of encoding records, without writing to disk
     #[arg(long, conflicts_with = "total")]
     encoding: bool,
-    /// Write a log of this size, such as 4G, and recover it, beside reading its files
+    /// Write a log of this size, such as 4G, and compare its recovery time with reading its files
     #[arg(long, value_name = "BYTES", conflicts_with_all = ["total", "encoding"])]
     recovery: Option<ByteCount>,
-    /// Only subjects whose names contain one of these texts
+    /// Measure only the variants whose names contain one of these strings
     #[arg(long, value_delimiter = ',', value_name = "NAME,...", hide_short_help = true)]
     only: Vec<String>,
-    /// Writes in flight at most [default: calibrated now]
+    /// Maximum number of concurrent writes [default: determined by calibration]
     #[arg(long, value_name = "COUNT", hide_short_help = true, value_parser = clap::value_parser!(u8).range(1..=8))]
     depth: Option<u8>,
-    /// Least size of a write that is started beside another one [default: calibrated now]
+    /// Minimum size of a write that may overlap with another one [default: determined by calibration]
     #[arg(long, value_name = "BYTES", hide_short_help = true, value_parser = ByteCount::within::<0, { usize::MAX }>)]
     overlap_bytes: Option<usize>,
     #[command(flatten)]
@@ -67,7 +68,7 @@ impl Arguments {
     fn settings(&self) -> Result<Settings, CliError> {
         let method = self.method.as_ref().map(|name| {
             DurableMethod::from_name(name)
-                .ok_or_else(|| CliError::Other(format!("--method {name}: no such durable step")))
+                .ok_or_else(|| CliError::Other(format!("unknown write method '{name}'")))
         });
         let mut settings = Settings::new(&self.directory);
         if let Some(Size(total_bytes)) = self.total {

@@ -25,8 +25,9 @@ impl FromStr for Rate {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong =
-            || "expected a number a second, such as 50, or a share of the most, such as 25%".to_owned();
+        let wrong = || {
+            "expected a rate per second, such as 50, or a percentage of the peak rate, such as 25%".to_owned()
+        };
         let (number, is_share) = match text.trim().strip_suffix('%') {
             Some(number) => (number, true),
             None => (text.trim(), false),
@@ -43,13 +44,14 @@ impl FromStr for Rate {
 /// Command-line options.
 #[derive(Args, Clone, Debug)]
 pub struct Loads {
-    /// Numbers in flight; each answer is followed by the next one
+    /// Concurrency levels for closed-loop load, in which each response triggers the next request
     #[arg(long, value_delimiter = ',', default_value = "1,64", value_name = "COUNT,...")]
     in_flight: Vec<usize>,
-    /// Rates a second, or shares of the most that was reached before; times then count from when an operation was due
+    /// Rates for open-loop load, per second or as a percentage of the closed-loop peak. Latency is measured from the time at
+    /// which a request was due
     #[arg(long, value_delimiter = ',', default_value = "50,25%,50%,75%,90%", value_name = "RATE,...")]
     rates: Vec<Rate>,
-    /// Duration of each load in seconds; the limit takes half as long beside it
+    /// Duration of each load level in seconds. Measuring the baseline adds half as much
     #[arg(long, default_value_t = 5.0, value_name = "SECONDS")]
     pub seconds: f64,
 }
@@ -65,10 +67,10 @@ impl Loads {
     ) -> Result<Vec<Group>, CliError> {
         let wrong = |text: String| Err(CliError::Other(text));
         if self.in_flight.iter().any(|count| !(1..=IN_FLIGHT_MAX).contains(count)) {
-            return wrong(format!("--in-flight is between 1 and {IN_FLIGHT_MAX}"));
+            return wrong(format!("--in-flight must be between 1 and {IN_FLIGHT_MAX}"));
         }
         if !(self.seconds > 0.0 && self.seconds <= SECONDS_MAX) {
-            return wrong(format!("--seconds is greater than 0 and at most {SECONDS_MAX}"));
+            return wrong(format!("--seconds must be greater than 0 and at most {SECONDS_MAX}"));
         }
         let mut measure = |load: Load| {
             output::note(&format!("measuring: {load}"));
@@ -80,7 +82,9 @@ impl Loads {
         for rate in &self.rates {
             let rate = match rate {
                 Rate::PerSecond(rate) => *rate,
-                Rate::Share(_) if groups.is_empty() => return wrong("a share needs --in-flight".to_owned()),
+                Rate::Share(_) if groups.is_empty() => {
+                    return wrong("a percentage in --rates requires --in-flight".to_owned());
+                }
                 Rate::Share(share) => (share * most).round().max(1.0),
             };
             groups.push(measure(Load::PerSecond(rate))?);

@@ -28,7 +28,7 @@ use super::broker::{free_addresses, start_broker};
 use super::child::Child;
 use super::form::Form;
 use super::scratch::Scratch;
-use crate::{CliError, output};
+use crate::{CliError, json, output};
 
 /// The partition under load. With a single partition, messages without a correlation key go there.
 const PARTITION: u32 = 1;
@@ -51,48 +51,48 @@ const NO_JOB: i64 = ((PARTITION as i64) << 51) | ((1 << 51) - 1);
 /// The kind of command that each log entry holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Record {
-    /// A command that changes nothing, to measure the log alone
+    /// A command that changes nothing, which measures the log alone
     Append,
-    /// A message that is published and expires at once, to measure the log and the engine's tables
+    /// A message that expires immediately, which also measures the engine's tables
     Message,
 }
 
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// Brokers to start, each with a copy of the partition; they share this machine and its disk
+    /// Number of brokers to start on this machine, each with a replica of the partition
     #[arg(long, default_value_t = 3, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..=7))]
     brokers: u32,
-    /// Peer addresses of brokers that run already. Start them with --partitions 1 and a --cluster-size that is one higher
-    /// than their number: this client takes the last node id
+    /// Peer addresses of running brokers to measure. Start them with `--partitions 1` and a --cluster-size one greater than
+    /// their number, because this client takes the last node ID
     #[arg(long, value_delimiter = ',', value_name = "HOST:PORT,...", conflicts_with = "brokers")]
     contact_points: Vec<String>,
-    /// Peer address at which they reach this client
+    /// Peer address at which those brokers reach this client
     #[arg(long, default_value = "127.0.0.1:26599", value_name = "ADDR")]
     peer_addr: Address,
-    /// Directory for temporary data; the limit is measured on its disk
+    /// Directory for temporary data. The baseline is measured on the same disk
     #[arg(long, default_value = ".", value_name = "DIR")]
     directory: PathBuf,
     /// Size of a record's payload in bytes
     #[arg(long, default_value_t = 256, value_parser = ByteCount::within::<1, 60_000>)]
     bytes: usize,
-    /// The kind of command to send
+    /// Kind of command to send
     #[arg(long, value_enum, default_value = "append")]
     record: Record,
-    /// Numbers of records in flight
+    /// Numbers of concurrent records to measure
     #[arg(long, value_delimiter = ',', default_value = "1,64,1024", value_name = "COUNT,...")]
     in_flight: Vec<usize>,
     /// Duration of each measurement in seconds
     #[arg(long, default_value_t = 3.0, value_name = "SECONDS")]
     seconds: f64,
-    /// End a measurement earlier when the payloads of its records have so many bytes together, such as 2G
+    /// End a measurement early once this many payload bytes have been written, such as 2G
     #[arg(long, value_name = "BYTES")]
     total: Option<ByteCount>,
     /// Duration of the warm-up before each measurement in seconds
     #[arg(long, default_value_t = 1.0, value_name = "SECONDS")]
     warmup: f64,
-    /// Measure the limit of a commit also where brokers run already, in turns with the appends: the slowest of the
-    /// fastest majority of simultaneous raw durable writes, and a round trip over loopback
+    /// Measure the baseline even with --contact-points. The baseline is the time until a majority of simultaneous raw durable
+    /// writes has completed, plus one loopback round trip
     #[arg(long)]
     floor: bool,
     #[command(flatten)]
@@ -154,7 +154,10 @@ impl Cluster {
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let usable = |count: &usize| (1..1 << SLOT_BITS).contains(count);
     if !arguments.in_flight.iter().all(usable) || arguments.seconds <= 0.0 || arguments.warmup < 0.0 {
-        let message = format!("--in-flight is between 1 and {}, times are positive", (1 << SLOT_BITS) - 1);
+        let message = format!(
+            "--in-flight must be between 1 and {}, and durations must be positive",
+            (1 << SLOT_BITS) - 1
+        );
         return Err(CliError::Other(message));
     }
     arguments.form.check()?;
@@ -181,7 +184,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let mut client = Client::new(visitor, arguments.record, arguments.bytes);
     // Programs of release 0.1 read a line for each number in flight.
     let is_by_line =
-        !arguments.form.json && arguments.form.page.is_none() && !std::io::stdout().is_terminal();
+        !json::is_requested() && arguments.form.page.is_none() && !std::io::stdout().is_terminal();
     let has_limit = arguments.floor || !cluster.processes.is_empty();
     let cells = client.until_ready().and_then(|()| {
         let cell = |in_flight: &usize| {
@@ -207,7 +210,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     }
     arguments.form.show(&Report {
         subject: "replicated",
-        about: format!("Durable appends to a partition; brokers with a copy of it: {brokers}."),
+        about: format!("Durable appends to a partition with {brokers} replica(s)."),
         groups,
         ..Report::default()
     })
@@ -261,7 +264,7 @@ impl Client {
             if now > until {
                 let leader = self.visitor.leader(PARTITION);
                 return Err(CliError::Other(format!(
-                    "no answer from the cluster (leader of the partition: {leader:?}): {}",
+                    "no response from the cluster (partition leader: {leader:?}): {}",
                     self.last_error
                 )));
             }
@@ -312,7 +315,7 @@ impl Client {
             match self.visitor.producer.send(FrameKind::Command as u32, frame) {
                 Ok(()) => {}
                 Err(ClaimError::Full) => return Ok(()),
-                Err(error) => return Err(CliError::Other(format!("the way to the brokers: {error:?}"))),
+                Err(error) => return Err(CliError::Other(format!("cannot send to the brokers: {error:?}"))),
             }
             self.sent_ns[slot] = now_ns;
             self.count = (self.count + 1) & ((1 << 20) - 1);
@@ -325,7 +328,7 @@ impl Client {
     fn take(&mut self, now_ns: u64, histogram: &Histogram, on: bool) -> Result<u64, CliError> {
         let mut answered = 0;
         while let Some(frame) = self.visitor.consumer.read() {
-            let bad = |error| CliError::Other(format!("an answer that cannot be read: {error}"));
+            let bad = |error| CliError::Other(format!("cannot decode a response: {error}"));
             let (request_id, error) = match FrameKind::from_tag(frame.kind()) {
                 Some(FrameKind::Answer) => {
                     let answer = AnswerFrame::take(&frame).map_err(|error| bad(error.to_string()))?;
@@ -356,7 +359,7 @@ impl Client {
             }
         }
         if self.visitor.consumer.is_closed() {
-            return Err(CliError::Other("the client's own shard has ended".into()));
+            return Err(CliError::Other("the client's shard has stopped".into()));
         }
         Ok(answered)
     }
@@ -403,7 +406,7 @@ impl Client {
                 return Ok(in_time);
             }
             if now > heard_ns + SILENCE_NS_MAX {
-                let message = format!("{in_flight} in flight: no answer in 15 s; {}", self.last_error);
+                let message = format!("{in_flight} in flight: no response within 15 s; {}", self.last_error);
                 return Err(CliError::Other(message));
             }
         }

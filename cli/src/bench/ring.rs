@@ -9,10 +9,10 @@ use crate::CliError;
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// Frames in each measurement
+    /// Number of frames per measurement
     #[arg(long, default_value_t = 5_000_000, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     frames: u32,
-    /// Wake-ups in each measurement
+    /// Number of wake-ups per measurement
     #[arg(long, default_value_t = 50_000, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     wakes: u32,
     #[command(flatten)]

@@ -19,7 +19,7 @@ const TRY_AGAIN: Duration = Duration::from_millis(20);
 /// Command-line options of the other process.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// The folder, which does not exist yet
+    /// Directory to create. It must not exist yet
     folder: PathBuf,
 }
 
@@ -66,7 +66,7 @@ impl Scratch {
         let arguments = ["bench", "scratch", &path.display().to_string()];
         let mut keeper = Child::start(&arguments.map(str::to_owned))?;
         // Its error is on standard error already.
-        keeper.first_line().ok_or_else(|| failed("no folder can be created there".to_owned()))?;
+        keeper.first_line().ok_or_else(|| failed("cannot create a temporary directory in it".to_owned()))?;
         Ok(Self { path, _keeper: keeper })
     }
 

@@ -14,9 +14,9 @@ use crate::CliError;
 /// What waiting instances wait for.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Wait {
-    /// A worker
+    /// A job
     Job,
-    /// A worker, with a timer at the task
+    /// A job with a timer boundary event
     Timer,
     /// A message
     Message,
@@ -25,7 +25,7 @@ enum Wait {
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// Numbers of waiting instances
+    /// Numbers of waiting instances to measure
     #[arg(
         long,
         value_delimiter = ',',
@@ -34,16 +34,17 @@ pub struct Arguments {
         value_parser = clap::value_parser!(u64).range(2..)
     )]
     instances: Vec<u64>,
-    /// What they wait for
+    /// What the instances wait for
     #[arg(long, value_enum, default_value = "job")]
     wait: Wait,
     /// Size of the variables of each instance in bytes
     #[arg(long, default_value_t = 580, value_parser = ByteCount::within::<1, 60_000>)]
     variable_bytes: usize,
-    /// Memory for instances; beyond it those that wait go to a file in the current directory [default: all of them]
+    /// Memory budget for instances. Beyond it, waiting instances are spilled to a file in the current directory
+    /// [default: no limit]
     #[arg(long, value_name = "MIB", value_parser = MibCount::within::<0, 1_000_000>)]
     variables_in_memory: Option<usize>,
-    /// Instances that are created and completed beside the waiting ones
+    /// Number of instances to create and complete while the others wait
     #[arg(long, default_value_t = 20_000, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     worked: u32,
     #[command(flatten)]
@@ -72,8 +73,8 @@ fn report(waiting: &[Measured]) -> Report {
     };
     Report {
         subject: "state",
-        about: "Instances that wait in an engine: its speed beside them, their memory, snapshots and loading. Times are \
-                those of a command."
+        about: "An engine with many waiting instances: throughput, memory use, snapshots and loading. Latencies are \
+                per command."
             .to_owned(),
         groups: waiting.iter().map(group).collect(),
         notes: state::to_text(waiting).lines().map(str::to_owned).collect(),

@@ -4,15 +4,15 @@ use clap::Args;
 use serde_json::Value;
 
 use crate::connection::Connection;
-use crate::{CliError, output};
+use crate::{CliError, json, output};
 
 /// Options of `transfer`.
 #[derive(Args, Debug)]
 pub struct Transfer {
-    /// The partition
+    /// Partition to transfer
     #[arg(long, value_name = "N")]
     partition: u32,
-    /// Node id of the broker that becomes its leader
+    /// Node ID of the new leader
     #[arg(long, value_name = "NODE")]
     to: u32,
     #[command(flatten)]
@@ -30,10 +30,10 @@ pub struct Rebalance {
 pub fn transfer(arguments: &Transfer) -> Result<(), CliError> {
     let Transfer { partition, to, connection } = arguments;
     let done = connection.post_json(&format!("/cluster/transfer?partition={partition}&to={to}"))?;
-    if connection.json {
-        output::line(&done.to_string());
+    if json::is_requested() {
+        json::print(done);
     } else {
-        output::line(&format!("broker {to} leads partition {partition}"));
+        output::line(&format!("broker {to} is now the leader of partition {partition}"));
     }
     Ok(())
 }
@@ -43,8 +43,8 @@ pub fn rebalance(arguments: &Rebalance) -> Result<(), CliError> {
     let done = arguments.connection.post_json("/cluster/rebalance")?;
     let list = |name: &str| done[name].as_array().cloned().unwrap_or_default();
     let (moved, failed) = (list("moved"), list("failed"));
-    if arguments.connection.json {
-        output::line(&done.to_string());
+    if json::is_requested() {
+        json::print(done);
     } else {
         let cells = |keys: [&'static str; 3]| {
             move |item: &Value| keys.iter().map(|key| output::cell(&item[*key])).collect::<Vec<_>>()
@@ -55,7 +55,7 @@ pub fn rebalance(arguments: &Rebalance) -> Result<(), CliError> {
     match failed.first() {
         None => Ok(()),
         Some(first) => Err(CliError::Other(format!(
-            "{} partition(s) did not move; the first: {}",
+            "cannot move the leadership of {} partition(s); the first error was: {}",
             failed.len(),
             output::cell(&first["error"])
         ))),

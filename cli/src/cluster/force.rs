@@ -6,10 +6,11 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use serde::Deserialize;
 use serde_json::{Value, json};
 use tidemill_feel::temporal::LocalDateTime;
 
-use crate::{CliError, output};
+use crate::{CliError, json, output};
 use tidemill_broker::start::Survivor;
 use tidemill_cluster::joined;
 use tidemill_partition::{BrokerSurvey, Verdict, judge};
@@ -17,24 +18,21 @@ use tidemill_partition::{BrokerSurvey, Verdict, judge};
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// Node ids of the brokers that are lost for good, separated by commas
+    /// Comma-separated node IDs of the brokers that are permanently lost
     #[arg(long, value_name = "NODES", value_delimiter = ',', required = true)]
     lost: Vec<u32>,
-    /// Data directory of a surviving broker, which must not be running
+    /// Data directory of a surviving broker. The broker must be stopped
     #[arg(long, env = "TIDEMILL_DATA_DIR", default_value = "tidemill-data", value_name = "DIR")]
     data_dir: PathBuf,
-    /// A file with the --json output of this command on another surviving broker; may be repeated
+    /// File with the JSON output of this command from another surviving broker. Can be repeated
     #[arg(long, value_name = "FILE")]
     survivor: Vec<PathBuf>,
-    /// Only this partition
+    /// Recover only this partition
     #[arg(long, value_name = "N")]
     partition: Option<u32>,
-    /// Order the recovery; without this option nothing is changed
+    /// Schedule the recovery. Without this option, nothing is changed
     #[arg(long)]
     yes: bool,
-    /// Print JSON instead of a table
-    #[arg(long)]
-    json: bool,
 }
 
 /// One partition of the plan.
@@ -46,12 +44,16 @@ struct Item {
 impl Item {
     fn text(&self, me: u32) -> String {
         match &self.verdict {
-            Verdict::GoesOn => "nothing: a majority is left".to_owned(),
-            Verdict::Force(broker) if *broker == me => "goes on alone with this copy".to_owned(),
-            Verdict::Force(broker) => format!("broker {broker} has the most: force it there"),
-            Verdict::Ordered(broker) => format!("ordered: start broker {broker}"),
-            Verdict::Ask(brokers) => format!("what do brokers {} have? see --survivor", joined(brokers)),
-            Verdict::Lost => "lost: no copy is left that can go on".to_owned(),
+            Verdict::GoesOn => "none; a majority of replicas survives".to_owned(),
+            Verdict::Force(broker) if *broker == me => "continue with this replica only".to_owned(),
+            Verdict::Force(broker) => {
+                format!("run this command on broker {broker}, which has the longest log")
+            }
+            Verdict::Ordered(broker) => format!("recovery is scheduled; start broker {broker}"),
+            Verdict::Ask(brokers) => {
+                format!("provide the state of brokers {} with --survivor", joined(brokers))
+            }
+            Verdict::Lost => "none possible; no usable replica survives".to_owned(),
         }
     }
 
@@ -75,9 +77,12 @@ fn read_others(arguments: &Arguments, own: &BrokerSurvey) -> Result<Vec<BrokerSu
     let read = |path: &PathBuf| {
         let told = |error: &dyn std::fmt::Display| CliError::Other(format!("{}: {error}", path.display()));
         let text = std::fs::read_to_string(path).map_err(|error| told(&error))?;
-        let other: BrokerSurvey = serde_json::from_str(&text).map_err(|error| told(&error))?;
+        let document: Value = serde_json::from_str(&text).map_err(|error| told(&error))?;
+        // `--output json` wraps the survey in an envelope, and `--json` does not.
+        let survey = document.get("data").unwrap_or(&document);
+        let other = BrokerSurvey::deserialize(survey).map_err(|error| told(&error))?;
         if other.cluster_id != own.cluster_id || other.broker == own.broker {
-            return Err(told(&"this is no other broker of the cluster"));
+            return Err(told(&"the file does not come from another broker of this cluster"));
         }
         Ok(other)
     };
@@ -91,7 +96,10 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let mut heard = read_others(arguments, &own)?;
     heard.push(own.clone());
     if let Some(here) = heard.iter().find(|of| arguments.lost.contains(&of.broker)) {
-        return Err(CliError::Other(format!("broker {} is not lost: here is what it has", here.broker)));
+        return Err(CliError::Other(format!(
+            "broker {} cannot be declared lost, because its state was provided",
+            here.broker
+        )));
     }
     let partitions = survivor.partitions().into_iter();
     let wanted = partitions.filter(|(partition, _)| arguments.partition.is_none_or(|it| it == *partition));
@@ -112,8 +120,8 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         item.verdict = Verdict::Ordered(own.broker);
         ordered.push(item.partition);
     }
-    if arguments.json {
-        output::line(&document(&own, &plan, &ordered).to_string());
+    if json::is_requested() {
+        json::print(document(&own, &plan, &ordered));
     } else {
         print(arguments, &own, &plan, &ordered);
     }
@@ -152,24 +160,25 @@ fn print(arguments: &Arguments, own: &BrokerSurvey, plan: &[Item], ordered: &[u3
         vec![item.partition.to_string(), last, committed, written, item.text(own.broker)]
     };
     let rows: Vec<Vec<String>> = plan.iter().map(row).collect();
-    output::table(&["PARTITION", "LAST ENTRY", "COMMITTED", "WRITTEN", "WHAT IS TO BE DONE"], &rows);
+    output::table(&["PARTITION", "LAST ENTRY", "COMMITTED", "WRITTEN", "ACTION"], &rows);
     for (survey, damage) in own.replicas.iter().flat_map(|it| it.damage.iter().map(move |what| (it, what))) {
-        output::line(&format!("partition {}: damage: {damage}", survey.partition));
+        output::line(&format!("partition {}: corruption: {damage}", survey.partition));
     }
     let lost = joined(&arguments.lost);
     if !ordered.is_empty() {
         output::line("");
         output::line(&format!(
-            "The orders are given: start this broker, and partitions {} serve again. Then start the others, with empty \
-             disks or as they are. Never let brokers {lost} run with their old disks while this one is down.",
+            "The recovery is scheduled. Start this broker to make partitions {} available again. Then start the other \
+             brokers, with empty disks or with their existing data. Never run brokers {lost} with their old disks while \
+             this broker is down.",
             joined(ordered)
         ));
     } else if plan.iter().any(|item| item.verdict == Verdict::Force(own.broker)) {
         output::line("");
         output::line(&format!(
-            "Nothing was changed yet; --yes does it. What brokers {lost} had behind these last entries is then lost: \
-             whatever clients were told after these times may be among it. Entries behind the committed ones, of which \
-             nobody can say whether they were, count from then on."
+            "Nothing has been changed. Run the command with --yes to schedule the recovery. Any later entries that \
+             brokers {lost} had will be lost, which may include commands that were acknowledged after the times shown. \
+             Entries after the known commit index will be treated as committed."
         ));
     }
 }

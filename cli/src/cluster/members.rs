@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tidemill_core::time::Clock;
 
 use crate::connection::Connection;
-use crate::{CliError, output};
+use crate::{CliError, json, output};
 
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
 /// Obstacles to a move are printed after this time. An election, which is normal, is over by then.
@@ -17,15 +17,15 @@ const TELL_AFTER_NS: u64 = 10_000_000_000;
 /// Options of `add-node` and `remove-node`.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// Node id of the broker
+    /// Node ID of the broker
     #[arg(long, value_name = "NODE")]
     node: u32,
-    /// Do not wait until partitions have moved, and move no leaders; `tidemill cluster status` shows the remaining
-    /// moves
+    /// Return without waiting for partitions to move, and do not rebalance leaders. `tidemill cluster status` shows the
+    /// pending moves
     #[arg(long)]
     no_wait: bool,
-    /// Maximum time to wait in seconds; remaining moves then go on in the background
-    #[arg(long, value_name = "S", default_value_t = 3600)]
+    /// Maximum time to wait, in seconds. After that, the remaining moves continue in the background
+    #[arg(long, value_name = "SECONDS", default_value_t = 3600)]
     wait_seconds: u64,
     #[command(flatten)]
     connection: Connection,
@@ -38,16 +38,16 @@ pub fn run(verb: &str, arguments: &Arguments) -> Result<(), CliError> {
     let planned = done.as_object_mut().and_then(|done| done.remove("moves")).unwrap_or_default();
     if !arguments.no_wait {
         // The cluster goes on with an accepted change even if this command fails.
-        let later = |what: &str, error: CliError| CliError::Other(format!("{what}: {error}"));
-        wait(arguments).map_err(|error| later("the change was accepted and goes on", error))?;
+        let later = |what: &str, error: CliError| error.context(what);
+        wait(arguments)
+            .map_err(|error| later("the change was accepted and continues in the background", error))?;
         let leaders = connection.post_json("/cluster/rebalance");
-        let moved =
-            "the partitions have moved, but not all leaders; `tidemill cluster rebalance` does the rest";
+        let moved = "the partitions have moved, but rebalancing failed; run `tidemill cluster rebalance`";
         done["leaders"] = leaders.map_err(|error| later(moved, error))?;
     }
     done[if arguments.no_wait { "moves" } else { "moved" }] = planned.clone();
-    if connection.json {
-        output::line(&done.to_string());
+    if json::is_requested() {
+        json::print(done);
         return Ok(());
     }
     let rows = |list: &Value| -> Vec<Vec<String>> {
@@ -58,7 +58,7 @@ pub fn run(verb: &str, arguments: &Arguments) -> Result<(), CliError> {
             .collect()
     };
     output::line(&format!("brokers: {}", output::cell(&done["brokers"])));
-    output::line(if arguments.no_wait { "partitions to be moved:" } else { "partitions moved:" });
+    output::line(if arguments.no_wait { "partitions to move:" } else { "partitions moved:" });
     output::table(&["PARTITION", "FROM", "TO"], &rows(&planned));
     if !arguments.no_wait {
         output::line("leaders moved:");
@@ -71,7 +71,7 @@ pub fn run(verb: &str, arguments: &Arguments) -> Result<(), CliError> {
 fn held_up(moves: &Value) -> String {
     let moves = moves.as_array().map_or(&[][..], Vec::as_slice);
     let lacking = moves.iter().filter_map(|it| Some((&it["partition"], it["lacks"].as_str()?)));
-    let told = lacking.map(|(partition, lacks)| format!("partition {partition} lacks {lacks}"));
+    let told = lacking.map(|(partition, lacks)| format!("partition {partition} is waiting for {lacks}"));
     told.collect::<Vec<_>>().join(", ")
 }
 
@@ -95,12 +95,11 @@ fn wait(arguments: &Arguments) -> Result<(), CliError> {
         let now_ns = clock.monotonic_ns();
         if now_ns >= until_ns {
             let why = if held.is_empty() { String::new() } else { format!(" ({held})") };
-            let text =
-                format!("partitions are still on their way{why}; the same command again waits for the rest");
+            let text = format!("partitions are still moving{why}; repeat the command to keep waiting");
             return Err(failed.unwrap_or(CliError::Other(text)));
         }
         if !held.is_empty() && held != told && now_ns - since_ns >= TELL_AFTER_NS {
-            output::note(&format!("still waiting: {held}"));
+            output::note(&held);
             told.clone_from(&held);
         }
         std::thread::sleep(LOOK_AGAIN);
@@ -117,7 +116,10 @@ mod tests {
             {"partition": 5, "lacks": "a leader"}, {"partition": 6, "lacks": null},
             {"partition": 7, "lacks": "broker 4"},
         ]);
-        assert_eq!(held_up(&moves), "partition 5 lacks a leader, partition 7 lacks broker 4");
+        assert_eq!(
+            held_up(&moves),
+            "partition 5 is waiting for a leader, partition 7 is waiting for broker 4"
+        );
         assert_eq!(
             (held_up(&json!([])), held_up(&json!([{"partition": 1}]))),
             (String::new(), String::new())

@@ -20,45 +20,48 @@ pub struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// Show the placement of partitions for a planned cluster, before anything is started
+    /// Preview how partitions would be distributed in a cluster of a given size
     Plan(plan::Arguments),
     /// Show the brokers and the leader of each partition
     Status(status::Arguments),
-    /// Transfer the leadership of a partition to a broker with a copy of it
+    /// Transfer the leadership of a partition to another replica
     Transfer(change::Transfer),
-    /// Move the leadership of each partition to its preferred broker, one by one
+    /// Transfer the leadership of each partition to its preferred broker
     Rebalance(change::Rebalance),
-    /// Add a broker, started with --join, to a running cluster and move its share of the partitions to it
+    /// Add a broker to a running cluster
     ///
-    /// The placement of partitions is computed anew, as if the cluster had been founded with this broker. Partitions
-    /// move one by one: a new copy catches up before it votes, then the old copy is removed. The cluster finishes the
-    /// change on its own, even if brokers or this command stop meanwhile. Run the same command again to wait for the
-    /// rest.
+    /// Start the new broker with --join first. The partitions are then redistributed as if the cluster had been created
+    /// with this broker. They move one at a time: the new replica catches up before it votes, and then the old replica is
+    /// removed.
+    ///
+    /// The cluster completes the change even if brokers restart or this command is interrupted. Repeat the command to wait
+    /// for the remaining moves.
     AddNode(members::Arguments),
-    /// Remove a broker, running or not, from a running cluster; its partitions move to the others one by one
+    /// Remove a broker from a running cluster
     ///
-    /// This is refused if fewer brokers would remain than a partition has copies. Afterwards the broker holds no data,
-    /// and can be stopped for good.
+    /// The broker's partitions move to the other brokers one at a time, whether or not it is running. Afterward it holds no
+    /// data and can be shut down. The command is refused if fewer brokers would remain than a partition has replicas.
     RemoveNode(members::Arguments),
-    /// Show which broker runs which release, and whether an upgrade can be finished
+    /// Show the progress of a rolling upgrade, or finalize it
     ///
-    /// Brokers of two releases work together while they are replaced one by one. Until the upgrade is finished, the new
-    /// release writes only what the old one can read, and the way back is open. Features that need more are refused.
+    /// Brokers of two releases can work together while you replace them one at a time. Until the upgrade is finalized, the
+    /// new release writes only formats that the old release can read, so you can still roll back. Features that need newer
+    /// formats are refused.
     Upgrade(upgrade::Arguments),
-    /// Recover partitions that lost the majority of their copies for good; run this on a stopped broker
+    /// Recover partitions that have permanently lost their quorum
     ///
-    /// Without --yes the command only shows, for each partition, what to do and which data may be lost. With --yes it
-    /// orders the recovery. The copy with the longest log then continues alone, from the next start of its broker. The
-    /// other copies rejoin as its followers automatically, with empty disks or with their old ones. Conflicting data on
-    /// old disks is moved to superseded-journal and superseded-snapshots in the partition's directory. Partitions with
-    /// a majority are left alone.
+    /// Run this command on the data directory of a stopped, surviving broker. Without --yes, it only shows the action for
+    /// each partition and the data that may be lost. With --yes, it schedules the recovery: when the broker starts, the
+    /// replica with the longest log continues on its own. The other replicas rejoin as followers automatically, with empty
+    /// disks or with their old ones. Conflicting data on old disks is moved to `superseded-journal` and
+    /// `superseded-snapshots` in the partition's directory. Partitions that still have a quorum are not changed.
     ///
-    /// With several surviving brokers, the command needs to know the state of each. Run it on each of them with --json,
-    /// and pass the files of the others with --survivor.
+    /// If several brokers survive, the command needs the state of each one. Run it on each of them with `--output json`, and
+    /// pass the other brokers' output with --survivor.
     ///
-    /// The command cannot detect that brokers declared lost are still running. If a majority of them is up and reaches
-    /// clients, but no survivor, they continue on their own, and everything they do is discarded when they meet a
-    /// survivor. Make sure that they are off before you use this command.
+    /// Make sure that the lost brokers are shut down, because the command cannot check this. If a majority of them is
+    /// running and can reach clients but no survivor, they continue independently. Everything they process is discarded when
+    /// they reconnect to a survivor.
     Force(force::Arguments),
 }
 

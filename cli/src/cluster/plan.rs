@@ -3,7 +3,7 @@
 use clap::Args;
 use serde_json::json;
 
-use crate::{CliError, output};
+use crate::{CliError, json, output};
 use tidemill_cluster::Distribution;
 
 /// Command-line options.
@@ -15,12 +15,9 @@ pub struct Arguments {
     /// Number of partitions
     #[arg(long, value_name = "N")]
     partitions: u32,
-    /// Number of copies of each partition, including the leader's
+    /// Number of replicas of each partition, including the leader
     #[arg(long, value_name = "N", default_value_t = 1)]
     replication_factor: u32,
-    /// Print JSON instead of tables
-    #[arg(long)]
-    json: bool,
 }
 
 /// How evenly something is distributed over brokers.
@@ -47,7 +44,7 @@ impl Spread {
     fn line(&self, what: &str) -> String {
         let Self { least, most, even } = self;
         format!(
-            "{what} per broker: {least} to {most}, even would be {even:.2}; deviation {:.1} %",
+            "{what} per broker: {least} to {most} (average {even:.2}, maximum deviation {:.1}%)",
             self.deviation_percent()
         )
     }
@@ -62,13 +59,13 @@ impl Spread {
 
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    let Arguments { brokers, partitions, replication_factor, json: _ } = *arguments;
+    let Arguments { brokers, partitions, replication_factor } = *arguments;
     let distribution = Distribution::new(brokers, partitions, replication_factor)
         .map_err(|error| CliError::Other(error.to_string()))?;
     let led: Vec<usize> = (0..brokers).map(|broker| distribution.led_by(broker).len()).collect();
     let held: Vec<usize> = (0..brokers).map(|broker| distribution.hosted_by(broker).len()).collect();
     let (leaders, copies) = (Spread::of(&led), Spread::of(&held));
-    if arguments.json {
+    if json::is_requested() {
         let rows = (1..=partitions).map(|partition| {
             let members: Vec<u32> = distribution.members(partition).collect();
             json!({"partition": partition, "leader": members[0], "followers": members[1..]})
@@ -80,7 +77,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
             "partitions": rows.collect::<Vec<_>>(), "perBroker": per_broker.collect::<Vec<_>>(),
             "leaders": leaders.json(), "copies": copies.json(),
         });
-        output::line(&all.to_string());
+        json::print(all);
         return Ok(());
     }
     let rows: Vec<Vec<String>> = (1..=partitions)
@@ -97,9 +94,9 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let heads: Vec<&str> = std::iter::once("PARTITION").chain(names.iter().map(String::as_str)).collect();
     output::table(&heads, &rows);
     output::line("");
-    output::line("L leads, F1 takes over first, - holds no copy");
+    output::line("L = leader, F1 = first follower to take over, - = no replica");
     output::line(&leaders.line("leaders"));
-    output::line(&copies.line("copies"));
+    output::line(&copies.line("replicas"));
     Ok(())
 }
 

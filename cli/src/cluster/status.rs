@@ -4,7 +4,7 @@ use clap::Args;
 use serde_json::Value;
 
 use crate::connection::Connection;
-use crate::{CliError, output};
+use crate::{CliError, json, output};
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -21,13 +21,13 @@ fn rows(document: &Value, list: &str, columns: &[&str]) -> Vec<Vec<String>> {
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let document = arguments.connection.get_json("/cluster")?;
-    if arguments.connection.json {
-        output::line(&document.to_string());
+    if json::is_requested() {
+        json::print(document);
         return Ok(());
     }
     let columns = ["nodeId", "state", "member", "grpcAddress", "peerAddress", "holds", "leads"];
     output::table(
-        &["NODE", "STATE", "MEMBER", "GRPC", "PEERS", "HOLDS", "LEADS"],
+        &["NODE", "STATE", "MEMBER", "GRPC", "PEER", "REPLICA OF", "LEADER OF"],
         &rows(&document, "brokers", &columns),
     );
     output::line("");
@@ -39,8 +39,8 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let moves = rows(&document, "moves", &["partition", "from", "to", "lacks"]);
     if !moves.is_empty() {
         output::line("");
-        output::line("still to be moved:");
-        output::table(&["PARTITION", "FROM", "TO", "LACKS"], &moves);
+        output::line("pending moves:");
+        output::table(&["PARTITION", "FROM", "TO", "WAITING FOR"], &moves);
     }
     Ok(())
 }

@@ -4,12 +4,12 @@ use clap::Args;
 use serde_json::Value;
 
 use crate::connection::Connection;
-use crate::{CliError, output};
+use crate::{CliError, json, output};
 
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// Use what only the new release understands; from then on no earlier one can be started with the data
+    /// Finalize the upgrade and enable the new formats. After this, you cannot roll back to an earlier release
     #[arg(long)]
     finish: bool,
     #[command(flatten)]
@@ -23,8 +23,8 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         connection.post_json("/cluster/upgrade")?;
     }
     let cluster = connection.get_json("/cluster")?;
-    if connection.json {
-        output::line(&cluster.to_string());
+    if json::is_requested() {
+        json::print(cluster);
         return Ok(());
     }
     let rows = cluster["brokers"].as_array().map_or(&[][..], Vec::as_slice).iter();
@@ -38,19 +38,19 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
 
 fn summary(formats: &Value) -> String {
     let (Some(in_use), Some(newest)) = (formats["inUse"].as_str(), formats["newest"].as_str()) else {
-        return "This broker runs a release that cannot finish an upgrade: ask one that runs the new release.".to_owned();
+        return "This broker's release cannot finalize an upgrade. Connect to an upgraded broker.".to_owned();
     };
     let obstacles: Vec<&str> =
         formats["obstacles"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     if in_use == newest {
-        format!("The cluster uses the formats of {newest}. Nothing is left to do.")
+        format!("The cluster uses the formats of {newest}. No upgrade is in progress.")
     } else if obstacles.is_empty() {
         format!(
-            "All brokers can read the formats of {newest}. Until you run `tidemill cluster upgrade --finish`, {in_use} \
-             can still be started again."
+            "All brokers can read the formats of {newest}. You can roll back to {in_use} until you run \
+             `tidemill cluster upgrade --finish`."
         )
     } else {
-        format!("The upgrade to {newest} cannot be finished yet: {}.", obstacles.join(", "))
+        format!("The upgrade to {newest} cannot be finalized yet: {}.", obstacles.join(", "))
     }
 }
 
@@ -65,9 +65,9 @@ mod tests {
         let told = |in_use: &str, obstacles: &[&str]| {
             summary(&json!({"inUse": in_use, "newest": "0.2.0", "obstacles": obstacles}))
         };
-        assert!(told("0.2.0", &[]).contains("Nothing is left to do"));
+        assert!(told("0.2.0", &[]).contains("No upgrade is in progress"));
         assert!(told("0.1.0", &[]).contains("upgrade --finish"));
         assert!(told("0.1.0", &["broker 2 runs Tidemill 0.1.0"]).contains("yet: broker 2 runs"));
-        assert!(summary(&Value::Null).contains("ask one that runs the new release"));
+        assert!(summary(&Value::Null).contains("Connect to an upgraded broker"));
     }
 }

@@ -34,7 +34,7 @@ fn disk(directory: &Path) -> Finding {
             let wanted = DISK_FREE_BYTES_MIN as u64 * DISK_FREE_FACTOR;
             let advice = (free < wanted).then(|| {
                 format!(
-                    "{} are free: free {} or more, since a broker refuses work on a full disk",
+                    "only {} is free; make at least {} available, because a broker refuses new work when its disk is full",
                     mib(free),
                     mib(wanted)
                 )
@@ -51,8 +51,8 @@ fn descriptors() -> Finding {
     let most = getrlimit(Resource::Nofile).maximum;
     let advice = most.filter(|most| *most < DESCRIPTOR_COUNT_WANTED).map(|most| {
         format!(
-            "{most} are allowed: raise the hard limit to {DESCRIPTOR_COUNT_WANTED} or more (ulimit -Hn, LimitNOFILE= \
-             of a service), since each client takes one"
+            "the hard limit is {most}; raise it to at least {DESCRIPTOR_COUNT_WANTED} (ulimit -Hn, or LimitNOFILE= in a \
+             systemd unit), because each client connection needs a file descriptor"
         )
     });
     Finding { subject: "open files", found: limit(most), advice }
@@ -67,7 +67,7 @@ fn tasks() -> Finding {
     let of_group = in_cgroup("pids.max");
     let most = of_user.into_iter().chain(of_group).min();
     let advice = most.filter(|most| *most < TASK_COUNT_WANTED).map(|most| {
-        format!("{most} are allowed: allow {TASK_COUNT_WANTED} or more (ulimit -u, TasksMax= of a service)")
+        format!("the limit is {most}; raise it to at least {TASK_COUNT_WANTED} (ulimit -u, or TasksMax= in a systemd unit)")
     });
     Finding { subject: "threads", found: limit(most), advice }
 }
@@ -83,9 +83,10 @@ fn memory() -> Finding {
     let available = available_bytes();
     let limited = cgroup_limit().filter(|limit| *limit == available);
     let what = if limited.is_some() { " for this container or service" } else { "" };
-    let found = format!("{}{what}; a broker takes up to half of it, or --memory", mib(available));
-    let advice = (available < MEMORY_BYTES_WANTED)
-        .then(|| format!("{} is little: give it {} or more", mib(available), mib(MEMORY_BYTES_WANTED)));
+    let found = format!("{}{what}; a broker uses up to half of it unless --memory is set", mib(available));
+    let advice = (available < MEMORY_BYTES_WANTED).then(|| {
+        format!("only {} is available; provide at least {}", mib(available), mib(MEMORY_BYTES_WANTED))
+    });
     Finding { subject: "memory", found, advice }
 }
 
@@ -95,7 +96,7 @@ fn clock() -> Finding {
         Some(false) => (
             "not synchronised",
             Some(
-                "run chrony or systemd-timesyncd: timers are due by this clock, and a new leader has another one",
+                "run chrony or systemd-timesyncd, because timers depend on the clock of whichever broker is the leader",
             ),
         ),
         None => ("unknown", None),
@@ -109,7 +110,9 @@ fn clock_source() -> Finding {
     let found = std::fs::read_to_string(path).map_or("unknown".to_owned(), |text| text.trim().to_owned());
     let is_slow = matches!(found.as_str(), "hpet" | "acpi_pm" | "jiffies" | "refined-jiffies");
     let advice = is_slow.then(|| {
-        format!("{found} needs a call of the kernel for each look: choose tsc or kvm-clock (clocksource= of the kernel)")
+        format!(
+            "each read of {found} needs a system call; use tsc or kvm-clock (kernel parameter clocksource=)"
+        )
     });
     Finding { subject: "clock source", found, advice }
 }

@@ -25,12 +25,12 @@ fn judge(subject: &'static str, flag: &str, address: SocketAddr) -> Finding {
     let owner = (error.kind() == std::io::ErrorKind::AddrInUse).then(|| owner_of(address.port())).flatten();
     let (found, is_broker) = match owner {
         Some((name, process)) => {
-            (format!("{address} is taken by {name} (process {process})"), name.starts_with("tidemill"))
+            (format!("{address} is in use by {name} (process {process})"), name.starts_with("tidemill"))
         }
         None => (format!("{address}: {error}"), false),
     };
     // A broker that runs here has its own ports.
-    let advice = (!is_broker).then(|| format!("{found}; free it, or choose another one with {flag}"));
+    let advice = (!is_broker).then(|| format!("{found}; free the port, or choose another one with {flag}"));
     Finding { subject, found, advice }
 }
 
@@ -71,7 +71,7 @@ mod tests {
         let address = listener.local_addr().unwrap();
         assert_eq!(owner_of(address.port()).map(|(_, process)| process), Some(std::process::id()));
         let taken = judge("HTTP port", "--http-addr", address);
-        assert!(taken.found.contains("is taken by"), "{taken:?}");
+        assert!(taken.found.contains("is in use by"), "{taken:?}");
         drop(listener);
         assert_eq!(judge("HTTP port", "--http-addr", address).advice, None);
     }

@@ -20,7 +20,7 @@ use super::stored;
 use super::token::{Secret, Token, now_s};
 
 /// Heading of these options in `--help`.
-const HEADING: &str = "Authentication";
+pub const HEADING: &str = "Authentication";
 
 /// Default of `--client-id`.
 const CLIENT_ID_DEFAULT: &str = "tidemill";
@@ -32,10 +32,10 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// Credentials of the client, and the certificates that it trusts.
 #[derive(Args, Clone, Debug, Default)]
 pub struct Login {
-    /// Additional CA certificates (PEM) that the client trusts for https:// addresses
+    /// PEM file with CA certificates to trust in addition to those of the system
     #[arg(long, env = "TIDEMILL_CA", value_name = "FILE", help_heading = HEADING)]
     pub ca: Option<PathBuf>,
-    /// User name; its password is in TIDEMILL_PASSWORD. Alternatively, TIDEMILL_TOKEN holds a token
+    /// User name. Set the password in TIDEMILL_PASSWORD, or set a bearer token in TIDEMILL_TOKEN instead
     #[arg(long, env = "TIDEMILL_USER", value_name = "NAME", help_heading = HEADING)]
     pub user: Option<String>,
     /// Hidden, because other users of the machine can read options. Set it in the environment or the profile.
@@ -44,26 +44,25 @@ pub struct Login {
     /// Hidden, like the password.
     #[arg(long, env = "TIDEMILL_TOKEN", hide = true, hide_env_values = true)]
     pub token: Option<Secret>,
-    /// Client certificate (PEM)
+    /// PEM file with the client certificate
     #[arg(long, env = "TIDEMILL_CLIENT_CERT", value_name = "FILE", requires = "client_key", help_heading = HEADING)]
     pub client_cert: Option<PathBuf>,
-    /// Private key of the client certificate (PEM)
+    /// PEM file with the private key of the client certificate
     #[arg(long, env = "TIDEMILL_CLIENT_KEY", value_name = "FILE", requires = "client_cert", help_heading = HEADING)]
     pub client_key: Option<PathBuf>,
-    /// OpenID Connect provider for `tidemill login`, and for the client id and secret of an application
+    /// Issuer URL of the OpenID Connect provider, for `tidemill login` and for the client credentials flow
     #[arg(long, env = "TIDEMILL_ISSUER", value_name = "URL", hide_short_help = true, help_heading = HEADING)]
     pub issuer: Option<String>,
-    /// Id under which the provider knows this client [default: tidemill]. An application's secret is in
-    /// TIDEMILL_CLIENT_SECRET
+    /// OAuth client ID. For the client credentials flow, set the secret in TIDEMILL_CLIENT_SECRET [default: tidemill]
     #[arg(long, env = "TIDEMILL_CLIENT_ID", value_name = "ID", hide_short_help = true, help_heading = HEADING)]
     pub client_id: Option<String>,
     /// Hidden, like the password.
     #[arg(long, env = "TIDEMILL_CLIENT_SECRET", hide = true, hide_env_values = true)]
     pub client_secret: Option<Secret>,
-    /// Audience of the tokens, for providers that ask for it
+    /// Audience to request tokens for, if the provider requires one
     #[arg(long, env = "TIDEMILL_AUDIENCE", value_name = "NAME", hide_short_help = true, help_heading = HEADING)]
     pub audience: Option<String>,
-    /// OAuth scopes to request, separated by spaces; Entra ID and Okta require one
+    /// OAuth scopes to request, separated by spaces. Entra ID and Okta require a scope
     #[arg(long = "scope", env = "TIDEMILL_SCOPE", value_name = "SCOPES", hide_short_help = true, help_heading = HEADING)]
     pub token_scope: Option<String>,
     #[arg(skip)]
@@ -109,9 +108,9 @@ impl Login {
             (Some(user), Some(Secret(password))) => {
                 Ok(Some(format!("Basic {}", STANDARD.encode(format!("{user}:{password}")))))
             }
-            (Some(_), None) => Err("the user's password is missing: set TIDEMILL_PASSWORD".to_owned()),
+            (Some(_), None) => Err("a user name is set, but no password; set TIDEMILL_PASSWORD".to_owned()),
             (None, Some(_)) => {
-                Err("there is a password without a user: set --user or TIDEMILL_USER".to_owned())
+                Err("a password is set, but no user name; set --user or TIDEMILL_USER".to_owned())
             }
         }
     }
@@ -139,7 +138,11 @@ impl Login {
             self.audience.iter().fold(request, |request, it| request.add_extra_param("audience", it));
         match request.request(&client.http) {
             Ok(response) => Ok(Token::new(&response.into())),
-            Err(error) => Err(format!("no token for {}: {}", self.client_id(), OAuthError::from(error))),
+            Err(error) => Err(format!(
+                "cannot get a token for the client '{}': {}",
+                self.client_id(),
+                OAuthError::from(error)
+            )),
         }
     }
 
@@ -160,8 +163,10 @@ impl Login {
 
     /// Fetches the endpoints of the configured issuer, and returns a client for them.
     pub(super) fn discover(&self, secret: Option<String>) -> Result<OAuthClient, String> {
-        let issuer =
-            self.issuer.as_ref().ok_or("the provider is missing: set --issuer or TIDEMILL_ISSUER")?;
+        let issuer = self
+            .issuer
+            .as_ref()
+            .ok_or("no OpenID Connect provider is configured; set --issuer or TIDEMILL_ISSUER")?;
         let http = self.provider_http()?;
         let endpoints = Endpoints::deserialize(http.discover(issuer)?.1);
         let endpoints =

@@ -7,18 +7,18 @@ mod stored;
 mod tls;
 mod token;
 
-pub use credentials::Login;
+pub use credentials::{HEADING, Login};
 
 use clap::Args;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::connection::Connection;
-use super::{CliError, output};
+use super::{CliError, json, output};
 
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// Log in with a browser on this machine, even if the provider can show the login on another device
+    /// Log in with a browser on this machine, even if the provider supports the device authorization flow
     #[arg(long)]
     browser: bool,
     #[command(flatten)]
@@ -28,14 +28,14 @@ pub struct Arguments {
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct LogoutArguments {
-    /// For the certificates of the provider.
+    // Revoking the token needs the CA certificates.
     #[command(flatten)]
     login: Login,
 }
 
 /// Runs `tidemill login`. The token is stored next to the profile.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    let Connection { address, http_address, login, .. } = &arguments.connection;
+    let (login, addresses) = (&arguments.connection.login, arguments.connection.given_addresses());
     let client = login.discover(None).map_err(CliError::Other)?;
     let tokens = match &client.endpoints.device_authorization_endpoint {
         Some(endpoint) if !arguments.browser => {
@@ -44,11 +44,15 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         _ => redirect::log_in(login, &client),
     };
     let tokens = tokens.map_err(|error| CliError::Other(output::escaped(&error).into_owned()))?;
-    let path = stored::save(client, tokens, &[address, http_address]).map_err(CliError::Other)?;
+    let path =
+        stored::save(client, tokens, &addresses.iter().collect::<Vec<_>>()).map_err(CliError::Other)?;
     if login.token.is_some() || login.user.is_some() || login.client_secret.is_some() {
         output::note("credentials in the environment or the profile take precedence over this login");
     }
     match arguments.connection.glance("/v2/authentication/me") {
+        me if json::is_envelope() => {
+            json::print(json::selected(&me.unwrap_or_default(), &["username", "roles"]))
+        }
         Some(me) if me["username"].is_string() => {
             let roles = me["roles"].as_array().into_iter().flatten().filter_map(Value::as_str);
             let roles: Vec<&str> = roles.collect();
@@ -56,7 +60,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
             let text = format!("logged in as {}; roles: {roles}", output::cell(&me["username"]));
             output::line(&output::escaped(&text));
         }
-        _ => output::line(&format!("logged in; could not fetch your roles from {http_address}")),
+        _ => output::line("logged in, but could not fetch your roles from the broker"),
     }
     output::note(&format!("the login is stored in {}", path.display()));
     Ok(())
@@ -64,9 +68,8 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
 
 /// Runs `tidemill logout`.
 pub fn logout(arguments: &LogoutArguments) -> Result<(), CliError> {
-    match stored::remove(&arguments.login).map_err(CliError::Other)? {
-        true => output::line("logged out"),
-        false => output::line("there was no login"),
-    }
+    let was_logged_in = stored::remove(&arguments.login).map_err(CliError::Other)?;
+    let text = if was_logged_in { "logged out" } else { "you are not logged in" };
+    output::result(json!({"wasLoggedIn": was_logged_in}), text);
     Ok(())
 }

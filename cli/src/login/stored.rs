@@ -39,7 +39,7 @@ fn path() -> Option<PathBuf> {
 }
 
 fn failed(path: &Path, error: impl std::fmt::Display) -> String {
-    format!("the login in {}: {error}", path.display())
+    format!("cannot use the stored login {}: {error}", path.display())
 }
 
 impl StoredLogin {

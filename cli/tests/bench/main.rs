@@ -182,7 +182,7 @@ fn bad_options_are_refused() {
     std::fs::create_dir(folder.0.join("kept")).unwrap();
     for (arguments, expected) in [
         (vec!["bench", "e2e", "--in-flight", "0"], "--in-flight"),
-        (vec!["bench", "e2e", "--rates", "0"], "a number a second"),
+        (vec!["bench", "e2e", "--rates", "0"], "a rate per second"),
         (vec!["bench", "gateway", "--seconds", "NaN"], "--seconds"),
         (vec!["bench", "ring", "--page", "not/there.html"], "--page"),
         (vec!["bench", "journal", "--total", "many"], "2G"),

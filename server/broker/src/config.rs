@@ -45,11 +45,11 @@ pub use time_zone::TimeZone;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum IoChoice {
-    /// io_uring where it works, else portable with a loud line.
+    /// Use io_uring if it is available; otherwise fall back to portable I/O and log a warning.
     Auto,
-    /// io_uring, or no start at all.
+    /// Use io_uring, and fail to start if it is not available.
     Uring,
-    /// System calls on helper threads; works where io_uring is denied.
+    /// Use blocking system calls on helper threads. This works where io_uring is disabled.
     Portable,
 }
 
@@ -67,111 +67,122 @@ impl From<IoChoice> for BackendChoice {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
-/// Over the flags of several brokers in `--help`.
-const CLUSTER: &str = "A cluster of several brokers";
-const BACKUP: &str = "Backups";
+// Headings in `--help`, in the file that `tidemill init` writes, and in the configuration reference.
+const NETWORK: &str = "Listen addresses";
+const RESOURCES: &str = "Partitions, threads and memory";
+const STORAGE: &str = "Storage";
+const CLUSTER: &str = "Cluster";
+const SECURITY: &str = "Authentication and TLS";
 const HISTORY: &str = "History and search";
-/// Over those of logins and TLS.
-const SECURITY: &str = "Who may come in";
+const BACKUP: &str = "Backups";
+const TESTING: &str = "Testing";
 
 /// The flags of `tidemill start`. Each can stand in the TOML file under its long name and in the environment.
 #[derive(Args, Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Settings {
-    /// TOML file with any of these settings, keys named like the flags
+    /// TOML configuration file. Its keys are the names of these options, without the leading dashes
     #[arg(long, env = "TIDEMILL_CONFIG", value_name = "FILE")]
     #[serde(skip)]
     pub config: Option<PathBuf>,
-    /// Where everything durable lives [default: ./tidemill-data]
+    /// Directory in which the broker stores its data [default: ./tidemill-data]
     #[arg(long, env = "TIDEMILL_DATA_DIR", value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
-    /// Where Zeebe clients connect [default: 127.0.0.1:26500]
-    #[arg(long, env = "TIDEMILL_GRPC_ADDR", value_name = "ADDR")]
+    /// Listen address of the gRPC API [default: 127.0.0.1:26500]
+    #[arg(long, env = "TIDEMILL_GRPC_ADDR", value_name = "ADDR", help_heading = NETWORK)]
     #[serde(deserialize_with = "parsed", serialize_with = "shown")]
     pub grpc_addr: Option<Address>,
-    /// Health, metrics, the record stream and Camunda 8's REST API over HTTP [default: 127.0.0.1:9600]
-    #[arg(long, env = "TIDEMILL_HTTP_ADDR", value_name = "ADDR")]
+    /// Listen address of the web console, the REST API, health checks and metrics [default: 127.0.0.1:9600]
+    #[arg(long, env = "TIDEMILL_HTTP_ADDR", value_name = "ADDR", help_heading = NETWORK)]
     #[serde(deserialize_with = "parsed", serialize_with = "shown")]
     pub http_addr: Option<Address>,
-    /// The same as at --http-addr once more, where clients of Camunda 8 look for its REST API. Where something else
-    /// listens at the default address, the broker starts without it [default: 127.0.0.1:8080]
-    #[arg(long, env = "TIDEMILL_REST_ADDR", value_name = "ADDR")]
+    /// Second listen address for the HTTP endpoints, on the port that Camunda 8 REST clients expect. If the default address
+    /// is in use, the broker starts without it [default: 127.0.0.1:8080]
+    #[arg(long, env = "TIDEMILL_REST_ADDR", value_name = "ADDR", help_heading = NETWORK)]
     #[serde(deserialize_with = "parsed", serialize_with = "shown")]
     pub rest_addr: Option<Address>,
-    /// Metrics and health alone, for scrapers and probes that should reach nothing else [default: nowhere]
-    #[arg(long, env = "TIDEMILL_METRICS_ADDR", value_name = "ADDR")]
+    /// Separate listen address that serves only metrics and health checks [default: disabled]
+    #[arg(long, env = "TIDEMILL_METRICS_ADDR", value_name = "ADDR", help_heading = NETWORK)]
     #[serde(deserialize_with = "parsed", serialize_with = "shown")]
     pub metrics_addr: Option<Address>,
-    /// Partitions of the default topic, fixed at the first start [default: one per core]
-    #[arg(long, env = "TIDEMILL_PARTITIONS", value_name = "N")]
+    /// Number of partitions in the default topic. It cannot be changed after the first start [default: one per core]
+    #[arg(long, env = "TIDEMILL_PARTITIONS", value_name = "N", help_heading = RESOURCES)]
     pub partitions: Option<u32>,
-    /// Shards: pinned threads that own the partitions of all topics; what the broker should lead is spread evenly over
-    /// them, and so is all that it holds [default: one per core]
-    #[arg(long, env = "TIDEMILL_SHARDS", value_name = "N")]
+    /// Number of shard threads. Each is pinned to a core, and the leaders and replicas of all topics are spread evenly
+    /// across them [default: one per core]
+    #[arg(long, env = "TIDEMILL_SHARDS", value_name = "N", help_heading = RESOURCES)]
     pub shards: Option<usize>,
-    /// Threads that serve clients [default: one per two cores]
-    #[arg(long, env = "TIDEMILL_GATEWAY_THREADS", value_name = "N")]
+    /// Number of threads that handle client connections [default: one per two cores]
+    #[arg(long, env = "TIDEMILL_GATEWAY_THREADS", value_name = "N", help_heading = RESOURCES)]
     pub gateway_threads: Option<usize>,
-    /// Where new process instances go, unless their topic says otherwise: partition after partition, where the fewest
-    /// requests and unfinished entries wait, or by the hash of a key: the gRPC metadata `tidemill-placement-key`, else
-    /// --placement-variable, else in turn. By key, an instance that its partition refuses is not tried on others. A
-    /// text places an instance with the messages of that correlation key [default: round-robin]
-    #[arg(long, env = "TIDEMILL_PLACEMENT", value_enum)]
+    /// How new process instances are assigned to partitions, unless the topic overrides it [default: round-robin]
+    ///
+    /// With `by-key`, the key comes from the `tidemill-placement-key` header or from --placement-variable, and instances
+    /// without a key are assigned round-robin. A string key selects the same partition as messages with that correlation
+    /// key. If that partition refuses the instance, no other partition is tried.
+    #[arg(long, env = "TIDEMILL_PLACEMENT", value_enum, help_heading = RESOURCES)]
     pub placement: Option<PlacementChoice>,
-    /// The variable by whose value instances are placed by key, when they have it
-    #[arg(long, env = "TIDEMILL_PLACEMENT_VARIABLE", value_name = "NAME")]
+    /// Process variable whose value is the key for `--placement by-key`
+    #[arg(long, env = "TIDEMILL_PLACEMENT_VARIABLE", value_name = "NAME", help_heading = RESOURCES)]
     pub placement_variable: Option<String>,
-    /// How to reach disk and network [default: auto]
-    #[arg(long, env = "TIDEMILL_IO", value_enum)]
+    /// I/O backend for the disk and the network [default: auto]
+    #[arg(long, env = "TIDEMILL_IO", value_enum, help_heading = STORAGE)]
     pub io: Option<IoChoice>,
-    /// Answer up to this many milliseconds before the disk has the data: a crash of the machine may lose that much
-    /// of acknowledged work. For a broker alone: one of several is refused, since the others rely on what it has
-    /// acknowledged [default: 0, every batch is durable before it is answered]
-    #[arg(long, env = "TIDEMILL_FLUSH_MAY_LOSE_MS", value_name = "MS")]
+    /// Acknowledge commands up to this many milliseconds before they are flushed to disk. With 0, every command is durable
+    /// before it is acknowledged [default: 0]
+    ///
+    /// If the machine crashes, commands acknowledged during this period may be lost. The setting is allowed only for a
+    /// single broker, because replication relies on acknowledged data being durable.
+    #[arg(long, env = "TIDEMILL_FLUSH_MAY_LOSE_MS", value_name = "MS", help_heading = STORAGE)]
     pub flush_may_lose_ms: Option<u64>,
-    /// With --flush-may-lose-ms: flush a partition's log after so many KiB at the latest, whatever the time; about so
-    /// much of acknowledged work may be lost [default: 16384, 16 MiB]
-    #[arg(long, env = "TIDEMILL_FLUSH_MAY_LOSE_KIB", value_name = "KIB")]
+    /// With --flush-may-lose-ms, also flush a partition's log whenever this much data is unflushed. This limits how much a
+    /// crash can lose [default: 16MiB]
+    #[arg(long, env = "TIDEMILL_FLUSH_MAY_LOSE_KIB", value_name = "KIB", help_heading = STORAGE)]
     pub flush_may_lose_kib: Option<KibCount>,
-    /// This broker's number, from 0; fixed at the first start [default: 0]
+    /// ID of this broker in the cluster, starting at 0. It cannot be changed after the first start [default: 0]
     #[arg(long, env = "TIDEMILL_NODE_ID", value_name = "N", help_heading = CLUSTER)]
     pub node_id: Option<u32>,
-    /// Start a broker that the cluster does not have yet, with the other settings as its founders have them and a
-    /// --node-id of its own; it holds nothing before `tidemill cluster add-node` takes it in. Also for a broker that
-    /// was removed, or that lost its disk after members have changed
+    /// Join an existing cluster as a new broker [default: false]
+    ///
+    /// Use a new --node-id, and the same cluster settings as the initial members. The broker holds no partitions until you
+    /// run `tidemill cluster add-node`. Also use this option for a broker that was removed, or that lost its disk after a
+    /// membership change.
     #[arg(long, env = "TIDEMILL_JOIN", num_args = 0..=1, default_missing_value = "true", help_heading = CLUSTER)]
     pub join: Option<bool>,
-    /// Brokers that founded the cluster, the same on all of them, fixed at the first start; what was added or removed
-    /// since, brokers know by themselves [default: 1]
+    /// Number of initial members of the cluster. It must be the same on all brokers, and does not change when you add or
+    /// remove brokers later [default: 1]
     #[arg(long, env = "TIDEMILL_CLUSTER_SIZE", value_name = "N", help_heading = CLUSTER)]
     pub cluster_size: Option<u32>,
-    /// Copies of each partition, the same on all brokers, fixed at the first start [default: 1]
+    /// Number of replicas of each partition. It must be the same on all brokers, and cannot be changed after the first
+    /// start [default: 1]
     #[arg(long, env = "TIDEMILL_REPLICATION_FACTOR", value_name = "N", help_heading = CLUSTER)]
     pub replication_factor: Option<u32>,
-    /// Name of the cluster, the same on all brokers, fixed at the first start: brokers of another name are not
-    /// listened to [default: tidemill]
+    /// Name of the cluster. Brokers with a different name are ignored. It cannot be changed after the first start
+    /// [default: tidemill]
     #[arg(long, env = "TIDEMILL_CLUSTER_NAME", value_name = "NAME", help_heading = CLUSTER)]
     pub cluster_name: Option<String>,
-    /// Where other brokers connect; nobody listens there when the cluster has one broker [default: 127.0.0.1:26502]
+    /// Listen address for connections from other brokers. A single broker does not open it [default: 127.0.0.1:26502]
     #[arg(long, env = "TIDEMILL_PEER_ADDR", value_name = "ADDR", help_heading = CLUSTER)]
     #[serde(deserialize_with = "parsed", serialize_with = "shown")]
     pub peer_addr: Option<Address>,
-    /// How other brokers reach --peer-addr, when it is another address for them [default: --peer-addr; where that is
-    /// 0.0.0.0 or [::], this machine's address on the way to the --contact-points]
+    /// Address at which other brokers reach this broker [default: the value of --peer-addr]
+    ///
+    /// If --peer-addr is a wildcard address, the default is the local address on the route to --contact-points.
     #[arg(long, env = "TIDEMILL_ADVERTISED_PEER_ADDR", value_name = "HOST:PORT", help_heading = CLUSTER)]
     pub advertised_peer_addr: Option<String>,
-    /// How clients reach --grpc-addr, when it is another address for them [default: --grpc-addr; where that is 0.0.0.0
-    /// or [::], this machine's address on the way to the world]
+    /// Address at which clients reach this broker's gRPC API [default: the value of --grpc-addr]
+    ///
+    /// If --grpc-addr is a wildcard address, the default is the local address on the default route.
     #[arg(long, env = "TIDEMILL_ADVERTISED_GRPC_ADDR", value_name = "HOST:PORT", help_heading = CLUSTER)]
     pub advertised_grpc_addr: Option<String>,
-    /// Peer addresses of some brokers, to find the others by; this broker's own may be among them. A broker that
-    /// has run before remembers the others
+    /// Peer addresses through which this broker discovers the cluster. The list can include this broker. After the first
+    /// start, a broker remembers the other members
     #[arg(
         long,
         env = "TIDEMILL_CONTACT_POINTS",
@@ -180,51 +191,51 @@ pub struct Settings {
         help_heading = CLUSTER
     )]
     pub contact_points: Option<Vec<String>>,
-    /// Speak TLS with other brokers and show them this certificate (PEM, those between it and the authority behind
-    /// it). It has to name this broker: broker-0.peers.tidemill for number 0, or *.peers.tidemill. With
-    /// --peer-tls-key and --peer-tls-ca, on all brokers [default: no TLS]
+    /// PEM certificate chain, leaf first, for mutual TLS between brokers [default: disabled]
+    ///
+    /// The certificate must be valid for `broker-N.peers.tidemill`, where N is the node ID, or for `*.peers.tidemill`. Set
+    /// this option together with --peer-tls-key and --peer-tls-ca on all brokers.
     #[arg(long, env = "TIDEMILL_PEER_TLS_CERT", value_name = "FILE", help_heading = CLUSTER)]
     pub peer_tls_cert: Option<PathBuf>,
-    /// The certificate's key (PEM)
+    /// PEM private key for --peer-tls-cert
     #[arg(long, env = "TIDEMILL_PEER_TLS_KEY", value_name = "FILE", help_heading = CLUSTER)]
     pub peer_tls_key: Option<PathBuf>,
-    /// Certificates (PEM) of whoever signs those of the cluster's brokers: a broker without one is refused
+    /// PEM CA certificates for verifying other brokers. A broker without a valid certificate is refused
     #[arg(long, env = "TIDEMILL_PEER_TLS_CA", value_name = "FILE", help_heading = CLUSTER)]
     pub peer_tls_ca: Option<PathBuf>,
-    /// A follower starts an election after a random time without a heartbeat, between half of this and all of it, in
-    /// milliseconds [default: 1000]
+    /// Election timeout in milliseconds. Each timeout is randomized between 50% and 100% of this value [default: 1000]
     #[arg(long, env = "TIDEMILL_ELECTION_TIMEOUT_MS", value_name = "MS", help_heading = CLUSTER)]
     pub election_timeout_ms: Option<u64>,
-    /// A leader shows itself so often, in milliseconds; at most a quarter of the election timeout [default: 50]
+    /// Heartbeat interval in milliseconds. It can be at most a quarter of the election timeout [default: 50]
     #[arg(long, env = "TIDEMILL_HEARTBEAT_MS", value_name = "MS", help_heading = CLUSTER)]
     pub heartbeat_ms: Option<u64>,
-    /// How clients log in: not at all, by name and password of --users-file, or by tokens of --oidc-issuer
-    /// [default: none]
+    /// Authentication method for clients [default: none]
     #[arg(long, env = "TIDEMILL_AUTH", value_enum, help_heading = SECURITY)]
     pub auth: Option<AuthChoice>,
-    /// Users with their passwords, roles and tenants; `tidemill user add` makes it, changes count at once. With
-    /// --auth oidc, what users, groups and claims of tokens may do
+    /// File that defines users, groups, roles and tenants. Create it with `tidemill user add`. Changes take effect
+    /// immediately
+    ///
+    /// With `--auth oidc`, the file assigns roles to the users, groups and claims in tokens.
     #[arg(long, env = "TIDEMILL_USERS_FILE", value_name = "FILE", help_heading = SECURITY)]
     pub users_file: Option<PathBuf>,
-    /// Speak TLS with clients, over gRPC and HTTP, and show them this certificate (PEM, those between it and the
-    /// authority behind it). It is read anew when it changes [default: no TLS]
+    /// PEM certificate chain, leaf first, that enables TLS for gRPC and HTTP clients. The file is reloaded when it changes
+    /// [default: disabled]
     #[arg(long, env = "TIDEMILL_TLS_CERT", value_name = "FILE", help_heading = SECURITY)]
     pub tls_cert: Option<PathBuf>,
-    /// The certificate's key (PEM)
+    /// PEM private key for --tls-cert
     #[arg(long, env = "TIDEMILL_TLS_KEY", value_name = "FILE", help_heading = SECURITY)]
     pub tls_key: Option<PathBuf>,
-    /// Certificates (PEM) of whoever signs those of clients. A client with a certificate is the user of --users-file
-    /// that its common name names
+    /// PEM CA certificates for verifying client certificates. A certificate's common name identifies a user in --users-file
     #[arg(long, env = "TIDEMILL_TLS_CLIENT_CA", value_name = "FILE", help_heading = SECURITY)]
     pub tls_client_ca: Option<PathBuf>,
-    /// Whether clients need a certificate [default: optional]
+    /// Whether clients must present a certificate [default: optional]
     #[arg(long, env = "TIDEMILL_TLS_CLIENT_AUTH", value_enum, help_heading = SECURITY)]
     pub tls_client_auth: Option<ClientAuthChoice>,
-    /// Whose tokens count: the address of an OpenID Connect provider, below which its
-    /// .well-known/openid-configuration lies
+    /// Issuer URL of the OpenID Connect provider. The broker appends `/.well-known/openid-configuration` to discover its
+    /// endpoints
     #[arg(long, env = "TIDEMILL_OIDC_ISSUER", value_name = "URL", help_heading = SECURITY)]
     pub oidc_issuer: Option<String>,
-    /// For whom tokens have to be issued; one of these is enough
+    /// Accepted token audiences. A token must contain at least one of them
     #[arg(
         long,
         env = "TIDEMILL_OIDC_AUDIENCE",
@@ -233,77 +244,82 @@ pub struct Settings {
         help_heading = SECURITY
     )]
     pub oidc_audience: Option<Vec<String>>,
-    /// Where the provider's keys are [default: where its configuration says]
+    /// URL of the provider's signing keys [default: taken from the discovery document]
     #[arg(long, env = "TIDEMILL_OIDC_JWKS_URL", value_name = "URL", help_heading = SECURITY)]
     pub oidc_jwks_url: Option<String>,
-    /// The claim that names a person [default: sub]
+    /// Claim that contains the user name [default: sub]
     #[arg(long, env = "TIDEMILL_OIDC_USER_CLAIM", value_name = "CLAIM", help_heading = SECURITY)]
     pub oidc_user_claim: Option<String>,
-    /// The claim that names an application, such as azp or client_id; it wins where a token has both
+    /// Claim that identifies an application, such as `azp` or `client_id`. If a token has this claim, it takes precedence
+    /// over the user claim
     #[arg(long, env = "TIDEMILL_OIDC_CLIENT_CLAIM", value_name = "CLAIM", help_heading = SECURITY)]
     pub oidc_client_claim: Option<String>,
-    /// The claim with a list of groups, such as groups or realm_access.roles
+    /// Claim that contains the list of groups, such as `groups` or `realm_access.roles`
     #[arg(long, env = "TIDEMILL_OIDC_GROUPS_CLAIM", value_name = "CLAIM", help_heading = SECURITY)]
     pub oidc_groups_claim: Option<String>,
-    /// Accept ID tokens in place of access tokens. Only for providers whose access tokens look like ID tokens
+    /// Accept ID tokens as access tokens. Enable this only if the provider's access tokens look like ID tokens
     /// [default: false]
     #[arg(long, env = "TIDEMILL_OIDC_ACCEPT_ID_TOKENS", num_args = 0..=1, default_missing_value = "true")]
     #[arg(help_heading = SECURITY)]
     pub oidc_accept_id_tokens: Option<bool>,
-    /// Authorities (PEM) of the provider's certificate beside those of the system
+    /// PEM CA certificates for verifying the provider, in addition to those of the system
     #[arg(long, env = "TIDEMILL_OIDC_CA", value_name = "FILE", help_heading = SECURITY)]
     pub oidc_ca: Option<PathBuf>,
-    /// The id under which the provider knows the console, where people log in with a browser [default: tidemill]
+    /// OAuth client ID of the web console [default: tidemill]
     #[arg(long, env = "TIDEMILL_OIDC_CONSOLE_CLIENT", value_name = "ID", help_heading = SECURITY)]
     pub oidc_console_client: Option<String>,
-    /// The secret of that client, where it has one
+    /// File that contains the client secret of the web console, if it is a confidential client
     #[arg(long, env = "TIDEMILL_OIDC_CONSOLE_SECRET_FILE", value_name = "FILE", help_heading = SECURITY)]
     pub oidc_console_secret_file: Option<PathBuf>,
-    /// What these logins are asked to be good for; some providers want it before they give a token for
-    /// --oidc-audience, or one that can be renewed [default: openid]
+    /// Space-separated scopes that the web console requests. Some providers need an additional scope to issue a refresh
+    /// token, or a token for --oidc-audience [default: openid]
     #[arg(long, env = "TIDEMILL_OIDC_CONSOLE_SCOPE", value_name = "WORDS", help_heading = SECURITY)]
     pub oidc_console_scope: Option<String>,
-    /// Names by which browsers reach this broker without TLS and logins, beside addresses, localhost and the machine's own
-    /// name: pages of other sites could take any other name for themselves. `*` allows all. Behind a proxy without TLS,
-    /// also the name in the console's address
+    /// Additional host names at which browsers may open the web console, or `*` for any name
+    ///
+    /// Without TLS and authentication, the broker accepts only IP addresses, `localhost` and the machine's own name, to
+    /// prevent DNS rebinding. If the console is behind a proxy without TLS, add the name that appears in the browser.
     #[arg(long, env = "TIDEMILL_CONSOLE_HOST", value_name = "NAME,...", value_delimiter = ',', help_heading = SECURITY)]
     pub console_host: Option<Vec<String>>,
-    /// Addresses or CIDR ranges of reverse proxies. Their X-Forwarded-For header identifies the client, so that one
-    /// client's wrong passwords do not delay the others
+    /// IP addresses or CIDR ranges of reverse proxies whose `X-Forwarded-For` header is trusted. This keeps one client's
+    /// failed logins from delaying other clients
     #[arg(long, env = "TIDEMILL_TRUSTED_PROXIES", value_name = "CIDR,...", value_delimiter = ',', help_heading = SECURITY)]
     pub trusted_proxies: Option<Vec<String>>,
-    /// Take a snapshot of a partition's state after so many bytes of its log: a start loads the newest snapshot and
-    /// replays the log behind it, so this bounds the time of a start. A state that is larger than this is written less
-    /// often; where most of it is instances that wait, it starts from checkpoints [default: 67108864, 64 MiB]
-    #[arg(long, env = "TIDEMILL_SNAPSHOT_LOG_BYTES", value_name = "BYTES")]
+    /// Take a snapshot of a partition after this much log has been written [default: 64MiB]
+    ///
+    /// At startup, the broker loads the latest snapshot and replays the log after it, so this setting limits the startup
+    /// time. A state larger than this value is snapshotted less often. If it consists mostly of waiting instances, the
+    /// broker starts from checkpoints instead.
+    #[arg(long, env = "TIDEMILL_SNAPSHOT_LOG_BYTES", value_name = "BYTES", help_heading = STORAGE)]
     pub snapshot_log_bytes: Option<ByteCount>,
-    /// Where many instances wait, take a checkpoint after so many times its size of log, 1 to 100. Less makes a start after
-    /// a crash quicker, and takes more of the processor and the disk until then [default: 20]
-    #[arg(long, env = "TIDEMILL_CHECKPOINT_LOG_FACTOR", value_name = "FACTOR")]
+    /// When many instances are waiting, take a checkpoint each time the log has grown by this multiple of the checkpoint
+    /// size (1 to 100). A lower value speeds up crash recovery, but uses more CPU and disk bandwidth [default: 20]
+    #[arg(long, env = "TIDEMILL_CHECKPOINT_LOG_FACTOR", value_name = "FACTOR", help_heading = STORAGE)]
     pub checkpoint_log_factor: Option<u64>,
-    /// Keep at least so many bytes of each partition's log for readers of records (`tidemill records`), although
-    /// snapshots cover it; while the disk is nearly full only what a start needs is kept. Older log is removed as
-    /// snapshots are taken: a reader that is further behind is told the first position there is
-    /// [default: 1073741824, 1 GiB, on a small disk an eighth of it over all partitions]
-    #[arg(long, env = "TIDEMILL_LOG_RETENTION_BYTES", value_name = "BYTES")]
+    /// Minimum amount of log to retain per partition for `tidemill records` and other readers
+    /// [default: 1GiB; at most an eighth of the disk for all partitions together]
+    ///
+    /// Older log is deleted after a snapshot. A reader that falls further behind gets an error with the oldest available
+    /// position. While the disk is nearly full, the broker retains only the log that it needs for recovery.
+    #[arg(long, env = "TIDEMILL_LOG_RETENTION_BYTES", value_name = "BYTES", help_heading = STORAGE)]
     pub log_retention_bytes: Option<ByteCount>,
-    /// Memory that the broker may take, such as 2G. New instances are refused when nine tenths are taken, before there is
-    /// none left; what runs goes on [default: half of the machine's, or of what its container or service may use]
-    #[arg(long, env = "TIDEMILL_MEMORY", value_name = "BYTES")]
+    /// Memory budget of the broker, such as 2G. At 90% of the budget, new instances are refused while running instances
+    /// continue [default: half of the memory of the machine, container or service]
+    #[arg(long, env = "TIDEMILL_MEMORY", value_name = "BYTES", help_heading = RESOURCES)]
     pub memory: Option<ByteCount>,
-    /// History mode; if it is not set, an existing data directory keeps its last mode [default: full]
+    /// What the history stores. If this is not set, an existing data directory keeps its previous mode [default: full]
     #[arg(long, env = "TIDEMILL_HISTORY", value_enum, help_heading = HISTORY)]
     pub history: Option<HistoryChoice>,
-    /// Disk space for the history of all partitions; the oldest data is removed first [default: a fifth of the disk]
+    /// Disk space for the history of all partitions. The oldest data is deleted first [default: a fifth of the disk]
     #[arg(long, env = "TIDEMILL_HISTORY_BYTES", value_name = "BYTES", help_heading = HISTORY)]
     pub history_bytes: Option<ByteCount>,
-    /// Days that the history reaches back at most [default: 30]
+    /// Number of days for which the history is retained [default: 30]
     #[arg(long, env = "TIDEMILL_HISTORY_DAYS", value_name = "DAYS", help_heading = HISTORY)]
     pub history_days: Option<u32>,
-    /// Variables whose values the history does not keep; NAME* means all that begin so
+    /// Variables whose values are not stored in the history. A trailing `*` matches any suffix
     #[arg(long, env = "TIDEMILL_HISTORY_MASK", value_name = "NAME,...", value_delimiter = ',', help_heading = HISTORY)]
     pub history_mask: Option<Vec<String>>,
-    /// Variables that the history leaves out, names included; NAME* means all that begin so
+    /// Variables that are omitted from the history entirely, including their names. A trailing `*` matches any suffix
     #[arg(
         long,
         env = "TIDEMILL_HISTORY_LEAVE_OUT",
@@ -312,29 +328,28 @@ pub struct Settings {
         help_heading = HISTORY
     )]
     pub history_leave_out: Option<Vec<String>>,
-    /// Where `tidemill backup` puts backups, the same on all brokers: file:///FOLDER, which all of them share, or
-    /// s3://BUCKET/PREFIX, with credentials from the environment, such as AWS_ACCESS_KEY_ID [default: nowhere]
+    /// Location of backups: `file:///DIRECTORY` on shared storage, or `s3://BUCKET/PREFIX`. It must be the same on all
+    /// brokers. S3 credentials are read from environment variables such as `AWS_ACCESS_KEY_ID` [default: disabled]
     #[arg(long, env = "TIDEMILL_BACKUP_STORE", value_name = "URL", help_heading = BACKUP)]
     #[serde(deserialize_with = "parsed", serialize_with = "shown")]
     pub backup_store: Option<Location>,
-    /// Encrypt backups with the key in this file; `tidemill backup new-key` writes one [default: no encryption]
+    /// Encrypt backups with the key in this file. Create it with `tidemill backup new-key` [default: no encryption]
     #[arg(long, env = "TIDEMILL_BACKUP_KEY_FILE", value_name = "FILE", help_heading = BACKUP)]
     pub backup_key_file: Option<PathBuf>,
-    /// Send the log behind the last backup to the store as well, every few seconds: then a restore can go back to any
-    /// moment. The same on all brokers [default: false]
+    /// Archive the log to the backup store every few seconds, which enables point-in-time recovery. It must be the same on
+    /// all brokers [default: false]
     #[arg(long, env = "TIDEMILL_BACKUP_LOG", num_args = 0..=1, default_missing_value = "true", help_heading = BACKUP)]
     pub backup_log: Option<bool>,
-    /// Whose clocks now(), today() and timers go by: a region such as Europe/Berlin, or an offset. The same on all
-    /// brokers, or times change with whoever leads a partition [default: the machine's, from TZ or /etc/localtime]
+    /// Time zone for `now()`, `today()` and timers: a region such as `Europe/Berlin`, or a UTC offset. Use the same value
+    /// on all brokers, or times will depend on which broker is the leader
+    /// [default: the system time zone, from TZ or /etc/localtime]
     #[arg(long, env = "TIDEMILL_TIME_ZONE", value_name = "ZONE", allow_hyphen_values = true)]
     pub time_zone: Option<String>,
-    /// Let clients stop the engine's clock (`PUT /v2/clock`): for tests of processes with timers, never for work that
-    /// counts [default: false]
-    #[arg(long, env = "TIDEMILL_CONTROLLED_CLOCK", num_args = 0..=1, default_missing_value = "true")]
+    /// Allow clients to control the engine's clock with `PUT /v2/clock`. Use it only for tests [default: false]
+    #[arg(long, env = "TIDEMILL_CONTROLLED_CLOCK", num_args = 0..=1, default_missing_value = "true", help_heading = TESTING)]
     pub controlled_clock: Option<bool>,
-    /// Allow clients to delete all process data with `POST /actuator/cluster/purge`. Use it only for tests
-    /// [default: false]
-    #[arg(long, env = "TIDEMILL_ALLOW_PURGE", num_args = 0..=1, default_missing_value = "true")]
+    /// Allow clients to delete all process data with `POST /actuator/cluster/purge`. Use it only for tests [default: false]
+    #[arg(long, env = "TIDEMILL_ALLOW_PURGE", num_args = 0..=1, default_missing_value = "true", help_heading = TESTING)]
     pub allow_purge: Option<bool>,
     /// Directories whose files may be used by sinks that are added with `tidemill sinks add`, separated by commas
     #[arg(long, env = "TIDEMILL_SINK_DIR", value_name = "DIR", value_delimiter = ',')]
@@ -343,11 +358,11 @@ pub struct Settings {
     #[arg(skip)]
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub sinks: BTreeMap<String, serde_json::Value>,
-    /// How log lines look [default: text]
+    /// Format of log messages [default: text]
     #[arg(long, env = "TIDEMILL_LOG_FORMAT", value_enum)]
     pub log_format: Option<LogFormat>,
-    /// What is logged: off, error, warn, info, debug, trace, or per module like `info,tidemill_journal=debug`
-    /// [default: info]
+    /// Log level: off, error, warn, info, debug or trace. You can add levels for modules, as in
+    /// `info,tidemill_journal=debug` [default: info]
     #[arg(long, env = "TIDEMILL_LOG", value_name = "FILTER")]
     pub log: Option<String>,
 }

@@ -20,27 +20,27 @@ pub trait Connector {
 /// How instances are started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Mode {
-    /// At a fixed rate, whatever the answers do; latency counts from the intended time.
+    /// Start instances at a fixed rate. Latency is measured from the scheduled start time.
     Open,
-    /// A fixed number in flight; the next one starts when one is answered.
+    /// Keep a fixed number of instances in flight.
     Closed,
 }
 
 /// How jobs are fetched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum WorkerMode {
-    /// StreamActivatedJobs, and a poll now and then for jobs from before the stream.
+    /// Use job streaming, with an occasional poll for older jobs.
     Stream,
-    /// ActivateJobs with long polling.
+    /// Use long polling.
     Poll,
-    /// No worker: the process has no jobs, or other workers handle them.
+    /// Run no worker, because the process has no jobs or other workers handle them.
     None,
 }
 
 /// Options of `tidemill load`.
 #[derive(Args, Clone, Debug)]
 pub struct LoadOptions {
-    /// Gateway to load; several, separated by commas, are used in turn
+    /// gRPC address of the broker. Requests are spread across several comma-separated addresses
     #[arg(
         long,
         env = "TIDEMILL_ADDRESS",
@@ -49,73 +49,75 @@ pub struct LoadOptions {
         value_parser = BrokerAddress::parse_grpc
     )]
     pub address: Vec<BrokerAddress>,
-    /// REST API to load instead, like http://127.0.0.1:8080; jobs are polled there, too
+    /// Use the REST API at this address instead of gRPC, such as http://127.0.0.1:8080
     #[arg(long, value_name = "ADDRESS", value_parser = BrokerAddress::parse_http)]
     pub rest: Option<BrokerAddress>,
-    /// Topic to load [default: default]
+    /// Topic to use [default: default]
     #[arg(long, env = "TIDEMILL_TOPIC", value_name = "NAME")]
     pub topic: Option<String>,
     /// BPMN file to deploy first [default: a built-in process with one service task]
     #[arg(long, value_name = "FILE")]
     pub bpmn: Option<PathBuf>,
-    /// Process to start [default: the first process of the file]
+    /// ID of the process to start [default: the first process in the file]
     #[arg(long, value_name = "ID")]
     pub process_id: Option<String>,
-    /// JSON object with the variables of each instance, - for stdin; a unique `bench_id` is put in front
+    /// File with the variables of each instance as a JSON object, or - for standard input. A unique `bench_id` variable is
+    /// added
     #[arg(long, value_name = "FILE")]
     pub variables: Option<PathBuf>,
     /// How instances are started
     #[arg(long, value_enum, default_value = "closed")]
     pub mode: Mode,
-    /// Instances per second in open mode
+    /// Number of instances to start per second in open mode
     #[arg(long, default_value_t = 50.0)]
     pub rate: f64,
-    /// Instances in flight in closed mode, and the most in open mode
+    /// Number of instances in flight in closed mode, and the maximum number in open mode
     #[arg(long, default_value_t = 64)]
     pub concurrency: usize,
-    /// Seconds of measurement
+    /// Duration of the measurement in seconds
     #[arg(long, default_value_t = 10.0, value_name = "SECONDS")]
     pub duration: f64,
-    /// Seconds of the same load before measuring
+    /// Duration of the warm-up in seconds
     #[arg(long, default_value_t = 2.0, value_name = "SECONDS")]
     pub warmup: f64,
-    /// Do not wait for results: latency is then that of the create command
+    /// Do not wait for instances to complete, and measure only the latency of creating them
     #[arg(long)]
     pub create_only: bool,
-    /// Type of the jobs to complete
+    /// Job type to complete
     #[arg(long, default_value = "bench")]
     pub job_type: String,
-    /// How jobs are fetched
+    /// How workers receive jobs
     #[arg(long, value_enum, default_value = "stream")]
     pub worker_mode: WorkerMode,
-    /// Workers
+    /// Number of workers
     #[arg(long, default_value_t = 1)]
     pub workers: usize,
-    /// Jobs that one worker takes at a time when polling
+    /// Maximum number of jobs per poll
     #[arg(long, default_value_t = 128)]
     pub jobs_at_once: i32,
-    /// Seconds until a job that was not completed is given out again
+    /// Job timeout in seconds
     #[arg(long, default_value_t = 30.0, value_name = "SECONDS")]
     pub job_timeout: f64,
-    /// Seconds until a request counts as failed
+    /// Request timeout in seconds
     #[arg(long, default_value_t = 15.0, value_name = "SECONDS")]
     pub request_timeout: f64,
-    /// Connections for creating instances; each worker has one of its own
+    /// Number of connections for creating instances. Each worker has an additional connection
     #[arg(long, default_value_t = 1)]
     pub connections: usize,
-    /// Write the keys of acknowledged instances and completed jobs here, one `instance KEY` or `job KEY` a line
+    /// Write the keys of acknowledged instances and completed jobs to this file, as lines of the form `instance KEY` or
+    /// `job KEY`
     #[arg(long, value_name = "FILE")]
     pub ledger: Option<PathBuf>,
-    /// Write every create and completion with its start, end and outcome here, one JSON object a line
+    /// Write each creation and completion to this file as a line of JSON, with its start time, end time and outcome
     #[arg(long, value_name = "FILE")]
     pub history: Option<PathBuf>,
-    /// Afterwards, check that the history at this address, like http://127.0.0.1:9600, has every completed instance
+    /// After the run, verify that the history at this HTTP address contains every completed instance
     #[arg(long, value_name = "ADDRESS", value_parser = BrokerAddress::parse_http, conflicts_with = "create_only")]
     pub verify_history: Option<BrokerAddress>,
-    /// One JSON object on stdout instead of tables; progress goes to stderr
+    /// Print one JSON object instead of tables
     #[arg(long)]
     pub json: bool,
-    /// No progress lines
+    /// Do not print progress
     #[arg(long)]
     pub quiet: bool,
 }

@@ -16,13 +16,13 @@ const DAYS_MAX: u32 = 36_500;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum HistoryChoice {
-    /// Nothing: searches are refused.
+    /// No history. Searches are refused.
     Off,
-    /// Running instances, and counters of ended ones.
+    /// Active instances, and only counts of finished ones.
     Counts,
-    /// Also unusual ended instances, and a sample of the others. It never applies backpressure.
+    /// Active instances, unusual finished instances, and a sample of the rest. This mode never applies backpressure.
     Sampled,
-    /// Every instance, until retention removes it.
+    /// Every instance, until the retention limits remove it.
     Full,
 }
 

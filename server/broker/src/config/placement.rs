@@ -12,11 +12,11 @@ use super::{ConfigError, Settings};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PlacementChoice {
-    /// Partition after partition.
+    /// Use each partition in turn.
     RoundRobin,
-    /// Where the fewest requests and unfinished entries wait.
+    /// Use the partition with the fewest pending requests and log entries.
     LeastLoaded,
-    /// The partition of the hash of a key.
+    /// Select the partition by the hash of a key.
     ByKey,
 }
 

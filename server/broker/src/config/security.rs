@@ -21,11 +21,11 @@ use super::{ConfigError, Settings};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum AuthChoice {
-    /// Not at all: everybody may do everything.
+    /// No authentication. Every client has full access.
     None,
-    /// By a user's name and password.
+    /// User names and passwords from --users-file.
     Basic,
-    /// By a token of an OpenID Connect provider.
+    /// Access tokens from the OpenID Connect provider at --oidc-issuer.
     Oidc,
 }
 
@@ -33,9 +33,9 @@ pub enum AuthChoice {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ClientAuthChoice {
-    /// Those that have one are known by it; others log in.
+    /// Clients without a certificate can use another authentication method.
     Optional,
-    /// A client without a certificate is refused.
+    /// Clients without a certificate are refused.
     Required,
 }
 

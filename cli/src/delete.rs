@@ -1,0 +1,80 @@
+//! `tidemill delete`: deletes a deployed resource, or the history of a finished process instance.
+
+use clap::{Args, Subcommand};
+use serde_json::json;
+use tidemill_grpc::proto::gateway::DeleteResourceRequest;
+use tonic::Code;
+
+use super::connection::{Connection, block_on};
+use super::{CliError, output};
+
+/// Command-line options.
+#[derive(Args, Debug)]
+pub struct Arguments {
+    #[command(subcommand)]
+    target: Target,
+}
+
+#[derive(Subcommand, Debug)]
+enum Target {
+    /// Delete one version of a process, DMN file or form
+    ///
+    /// A process definition cannot be deleted while it has active instances. If you delete the latest version, the previous
+    /// version becomes the latest.
+    #[command(visible_alias = "definition")]
+    Resource {
+        /// Key of the process definition, decision requirements or form, as shown by `tidemill deploy`
+        #[arg(value_name = "KEY")]
+        key: i64,
+        /// Also delete the resource and all of its instances from the history. This works even if the resource has already
+        /// been deleted
+        #[arg(long)]
+        history: bool,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Delete a finished process instance from the history
+    ///
+    /// An active instance cannot be deleted. Cancel it first.
+    Instance {
+        /// Key of the process instance
+        #[arg(value_name = "KEY")]
+        key: i64,
+        #[command(flatten)]
+        connection: Connection,
+    },
+}
+
+/// Runs the subcommand.
+pub fn run(arguments: &Arguments) -> Result<(), CliError> {
+    match &arguments.target {
+        Target::Resource { key, history, connection } => delete_resource(connection, *key, *history),
+        Target::Instance { key, connection } => delete_instance(connection, *key),
+    }
+}
+
+fn delete_resource(connection: &Connection, key: i64, with_history: bool) -> Result<(), CliError> {
+    let request =
+        DeleteResourceRequest { resource_key: key, delete_history: Some(with_history), ..Default::default() };
+    block_on(async { Ok(connection.client().await?.delete_resource(request).await) })?.map_err(|status| {
+        const KIND: &str = "process definition, decision requirements graph or form";
+        match status.code() {
+            Code::NotFound if !status.message().contains("topic") => CliError::unknown_key(KIND, key),
+            _ => CliError::not_done(format!("cannot delete resource {key}"))(status).for_key(KIND, key),
+        }
+    })?;
+    let text = format!("deleted resource {key}{}", if with_history { " and its history" } else { "" });
+    output::result(json!({"resourceKey": key, "historyDeleted": with_history}), &text);
+    Ok(())
+}
+
+fn delete_instance(connection: &Connection, key: i64) -> Result<(), CliError> {
+    let failed = CliError::not_done_over_http(format!("cannot delete process instance {key}"));
+    let response = connection.post_body(&format!("/v2/process-instances/{key}/deletion"), &json!({}));
+    response.map_err(|error| failed(error).for_key("process instance", key))?;
+    output::result(
+        json!({"processInstanceKey": key}),
+        &format!("deleted process instance {key} from the history"),
+    );
+    Ok(())
+}

@@ -1,0 +1,276 @@
+//! JSON output. `--output json` wraps the result of every command in the same envelope, with keys as strings:
+//!
+//! ```text
+//! {"ok": true, "data": {...}, "error": null}
+//! {"ok": false, "data": null, "error": {"code": "NOT_FOUND", "message": "..."}}
+//! ```
+//!
+//! A command can fail after it has produced a result, so the envelope is printed only when the command has finished.
+//! `--json` prints the formats of releases 0.1 and 0.2, which differ between commands and must not change.
+
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+
+use clap::{Arg, ArgAction, ArgMatches, Command, ValueEnum};
+use serde_json::{Map, Value, json};
+use tidemill_record::{KEY_TEXT_SUFFIX, is_key_name};
+
+use crate::error::code_name;
+use crate::{CliError, output};
+
+/// Heading of the output options in `--help`.
+pub const HEADING: &str = "Output";
+/// Fields that hold user data, in which any name may occur.
+const USER_DATA: [&str; 2] = ["value", "customHeaders"];
+
+/// The output format of this process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Format {
+    /// Tables and sentences
+    Text,
+    /// One JSON object per line, with the fields `ok`, `data` and `error`
+    Json,
+    #[value(skip)]
+    LegacyJson,
+}
+
+/// What the final envelope will contain.
+enum Pending {
+    Nothing,
+    Data(Value),
+    /// The command prints one envelope per event, so only an error adds a final one.
+    Stream,
+}
+
+static FORMAT: OnceLock<Format> = OnceLock::new();
+static PENDING: Mutex<Pending> = Mutex::new(Pending::Nothing);
+
+fn pending() -> MutexGuard<'static, Pending> {
+    PENDING.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Adds `--output` and `--json` to a command that prints a result.
+pub fn with_options(command: Command) -> Command {
+    let output = Arg::new("output")
+        .long("output")
+        .value_name("FORMAT")
+        .value_parser(clap::value_parser!(Format))
+        .default_value("text")
+        .conflicts_with("json")
+        .help("Output format")
+        .help_heading(HEADING);
+    let legacy = |argument: Arg| {
+        let help = "Print JSON in the command-specific format of earlier releases. Use `--output json` in new scripts";
+        argument.help(help).long_help(None).hide_short_help(true).help_heading(HEADING)
+    };
+    // `tidemill load` gets its own `--json` from the load generator's options.
+    let has_flag = command.get_arguments().any(|argument| argument.get_id() == "json");
+    match has_flag {
+        true => command.arg(output).mut_arg("json", legacy),
+        false => command.arg(output).arg(legacy(Arg::new("json").long("json").action(ArgAction::SetTrue))),
+    }
+}
+
+impl Format {
+    /// The format that the command line selects. `tidemill sinks` accepts the options before and after its subcommand.
+    pub fn of(matches: &ArgMatches) -> Self {
+        match (matches.try_get_one("json"), matches.try_get_one("output")) {
+            (Ok(Some(true)), _) => Self::LegacyJson,
+            (_, Ok(Some(Self::Json))) => Self::Json,
+            _ => matches.subcommand().map_or(Self::Text, |(_, inner)| Self::of(inner)),
+        }
+    }
+
+    /// The format of an error that occurs before the command line has been parsed.
+    pub fn of_unparsed(words: impl Iterator<Item = std::ffi::OsString>) -> Self {
+        let words: Vec<_> = words.take_while(|word| word != "--").collect();
+        let is_json = words.iter().any(|word| word == "--output=json")
+            || words.windows(2).any(|pair| pair[0] == "--output" && pair[1] == "json");
+        if is_json { Self::Json } else { Self::Text }
+    }
+
+    /// Makes this the format of the process. Only the first call has an effect.
+    pub fn select(self) {
+        let _ = FORMAT.set(self);
+    }
+}
+
+/// Whether `--output json` or `--json` was given.
+pub fn is_requested() -> bool {
+    is_envelope() || is_legacy()
+}
+
+/// Whether `--output json` was given.
+pub fn is_envelope() -> bool {
+    FORMAT.get() == Some(&Format::Json)
+}
+
+/// Whether `--json` was given.
+pub fn is_legacy() -> bool {
+    FORMAT.get() == Some(&Format::LegacyJson)
+}
+
+/// Prints the result of the command. In an envelope, an array becomes the field `items`.
+pub fn print(result: Value) {
+    if is_legacy() {
+        return output::write_line(&result.to_string());
+    }
+    let data = if result.is_array() { json!({"items": result}) } else { result };
+    *pending() = Pending::Data(with_string_keys(data));
+}
+
+/// Puts a result without keys into the envelope unchanged, whatever its fields are called.
+pub fn print_verbatim(data: Value) {
+    *pending() = Pending::Data(data);
+}
+
+/// Prints a result that has a different form with `--json`.
+pub fn print_either(data: Value, legacy: Value) {
+    print(if is_legacy() { legacy } else { data });
+}
+
+/// Declares that the command prints events instead of one result.
+pub fn start_stream() {
+    *pending() = Pending::Stream;
+}
+
+/// Prints one event of a stream in an envelope.
+pub fn print_event(event: Value) {
+    output::write_line(&json!({"ok": true, "data": with_string_keys(event), "error": null}).to_string());
+}
+
+/// Prints one record of a stream in an envelope. Unlike in other documents, a record's `value` is not user data.
+pub fn print_record(mut record: Value) {
+    if let Some(value) = record.get_mut("value") {
+        *value = with_string_keys(value.take());
+    }
+    print_event(record);
+}
+
+/// Prints the final envelope, if `--output json` was given.
+pub fn finish(error: Option<&CliError>) {
+    if !is_envelope() {
+        return;
+    }
+    let data = match (std::mem::replace(&mut *pending(), Pending::Nothing), error) {
+        (Pending::Data(data), _) => data,
+        (_, Some(_)) => Value::Null,
+        (Pending::Nothing, None) => json!({}),
+        (Pending::Stream, None) => return,
+    };
+    let details = error.map(|error| json!({"code": code_name(error.code()), "message": error.to_string()}));
+    output::write_line(&json!({"ok": error.is_none(), "data": data, "error": details}).to_string());
+}
+
+/// Converts all keys in a document to strings, and removes the fields that repeat them as text.
+fn with_string_keys(document: Value) -> Value {
+    let fields = match document {
+        Value::Array(items) => return items.into_iter().map(with_string_keys).collect(),
+        Value::Object(fields) => fields,
+        other => return other,
+    };
+    let is_duplicate = |name: &str| name.strip_suffix(KEY_TEXT_SUFFIX).is_some_and(is_key_name);
+    let convert = |(name, value): (String, Value)| {
+        let is_user_data = USER_DATA.contains(&&*name) || (name == "variables" && value.is_object());
+        let value = match is_user_data {
+            true => value,
+            false if is_key_name(&name) => key_text(value),
+            false => with_string_keys(value),
+        };
+        (name, value)
+    };
+    Value::Object(fields.into_iter().filter(|(name, _)| !is_duplicate(name)).map(convert).collect())
+}
+
+/// Converts a key or a list of keys. The broker writes -1 for a key that is absent.
+fn key_text(value: Value) -> Value {
+    match value {
+        Value::Array(keys) => keys.into_iter().map(key_text).collect(),
+        _ if value == -1 || value == "-1" => Value::Null,
+        Value::Number(key) => Value::String(key.to_string()),
+        other => other,
+    }
+}
+
+/// Adds a text field next to each key, as `--json` does for programs that read numbers as floating-point values. Add user
+/// data afterwards, because its fields may have the names of keys.
+pub fn keyed(document: Value) -> Value {
+    match document {
+        Value::Array(items) => items.into_iter().map(keyed).collect(),
+        Value::Object(members) => {
+            let mut all = Map::new();
+            for (name, value) in members {
+                let text = value.as_i64().filter(|_| is_key_name(&name)).map(|key| key.to_string());
+                let named = text.map(|text| (format!("{name}{KEY_TEXT_SUFFIX}"), Value::String(text)));
+                all.insert(name, keyed(value));
+                all.extend(named);
+            }
+            Value::Object(all)
+        }
+        other => other,
+    }
+}
+
+/// Renames fields of an object, to replace the names of the gRPC API with those of the REST API.
+pub fn renamed(mut object: Value, names: &[(&str, &str)]) -> Value {
+    if let Some(fields) = object.as_object_mut() {
+        for (old, new) in names {
+            let value = fields.remove(*old);
+            fields.extend(value.map(|value| ((*new).to_owned(), value)));
+        }
+    }
+    object
+}
+
+/// An object with only these fields of another one. Missing fields are `null`.
+pub fn selected(object: &Value, names: &[&str]) -> Value {
+    Value::Object(names.iter().map(|name| ((*name).to_owned(), object[*name].clone())).collect())
+}
+
+/// The items of an array. Any other value has none.
+pub fn items(list: &Value) -> &[Value] {
+    list.as_array().map(Vec::as_slice).unwrap_or_default()
+}
+
+/// Reads a key, which the REST API returns as a string and the state queries as a number.
+pub fn key_of(value: &Value) -> Option<i64> {
+    value.as_i64().or_else(|| value.as_str()?.parse().ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const KEY: i64 = 9_007_199_254_740_993;
+
+    #[test]
+    fn the_legacy_format_repeats_keys_as_text() {
+        let document = json!({"version": 1, "processes": [{"processDefinitionKey": KEY}]});
+        assert_eq!(keyed(document)["processes"][0]["processDefinitionKeyText"], "9007199254740993");
+    }
+
+    #[test]
+    fn keys_become_strings_but_user_data_stays() {
+        let user_data = json!({"orderKey": 5, "key": -1, "keyText": "mine"});
+        let document = json!({
+            "key": KEY, "keyText": "9007199254740993", "jobKey": -1, "version": 3, "correlationKey": "-1",
+            "elementInstancePath": [[1, 2]], "dueDateText": "today", "customHeaders": user_data,
+            "nested": [{"scopeKey": 7, "variables": user_data}],
+            "variables": [{"scopeKey": 8, "value": user_data}],
+        });
+        let expected = json!({
+            "key": "9007199254740993", "jobKey": null, "version": 3, "correlationKey": "-1",
+            "elementInstancePath": [["1", "2"]], "dueDateText": "today", "customHeaders": user_data,
+            "nested": [{"scopeKey": "7", "variables": user_data}],
+            "variables": [{"scopeKey": "8", "value": user_data}],
+        });
+        assert_eq!(with_string_keys(document), expected);
+    }
+
+    #[test]
+    fn the_format_is_found_in_an_invalid_command_line() {
+        let format = |line: &str| Format::of_unparsed(line.split(' ').map(Into::into));
+        assert_eq!(format("tidemill cancel x --output json"), Format::Json);
+        assert_eq!(format("tidemill cancel --output=json x"), Format::Json);
+        assert_eq!(format("tidemill worker --exec p -- --output json"), Format::Text);
+    }
+}

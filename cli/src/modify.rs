@@ -1,0 +1,109 @@
+//! `tidemill modify`: activates, terminates and moves elements of a running process instance.
+
+use clap::{ArgGroup, Args};
+use serde_json::json;
+use tidemill_grpc::proto::gateway::ModifyProcessInstanceRequest;
+use tidemill_grpc::proto::gateway::modify_process_instance_request::{
+    ActivateInstruction, MoveInstruction, TerminateInstruction, VariableInstruction,
+};
+
+use super::connection::{Connection, block_on};
+use super::{CliError, output, variables};
+
+/// Command-line options.
+#[derive(Args, Debug)]
+#[command(group(ArgGroup::new("instructions").required(true).multiple(true).args(["activate", "terminate", "moves"])))]
+#[command(group(ArgGroup::new("activations").multiple(true).args(["activate", "moves"])))]
+pub struct Arguments {
+    /// Key of the process instance
+    #[arg(value_name = "KEY")]
+    key: i64,
+    /// Terminate SOURCE and activate TARGET instead. SOURCE is an element ID or an element instance key, and TARGET is an
+    /// element ID. Can be repeated
+    #[arg(long = "move", value_name = "SOURCE=TARGET", value_parser = parse_pair)]
+    moves: Vec<(String, String)>,
+    /// Activate the element with this ID. Can be repeated
+    #[arg(long, value_name = "ELEMENT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    activate: Vec<String>,
+    /// Terminate all instances of the element with this ID, or the element instance with this key. Can be repeated
+    #[arg(long, value_name = "ELEMENT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    terminate: Vec<String>,
+    /// Variables to set in the process instance before elements are activated: a JSON object, @FILE, or - for standard input
+    #[arg(long, value_name = "JSON", requires = "activations")]
+    variables: Option<String>,
+    /// Key of the element instance inside which elements are activated. This is needed if their subprocess has several
+    /// active instances
+    #[arg(long, value_name = "KEY", requires = "activations")]
+    ancestor: Option<i64>,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// Parses `SOURCE=TARGET`. Element IDs are XML names, which cannot contain an equals sign.
+pub fn parse_pair(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=').map(|(source, target)| (source.trim(), target.trim())) {
+        Some((source, target)) if !source.is_empty() && !target.is_empty() => {
+            Ok((source.into(), target.into()))
+        }
+        _ => Err("expected SOURCE=TARGET, such as check-credit=ship".to_owned()),
+    }
+}
+
+/// Returns either an element instance key or an element ID. An ID cannot start with a digit.
+fn key_or_id(text: &str) -> (i64, String) {
+    text.parse().ok().filter(|key| *key > 0).map_or_else(|| (0, text.to_owned()), |key| (key, String::new()))
+}
+
+impl Arguments {
+    fn request(&self, mut variables: Option<String>) -> ModifyProcessInstanceRequest {
+        // Only the first activation carries the variables. An empty scope is the process instance.
+        let mut variable_instructions = || {
+            Vec::from_iter(
+                variables.take().map(|variables| VariableInstruction { variables, scope_id: String::new() }),
+            )
+        };
+        let ancestor_element_instance_key = self.ancestor.unwrap_or(-1);
+        let activations = self.activate.iter().map(|id| ActivateInstruction {
+            element_id: id.clone(),
+            ancestor_element_instance_key,
+            variable_instructions: variable_instructions(),
+        });
+        let activate_instructions = activations.collect();
+        let moves = self.moves.iter().map(|(source, target)| {
+            let (source_element_instance_key, source_element_id) = key_or_id(source);
+            MoveInstruction {
+                source_element_instance_key,
+                source_element_id,
+                target_element_id: target.clone(),
+                variable_instructions: variable_instructions(),
+                ancestor_element_instance_key,
+                infer_ancestor_scope_from_source_hierarchy: self.ancestor.is_none(),
+                use_source_parent_key_as_ancestor_scope_key: false,
+            }
+        });
+        let terminations = self.terminate.iter().map(|element| {
+            let (element_instance_key, element_id) = key_or_id(element);
+            TerminateInstruction { element_instance_key, element_id }
+        });
+        ModifyProcessInstanceRequest {
+            process_instance_key: self.key,
+            activate_instructions,
+            move_instructions: moves.collect(),
+            terminate_instructions: terminations.collect(),
+            operation_reference: None,
+        }
+    }
+}
+
+/// Runs the subcommand.
+pub fn run(arguments: &Arguments) -> Result<(), CliError> {
+    let key = arguments.key;
+    let request = arguments.request(arguments.variables.as_deref().map(variables::read).transpose()?);
+    block_on(async {
+        let failed = CliError::not_done(format!("cannot modify process instance {key}"));
+        let response = arguments.connection.client().await?.modify_process_instance(request).await;
+        response.map_err(|status| failed(status).for_key("process instance", key))
+    })?;
+    output::result(json!({"processInstanceKey": key}), &format!("modified process instance {key}"));
+    Ok(())
+}
