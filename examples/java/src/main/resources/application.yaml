@@ -1,0 +1,5 @@
+spring:
+  application:
+    name: expenses
+  main:
+    keep-alive: true
