@@ -1,0 +1,167 @@
+#!/usr/bin/env python3
+"""Tests the example applications, the tutorial and the README's quick start by running their documented commands.
+
+    tests/examples/run.py [python | typescript | java | go | docs]...
+    tests/examples/run.py install [python | typescript | java | go]...
+
+The pages use the default ports, so the checks run in a private network namespace. That needs `ip`, and `unshare` with
+root or user namespaces. `install` only downloads the dependencies, which a run otherwise does first. The `python` and
+`docs` suites use the project's linters (`python3 -m tests.runner.install linters`).
+"""
+
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "broker"))
+
+import api
+import dependencies
+import diagrams
+import scenario
+from checks import Skipped, Suite, expect
+from common import ROOT, TARGET
+from reader import Reader, section
+
+IN_NAMESPACE = "EXAMPLES_IN_NAMESPACE"
+LINTERS = TARGET / "tools" / "linters" / "bin"
+# The language whose dependencies each suite needs.
+SUITES = {language: language for language in dependencies.PROGRAMS} | {"docs": "python"}
+# What each example's test command prints if all of its tests have run.
+TEST_SUMMARIES = {
+    "python": r"= 5 passed in ",
+    "typescript": r" pass 5\n",
+    "java": r"Tests run: 11, Failures: 0, Errors: 0, Skipped: 0\n",
+    "go": r"(?s)(--- PASS: .*){5}\nok ",
+}
+
+
+def restart_in_namespace() -> None:
+    """Returns only inside the namespace, or if none can be created. The PID namespace ends all programs with this one."""
+    if IN_NAMESPACE in os.environ or not shutil.which("unshare"):
+        return
+    user = [] if os.geteuid() == 0 else ["--map-root-user"]
+    shell = ["unshare", *user, "--net", "--pid", "--kill-child", "--mount-proc", "sh", "-c"]
+    if subprocess.run([*shell, "ip link set lo up"]).returncode == 0:
+        command = [*shell, 'ip link set lo up && "$@"', "sh", sys.executable, *sys.argv]
+        os.execvpe("unshare", command, {**os.environ, IN_NAMESPACE: "1"})
+
+
+def require(language: str) -> None:
+    if missing := dependencies.missing_programs(language):
+        raise Skipped(f"needs {' and '.join(missing)}")
+    if language == "python" and not (LINTERS / "mypy").exists():
+        raise Skipped("needs the linters: python3 -m tests.runner.install linters")
+    if IN_NAMESPACE not in os.environ:
+        raise Skipped("a network namespace needs `ip`, and `unshare` with root or user namespaces")
+
+
+def python_lint() -> str:
+    """Returns a script that checks the Python files in the working directory."""
+    ruff, mypy, configuration = LINTERS / "ruff", LINTERS / "mypy", ROOT / "examples" / "python" / "pyproject.toml"
+    python, cache = dependencies.VENV / "bin" / "python", dependencies.CACHE / "mypy"
+    commands: list[list[str | Path]] = [
+        [ruff, "check", "--no-cache", "--config", configuration],
+        [ruff, "format", "--no-cache", "--check", "--config", configuration],
+        # Two suites share the cache.
+        [
+            "flock",
+            f"{cache}.lock",
+            mypy,
+            "--config-file",
+            configuration,
+            "--python-executable",
+            python,
+            "--cache-dir",
+            cache,
+        ],
+    ]
+    return "\n".join(f"{shlex.join(map(str, command))} *.py" for command in commands)
+
+
+def check_example(language: str) -> None:
+    require(language)
+    with Reader() as reader:
+        reader.follow((ROOT / "examples" / language / "README.md").read_text())
+        expect(re.search(TEST_SUMMARIES[language], reader.transcript()), "the example's tests did not all run")
+        # Camunda Process Test only logs a warning if it cannot reset the clock, purge or collect coverage.
+        warning = re.search(r"WARN.*Failed to .*, skipping.*", reader.transcript())
+        expect(not warning, f"Camunda Process Test reported: {warning and warning[0]}")
+        scenario.check_application(reader)
+        # The Java build has already compiled with -Xlint:all -Werror.
+        lint = {"python": python_lint(), "typescript": "npm run lint", "go": "go vet .\ngofmt -d . | diff /dev/null -"}
+        if language in lint:
+            reader.run(lint[language])
+
+
+def check_tutorial() -> None:
+    require("python")
+    with Reader(binary_on_path=False, own_home=True) as reader:
+        reader.follow((ROOT / "docs" / "tutorial.md").read_text())
+        instances = sorted(api.search("process-instances"), key=lambda instance: instance["startDate"])
+        keys = [instance["processInstanceKey"] for instance in instances]
+        # The last two instances belong to the tutorial's tests.
+        paths = [api.completed_tasks(key) - {"reimburse"} for key in keys[:-1]]
+        expect(
+            paths == [set(), set(), {"check-policy", "review"}, {"check-policy"}, {"check-policy"}], f"paths: {paths}"
+        )
+        expect(api.variables_of(keys[1]).get("paymentId") == f"PAY-{keys[1]}", "the worker did not set a payment ID")
+        incidents = [(incident["processInstanceKey"], incident["state"]) for incident in api.search("incidents")]
+        expect(incidents == [(keys[3], "RESOLVED")], f"incidents: {incidents}")
+        # The workers and models that the reader ends up with are those of the example applications.
+        scenario.check_application(reader)
+        reader.follow(section((ROOT / "examples" / "README.md").read_text(), "Try the other paths"))
+        api.wait_for("incidents", state="ACTIVE")
+        reader.run(python_lint())
+
+
+def check_quick_start() -> None:
+    require("python")
+    with Reader(own_home=True) as reader:
+        reader.follow(section((ROOT / "README.md").read_text(), "Quick start"))
+        (instance,) = api.search("process-instances")
+        tasks = api.completed_tasks(instance["processInstanceKey"])
+        expect(tasks == {"check-credit", "ship"}, f"the order completed the tasks {tasks}")
+        # Only the README's Python worker is left to check this order's credit.
+        order = api.create("order", orderId="A-18", total=9000)
+        api.wait_for("element-instances", processInstanceKey=order, elementId="ship")
+        expect(api.variables_of(order).get("approved") is False, "the worker did not reject the order")
+
+
+def check_diagrams() -> None:
+    models = [path for path in dependencies.source_files("examples", "samples") if path.suffix in (".bpmn", ".dmn")]
+    expect(len(models) >= 5, f"the models were not found: {models}")
+    problems = [f"{path.relative_to(ROOT)}: {problem}" for path in models for problem in diagrams.problems(path)]
+    expect(not problems, "\n".join(problems))
+
+
+def main() -> int:
+    install_only = sys.argv[1:2] == ["install"]
+    names = sys.argv[1 + install_only :] or list(SUITES)
+    if unknown := [name for name in names if name not in SUITES]:
+        sys.exit(f"unknown suite {unknown[0]!r}: expected one of {', '.join(SUITES)}")
+    if IN_NAMESPACE not in os.environ:
+        for language in dict.fromkeys(SUITES[name] for name in names):
+            if not dependencies.missing_programs(language):
+                dependencies.install(language)
+    if install_only:
+        return 0
+
+    restart_in_namespace()
+    suite = Suite("examples")
+    for name in names:
+        if name == "docs":
+            suite.one("every sample model has a diagram", check_diagrams)
+            suite.one("the README's quick start works", check_quick_start)
+            suite.one("the tutorial works", check_tutorial)
+        else:
+            suite.one(f"the {name} example works as its README describes", check_example, name)
+    return int(suite.tally())
+
+
+if __name__ == "__main__":
+    sys.exit(main())
