@@ -105,7 +105,8 @@ def worker(broker):
 def wrong_port(broker):
     refused(broker, ["gRPC address"], "status", "--address", broker.http)
     # `load` has only one address option, so it finds the gRPC endpoint itself.
-    broker.run("load", "--address", broker.http, "--warmup", "0", "--duration", "0.2", "--concurrency", "1", "--quiet")
+    done = broker.run("load", "--address", broker.http, "--warmup", "0", "--duration", "0.2", "--json", check=False)
+    expect('"ledger"' in done.stdout, f"there is no report: {done.stderr}")
 
 
 def load(broker, *arguments):
