@@ -226,6 +226,22 @@ impl Context<'_, '_, '_> {
         }
     }
 
+    /// Like [`Self::element_event`], for the event that ends an element instance. It also has the trace context, so that an
+    /// exporter can place the element's span without having seen the creation of the process instance.
+    pub fn element_end_event(&mut self, instance: &Instance<'_>, intent: ProcessInstanceIntent) {
+        let traceparent = self.state.labels_of(instance.process_instance_key).traceparent;
+        if traceparent.is_empty() {
+            return self.element_event(instance, intent, 1);
+        }
+        let _ = self.log.encoded_event(instance.key, ValueType::ProcessInstance, intent, |out| {
+            instance.put_value(out);
+            tidemill_record::Field::put(&traceparent, out);
+        });
+        if self.can_apply(ValueType::ProcessInstance, intent, 1) {
+            applier::apply_element_event(self.state, self.definitions, (intent, 1), instance);
+        }
+    }
+
     /// Writes a follow-up command for an element instance.
     pub fn element_command(&mut self, instance: &Instance<'_>, intent: ProcessInstanceIntent) {
         let written = self.log.element_command(instance, intent);

@@ -38,6 +38,7 @@ mod snapshots;
 mod table_allocations;
 mod time_zones;
 mod topics;
+mod trace_contexts;
 mod variables;
 
 use tidemill_core::alloc_counter::CountingAllocator;

@@ -38,6 +38,13 @@ mod tests {
         tags.push(&"urgent");
         let tagged = ProcessInstanceCreationValue { tags: tags.as_list(), ..creation };
         assert_eq!(level(tagged), Level::RELEASE_0_2);
+        let traced = ProcessInstanceCreationValue { traceparent: "t", ..tagged };
+        assert_eq!(level(traced), Level::RELEASE_0_3);
+        assert_eq!(
+            encoded(&traced),
+            [encoded(&tagged), vec![1, b't']].concat(),
+            "an unset field takes no space"
+        );
         let clock = encoded(&ClockValue::default());
         assert_eq!(level_of_value(ValueType::Clock, &clock), Level::RELEASE_0_2);
     }

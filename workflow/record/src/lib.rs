@@ -31,6 +31,7 @@ mod list;
 pub mod message_pack;
 pub mod pattern;
 pub mod print;
+mod trace_context;
 pub mod value;
 mod value_type;
 
@@ -50,6 +51,7 @@ pub use key_text::{KEY_TEXT_SUFFIX, KeyForm, is_key_name, put_key};
 pub use level::level_of_value;
 pub use list::{List, ListBuffer, put_nested};
 pub use message_pack::{Document, PackedValue};
+pub use trace_context::{TRACEPARENT, TraceContext, span_id};
 pub use value_type::ValueType;
 
 #[doc(hidden)]

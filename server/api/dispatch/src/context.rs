@@ -2,6 +2,7 @@
 
 use http::HeaderMap;
 use tidemill_auth::Principal;
+use tidemill_record::{TRACEPARENT, TraceContext};
 
 use crate::error::{ApiError, invalid};
 
@@ -39,6 +40,8 @@ pub struct CallOptions {
     pub placement_key: Option<String>,
     /// Whether the client wants hints.
     pub hints: bool,
+    /// The caller's trace context. An invalid or repeated header is ignored.
+    pub trace: Option<TraceContext>,
 }
 
 impl CallOptions {
@@ -57,7 +60,11 @@ impl CallOptions {
             Some(Err(_)) => Err(invalid(format!("The header '{name}' must be printable ASCII"))),
         };
         let hints = headers.contains_key(HINTS_HEADER);
-        Ok(Self { topic: read(TOPIC_HEADER)?, placement_key: read(PLACEMENT_HEADER)?, hints })
+        let trace = headers
+            .get(TRACEPARENT)
+            .filter(|_| headers.get_all(TRACEPARENT).iter().count() == 1)
+            .and_then(|value| TraceContext::parse(value.as_bytes()));
+        Ok(Self { topic: read(TOPIC_HEADER)?, placement_key: read(PLACEMENT_HEADER)?, hints, trace })
     }
 }
 

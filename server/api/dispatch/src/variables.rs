@@ -3,7 +3,10 @@
 use crate::ApiError;
 use tidemill_core::limits::VARIABLES_BYTES_MAX;
 use tidemill_record::message_pack::EMPTY_DOCUMENT;
-use tidemill_record::{JsonError, json_length, json_to_message_pack, message_pack_to_json};
+use tidemill_record::value::JobValue;
+use tidemill_record::{
+    JsonError, TRACEPARENT, TraceContext, json_length, json_to_message_pack, message_pack_to_json,
+};
 
 use crate::error::invalid;
 
@@ -47,6 +50,22 @@ pub fn read_document(text: &str, out: &mut Vec<u8>) -> Result<(), ApiError> {
 pub fn document_text(document: &[u8]) -> String {
     let mut text = String::with_capacity(document.len() + document.len() / 2 + 2);
     message_pack_to_json(document, &mut text);
+    text
+}
+
+/// The custom headers of an activated job, as JSON text. If its instance has a trace context, they include a `traceparent`
+/// whose parent is the span of the job's element. A task header with that name takes precedence.
+pub fn job_headers_text(job: &JobValue<'_>) -> String {
+    let mut text = document_text(job.custom_headers.0);
+    if !job.traceparent.is_empty()
+        && job.custom_headers.get(TRACEPARENT).is_none()
+        && let Some(trace) = TraceContext::parse(job.traceparent.as_bytes())
+        && let Some(members) = text.strip_suffix('}')
+    {
+        let separator = if job.custom_headers.is_empty() { "" } else { "," };
+        text =
+            format!(r#"{members}{separator}"{TRACEPARENT}":"{}"}}"#, trace.within(job.element_instance_key));
+    }
     text
 }
 

@@ -3,7 +3,7 @@
 use futures_util::Stream;
 use futures_util::stream::poll_fn;
 use prost::Message;
-use tidemill_dispatch::variables::document_text;
+use tidemill_dispatch::variables::{document_text, job_headers_text};
 use tidemill_dispatch::{ApiError, JobPoll, JobStream, hints};
 use tidemill_record::value::JobValue;
 use tidemill_record::{JobKind, JobListenerEventType};
@@ -96,7 +96,7 @@ fn activated_job(key: i64, job: &JobValue<'_>) -> ActivatedJob {
         process_definition_key: job.process_definition_key,
         element_id: job.element_id.to_owned(),
         element_instance_key: job.element_instance_key,
-        custom_headers: document_text(job.custom_headers.0),
+        custom_headers: job_headers_text(job),
         worker: job.worker.to_owned(),
         retries: job.retries,
         deadline: job.deadline,
@@ -120,7 +120,7 @@ fn put_job(key: i64, job: &JobValue<'_>, out: &mut Vec<u8>) {
     put_number(6, job.process_definition_key, out);
     put_text(7, job.element_id, out);
     put_number(8, job.element_instance_key, out);
-    put_text(9, &document_text(job.custom_headers.0), out);
+    put_text(9, &job_headers_text(job), out);
     put_text(10, job.worker, out);
     put_number(11, job.retries.into(), out);
     put_number(12, job.deadline, out);

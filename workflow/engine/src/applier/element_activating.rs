@@ -6,6 +6,7 @@ use tidemill_model::{Element, ElementType};
 use tidemill_record::Document;
 
 use super::element::count_instance;
+use super::labels::inherit_trace_context;
 use crate::definition::Definitions;
 use crate::instance::Instance;
 use crate::state::{MultiInstanceRow, NumberRow, State, TriggerRow};
@@ -25,6 +26,9 @@ fn activate(state: &mut State, instance: &Instance<'_>, is_v2: bool) {
     state.insert_element(key, instance.new_row());
     if !state.has_element(scope_key) {
         count_instance(state, instance.definition.key, 1);
+        if instance.caller.process_instance_key >= 0 {
+            inherit_trace_context(state, instance);
+        }
         // A called process instance is a child of its call activity, if that still exists.
         return add_child(state, instance.caller.element_instance_key, key, 0);
     }

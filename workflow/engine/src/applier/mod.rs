@@ -273,7 +273,7 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
         {
             Some(none)
         }
-        (ValueType::ProcessInstanceCreation, 2)
+        (ValueType::ProcessInstanceCreation, 2 | 3)
             if intent == ProcessInstanceCreationIntent::Created.into() =>
         {
             Some(labels::apply)
@@ -289,6 +289,7 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
 /// The level whose releases can apply an event. Earlier ones stop at it.
 pub fn level_of((value_type, intent, record_version): (ValueType, Intent, u16)) -> Level {
     let is_newer = match (value_type, record_version) {
+        (ValueType::ProcessInstanceCreation, 3) => return Level::RELEASE_0_3,
         (ValueType::ProcessInstance, version) => version > 1 || intent == Element::SequenceFlowDeleted.into(),
         (ValueType::CompensationSubscription, _) => intent == CompensationSubscriptionIntent::Migrated.into(),
         (

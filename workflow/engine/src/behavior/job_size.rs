@@ -37,7 +37,8 @@ impl BatchSize {
 pub fn is_too_large(job: &JobValue<'_>, bytes_max: usize) -> bool {
     let texts = [job.job_type, job.bpmn_process_id, job.element_id, job.worker].map(str::len);
     let documents = job.variables.0.len() + job.custom_headers.0.len();
-    let bytes_at_most = JOB_FIELDS_BYTES + texts.iter().sum::<usize>() + documents * JSON_BYTES_PER_BYTE_MAX;
+    let json_bytes_at_most = (documents + job.traceparent.len()) * JSON_BYTES_PER_BYTE_MAX;
+    let bytes_at_most = JOB_FIELDS_BYTES + texts.iter().sum::<usize>() + json_bytes_at_most;
     bytes_at_most > bytes_max && (documents > bytes_max || message_bytes(job) > bytes_max)
 }
 
@@ -49,6 +50,8 @@ fn message_bytes(job: &JobValue<'_>) -> usize {
         + json_length(job.custom_headers.0)
         + json_length(job.variables.0)
         + job.business_id.len()
+        // The name of the header is shorter than its value.
+        + 2 * job.traceparent.len()
         + job.tags.iter().map(str::len).sum::<usize>()
 }
 

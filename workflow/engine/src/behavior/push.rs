@@ -52,11 +52,12 @@ pub fn push(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'_>)
     let names = stream.fetch_variables.as_list();
     let scratch = &mut context.buffers.collection;
     context.state.collect_variables(job.element_instance_key, names, false, scratch, &mut variables);
-    let LabelsRow { tags, business_id } = context.state.labels_of(job.process_instance_key);
+    let LabelsRow { tags, business_id, traceparent } = context.state.labels_of(job.process_instance_key);
     let deadline = context.log.timestamp.saturating_add(stream.timeout);
     // Only the client gets the variables; the record does not contain them, as in Zeebe.
     let (worker, without_variables) = (&*stream.worker, Document::EMPTY);
-    let activated = JobValue { tags, business_id, worker, deadline, variables: without_variables, ..*job };
+    let activated =
+        JobValue { tags, business_id, traceparent, worker, deadline, variables: without_variables, ..*job };
     let for_client = JobValue { variables: Document(&variables), ..activated };
     if is_too_large(&for_client, context.config.max_message_bytes) {
         context.buffers.give(variables);

@@ -32,7 +32,7 @@ pub fn prepare(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> Pr
 /// Sends the result to the client.
 pub fn answer(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>, prepared: Prepared) {
     let Some((awaiting, variables)) = prepared else { return };
-    let LabelsRow { tags, business_id } = LabelsRow::take(&awaiting.value).expect("it was put there");
+    let LabelsRow { tags, business_id, .. } = LabelsRow::take(&awaiting.value).expect("it was put there");
     let value = ProcessInstanceResultValue {
         tags,
         business_id,

@@ -50,7 +50,7 @@ pub fn completing(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
 
 /// Writes ELEMENT_COMPLETED.
 pub fn completed(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
-    write_event(context, instance, Intent::ElementCompleted);
+    context.element_end_event(instance, Intent::ElementCompleted);
 }
 
 /// Writes ELEMENT_TERMINATING.
@@ -64,7 +64,7 @@ pub fn terminating(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
 
 /// Writes ELEMENT_TERMINATED.
 pub fn terminated(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
-    write_event(context, instance, Intent::ElementTerminated);
+    context.element_end_event(instance, Intent::ElementTerminated);
 }
 
 /// Writes ELEMENT_MIGRATED for an element instance that now belongs to another definition.

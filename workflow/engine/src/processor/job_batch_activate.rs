@@ -99,13 +99,14 @@ fn collect(
             &mut variables,
         );
         let (count, byte_count) = (jobs.len(), jobs.byte_count());
-        let LabelsRow { tags, business_id } = context.state.labels_of(job.process_instance_key);
+        let LabelsRow { tags, business_id, traceparent } = context.state.labels_of(job.process_instance_key);
         let activated = JobValue {
             deadline,
             worker: value.worker,
             variables: Document(&variables),
             tags,
             business_id,
+            traceparent,
             ..job
         };
         jobs.push(&activated);

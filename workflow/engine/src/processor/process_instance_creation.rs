@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use tidemill_core::level::Level;
 use tidemill_record::value::{ProcessInstanceCreationValue, Value};
 use tidemill_record::{ListBuffer, ProcessInstanceCreationIntent, RejectionType, ValueType};
 
@@ -36,7 +37,7 @@ pub fn create_with_awaiting_result(context: &mut Context<'_, '_, '_>, body: &[u8
         value.fetch_variables.iter().for_each(|name| fetch_variables.push(&name));
         let mut labels = Vec::new();
         if !value.tags.is_empty() || !value.business_id.is_empty() {
-            LabelsRow { tags: value.tags, business_id: value.business_id }.put(&mut labels);
+            LabelsRow { tags: value.tags, business_id: value.business_id, traceparent: "" }.put(&mut labels);
         }
         context
             .awaiting
@@ -73,12 +74,18 @@ fn create_instance(
         version: definition.version,
         process_definition_key: definition.key,
         process_instance_key,
+        // The gateway may learn before this broker that an upgrade is finished. That must not fail the request.
+        traceparent: if context.level >= Level::RELEASE_0_3 { value.traceparent } else { "" },
         ..value
     };
     let key = context.next_key();
     let intent = ProcessInstanceCreationIntent::Created.into();
     let has_labels = !created.tags.is_empty() || !created.business_id.is_empty();
-    let version = if has_labels { 2 } else { 1 };
+    let version = match (created.traceparent, has_labels) {
+        ("", false) => 1,
+        ("", true) => 2,
+        _ => 3,
+    };
     let value_type = ValueType::ProcessInstanceCreation;
     let written = context.log.versioned_event(version, key, value_type, intent, &created);
     context.apply(written);

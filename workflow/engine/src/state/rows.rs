@@ -138,6 +138,8 @@ record_value! {
         shown tags: List<'a, &'a str> = List::EMPTY, "tags";
         /// Its own name.
         shown business_id: &'a str = "", "businessId";
+        /// The trace context of the client that created the root instance.
+        newest traceparent: &'a str = "", "traceparent";
     }
 }
 

@@ -52,6 +52,8 @@ record_value! {
         newer tags: List<'a, &'a str> = List::EMPTY, "tags";
         /// The business id of the process instance.
         newer business_id: &'a str = "", "businessId";
+        /// The trace context of the process instance. It is set when the job is activated.
+        newest traceparent: &'a str = "", "traceparent";
     }
 }
 nested_value!(JobValue);

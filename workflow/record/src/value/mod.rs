@@ -2,7 +2,8 @@
 //!
 //! All of them implement [`Value`]. Fields marked `hidden` are encoded and read from JSON, but exporters do not print
 //! them. Fields marked `newer` stand at the end and are those that Zeebe 8.6 does not have: they are encoded and printed only
-//! where one of them is set.
+//! where one of them is set. A field marked `newest` was added in release 0.3 and comes last. It is encoded only if it is set
+//! itself, so that all other values keep the encoding of release 0.2.
 
 mod batch_operation;
 mod clock;
@@ -133,7 +134,7 @@ macro_rules! record_value {
                 let has_newer = [$($crate::record_value!(@set $mark self $field)),+].contains(&true);
                 // Most values have none.
                 let _ = has_newer;
-                $(if $crate::record_value!(@put $mark has_newer) {
+                $(if $crate::record_value!(@put $mark has_newer, $crate::record_value!(@set $mark self $field)) {
                     $crate::Field::put(&self.$field, out);
                 })+
             }
@@ -144,8 +145,11 @@ macro_rules! record_value {
             }
 
             fn level(&self) -> $crate::Level {
-                let has_newer = [$($crate::record_value!(@set $mark self $field)),+].contains(&true);
-                if has_newer { $crate::Level::RELEASE_0_2 } else { $crate::Level::RELEASE_0_1 }
+                let mut level = $crate::Level::RELEASE_0_1;
+                $(if $crate::record_value!(@set $mark self $field) {
+                    level = level.max($crate::record_value!(@level $mark));
+                })+
+                level
             }
 
             fn print(&self, out: &mut String) {
@@ -166,7 +170,7 @@ macro_rules! record_value {
                 let _ = has_newer;
                 $(match object.get($json) {
                     None | Some($crate::serde_json::Value::Null) => {
-                        if $crate::record_value!(@put $mark has_newer) {
+                        if $crate::record_value!(@put $mark has_newer, false) {
                             let default: $type = $default;
                             $crate::Field::put(&default, out);
                         }
@@ -184,17 +188,22 @@ macro_rules! record_value {
         $crate::value::print_field($json, &$self.$field, $form, $out);
     };
     (@print hidden $self:ident $field:ident $json:literal $form:ident $out:ident) => {};
-    (@print newer $self:ident $field:ident $json:literal $form:ident $out:ident) => {
+    (@print $newer:ident $self:ident $field:ident $json:literal $form:ident $out:ident) => {
         if $self.$field != Self::default().$field {
             $crate::record_value!(@print shown $self $field $json $form $out);
         }
     };
     (@set newer $self:ident $field:ident) => { $self.$field != Self::default().$field };
+    (@set newest $self:ident $field:ident) => { $crate::record_value!(@set newer $self $field) };
     (@set $mark:ident $self:ident $field:ident) => { false };
     (@named newer $object:ident $json:literal) => { $object.get($json).is_some_and(|json| !json.is_null()) };
+    (@named newest $object:ident $json:literal) => { $crate::record_value!(@named newer $object $json) };
     (@named $mark:ident $object:ident $json:literal) => { false };
-    (@put newer $has_newer:ident) => { $has_newer };
-    (@put $mark:ident $has_newer:ident) => { true };
+    (@put newer $has_newer:ident, $is_set:expr) => { $has_newer };
+    (@put newest $has_newer:ident, $is_set:expr) => { $is_set };
+    (@put $mark:ident $has_newer:ident, $is_set:expr) => { true };
+    (@level newest) => { $crate::Level::RELEASE_0_3 };
+    (@level $mark:ident) => { $crate::Level::RELEASE_0_2 };
 }
 pub use record_value;
 

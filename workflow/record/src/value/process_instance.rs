@@ -28,6 +28,8 @@ record_value! {
         shown parent_element_instance_key: i64 = -1, "parentElementInstanceKey";
         /// The tenant that owns this entity.
         shown tenant_id: &'a str = DEFAULT_TENANT, "tenantId";
+        /// The trace context of the process instance. Only ELEMENT_COMPLETED and ELEMENT_TERMINATED have it.
+        newest traceparent: &'a str = "", "traceparent";
     }
 }
 
@@ -154,6 +156,8 @@ record_value! {
         newer tags: List<'a, &'a str> = List::EMPTY, "tags";
         /// The client's own name of the process instance.
         newer business_id: &'a str = "", "businessId";
+        /// The caller's W3C trace context.
+        newest traceparent: &'a str = "", "traceparent";
     }
 }
 

@@ -23,7 +23,7 @@ pub use user_tasks::*;
 
 use tidemill_core::limits::NAME_BYTES_MAX;
 use tidemill_record::value::Value;
-use tidemill_record::{Intent, ListBuffer, ValueType};
+use tidemill_record::{Intent, ListBuffer, TraceContext, ValueType};
 
 use crate::error::{ApiError, invalid};
 use crate::route::Route;
@@ -104,6 +104,8 @@ pub struct Scratch {
     pub(crate) from_key: i64,
     /// The tenant of the command's topic; empty if it has none.
     pub(crate) tenant: String,
+    /// The trace context for a new instance.
+    pub(crate) trace: Option<TraceContext>,
 }
 
 impl Scratch {
@@ -120,6 +122,7 @@ impl Scratch {
             buffer.shrink_to(Self::RETAINED_BYTES_MAX);
         }
         self.tenant.clear();
+        self.trace = None;
         self.process_ids.clear();
         self.from_key = i64::MIN;
         for list in [&mut self.list, &mut self.other_list] {

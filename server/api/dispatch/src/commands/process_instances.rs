@@ -63,6 +63,7 @@ impl Command for CreateProcessInstance {
             scratch.list.push(&StartInstruction { element_id });
         }
         push_all(&mut scratch.other_list, self.await_result.as_ref().map_or(&[], |it| &it.fetch_variables));
+        let traceparent = scratch.trace.map(|trace| trace.to_string()).unwrap_or_default();
         let value = ProcessInstanceCreationValue {
             bpmn_process_id: &self.bpmn_process_id,
             version: self.version,
@@ -72,6 +73,7 @@ impl Command for CreateProcessInstance {
             fetch_variables: scratch.other_list.as_list(),
             tags: tags.as_list(),
             business_id: &self.business_id,
+            traceparent: &traceparent,
             ..Default::default()
         };
         put_value(&value, &mut scratch.value);

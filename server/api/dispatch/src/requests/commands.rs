@@ -37,6 +37,9 @@ impl PendingRequests {
         };
         attempt.topic = Some(topic);
         self.clear_scratch(topic);
+        // Instrumented clients send a trace context with every request, so an unfinished upgrade must not refuse it.
+        self.scratch.trace =
+            context.options.trace.filter(|_| self.config.topics.level() >= Level::RELEASE_0_3);
         let header = command.encode(&mut self.scratch)?;
         self.check_level(&header)?;
         let timeout_ms = command.timeout_ms().unwrap_or(self.config.request_timeout_ms);

@@ -11,7 +11,7 @@ use tidemill_dispatch::call;
 use tidemill_dispatch::commands::{
     ActivateJobs, CompleteJob, FailJob, ThrowError, UpdateJobRetries, UpdateJobTimeout,
 };
-use tidemill_dispatch::variables::document_text;
+use tidemill_dispatch::variables::{document_text, job_headers_text};
 use tidemill_record::value::JobValue;
 use utoipa::ToSchema;
 
@@ -140,7 +140,7 @@ fn activated((key, job): (i64, JobValue<'_>)) -> ApiResult<ActivatedJob> {
         process_definition_id: job.bpmn_process_id.to_owned(),
         process_definition_version: job.process_definition_version,
         element_id: job.element_id.to_owned(),
-        custom_headers: raw(document_text(job.custom_headers.0))?,
+        custom_headers: raw(job_headers_text(&job))?,
         worker: job.worker.to_owned(),
         retries: job.retries,
         deadline: job.deadline,
