@@ -154,7 +154,7 @@ enum Verb {
     Topic(topic::Arguments),
     /// Create, verify, restore and delete backups
     Backup(backup::Arguments),
-    /// Show and control the sinks that read the log, such as the history
+    /// Export records to other systems, and control the history
     Sinks(sinks::Arguments),
     /// Show or change the log levels of a running broker
     Log(log::Arguments),

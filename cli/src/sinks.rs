@@ -1,4 +1,6 @@
-//! `tidemill sinks`: shows and controls the sinks of the log and their progress.
+//! `tidemill sinks`: adds, shows and controls the sinks that read the log.
+
+mod add;
 
 use clap::{Args, Subcommand};
 use serde_json::Value;
@@ -19,6 +21,17 @@ pub struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Verb {
+    /// List the sinks with their state and lag (the default)
+    List,
+    /// Add a sink that exports records to another system
+    ///
+    /// The sink is stored on all brokers and starts immediately. The command then tests the connection to the target.
+    Add(Box<add::Arguments>),
+    /// Check that the broker can connect to a sink's target
+    Test {
+        /// Name of the sink
+        name: String,
+    },
     /// Pause a sink. The log retains its unread records up to a limit
     Pause {
         /// Name of the sink
@@ -29,7 +42,8 @@ enum Verb {
     },
     /// Stop a lagging sink from applying backpressure
     ///
-    /// The sink loses the records that exceed its lag limit, until you resume it or the broker restarts.
+    /// The sink loses the records that exceed its lag limit, until you resume it. For the history, a restart also
+    /// ends this.
     Skip {
         /// Name of the sink
         name: String,
@@ -39,20 +53,49 @@ enum Verb {
         /// Name of the sink
         name: String,
     },
-    /// Stop a sink and delete its data
+    /// Remove a sink
     ///
-    /// The sink returns if it is still configured when the broker restarts.
+    /// Records that were already exported stay in the target. Removing `history` deletes the history of this broker and
+    /// disables it until the broker restarts.
     Remove {
         /// Name of the sink
         name: String,
     },
 }
 
+fn test(connection: &Connection, name: &str) -> Result<Value, CliError> {
+    connection.post_json(&format!("/sinks/{}/test", in_query(name)))
+}
+
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let connection = &arguments.connection;
     let answer = match &arguments.verb {
-        None => connection.get_json("/sinks"),
+        None | Some(Verb::List) => connection.get_json("/sinks"),
+        Some(Verb::Add(sink)) => {
+            let path = format!("/sinks/{}", in_query(&sink.name));
+            connection.post_body(&path, &sink.settings()?)?;
+            if connection.topic.is_some() {
+                output::note("--topic does not restrict a sink; use --topics");
+            }
+            // The sink stays, because its target may be down only for a moment.
+            match test(connection, &sink.name) {
+                Ok(response) => output::note(&output::cell(&response["result"])),
+                Err(error) => output::note(&output::escaped(&format!(
+                    "the sink was added, but its test failed: {error}"
+                ))),
+            }
+            connection.get_json("/sinks")
+        }
+        Some(Verb::Test { name }) => {
+            let response = test(connection, name)?;
+            if json::is_requested() {
+                json::print(response)
+            } else {
+                output::line(&output::cell(&response["result"]))
+            }
+            return Ok(());
+        }
         Some(Verb::Pause { name, seconds }) => {
             connection.post_json(&format!("/sinks/{}/pause?seconds={seconds}", in_query(name)))
         }
@@ -66,12 +109,16 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     }
     let fields = [
         "sink",
+        "type",
         "partition",
+        "broker",
         "state",
         "lagRecords",
         "lagSeconds",
         "heldLogBytes",
         "skippedRecords",
+        "errors",
+        "deadLetters",
         "appliesBackpressure",
         "reason",
     ];
@@ -79,12 +126,16 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let sinks = answer["sinks"].as_array().map_or(&[][..], Vec::as_slice);
     let heads = [
         "SINK",
+        "TYPE",
         "PARTITION",
+        "BROKER",
         "STATE",
         "LAG RECORDS",
         "LAG SECONDS",
         "HELD LOG BYTES",
-        "SKIPPED RECORDS",
+        "SKIPPED",
+        "ERRORS",
+        "DEAD LETTERS",
         "BACKPRESSURE",
         "REASON",
     ];

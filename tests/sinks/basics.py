@@ -132,6 +132,35 @@ def invalid():
         expect(done.returncode and "sink 'b': secret" in done.stderr and "hunter2" not in done.stderr, done.stderr)
 
 
+@suite.check("the command line adds, tests, lists, pauses, resumes and removes a sink")
+def command_line():
+    def listed():
+        return [(it["sink"], it["type"], it["state"]) for it in json.loads(broker.run("sinks", "list", "--output", "json").stdout)["data"]["items"]]
+
+    with started("--history", "off") as (broker, directory):
+        receiver = Receiver(directory)
+        words = ["--type", "webhook", "--url", receiver.url, "--value-types", "process-instance,variable", "--set", "batch-records=2"]
+        done = broker.run("sinks", "add", "hook", *words, "--set", f"secret.file={receiver.secret_file}")
+        expect("accepted a test message" in done.stderr and "webhook" in done.stdout, done)
+        broker.run("sinks", "pause", "hook")
+        broker.stop()
+        broker.start()
+        create(broker, a=1)
+        eventually("the pause survives a restart", lambda: listed() == [("hook", "webhook", "paused")])
+        expect(not receiver.read(), "nothing is exported")
+        broker.run("sinks", "resume", "hook")
+        wait_until_exported(broker, "hook", 1)
+        count = check_documents(receiver.read(), expected_documents(it for it in broker.records() if it["valueType"] in ("PROCESS_INSTANCE", "VARIABLE")))
+        expect(len(receiver.requests) > count / 2, "two records per request")
+        receiver.kill()
+        expect("failed" in broker.run("sinks", "test", "hook", check=False).stderr, "the test fails")
+        expect("set twice" in broker.run("sinks", "add", "b", *words, "--set", "url.env=SINK_URL", check=False).stderr, "a conflict")
+        expect("its test failed" in broker.run("sinks", "add", "b", *words).stderr, "a target that is down")
+        for name in ("hook", "b"):
+            broker.run("sinks", "remove", name)
+        expect(listed() == [], listed())
+
+
 @suite.check("masked variables appear in no record")
 def masks():
     with started("--history-mask", "card*", "--history-leave-out", "pin") as (broker, directory):

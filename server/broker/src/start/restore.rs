@@ -88,7 +88,7 @@ fn take_empty(path: &Path) -> Result<u64, String> {
         && let Some(name) = names.first()
     {
         return Err(format!(
-            "{} is not empty ({} is there): a backup is restored to a directory without data",
+            "{} is not empty (it contains {}); restore into an empty directory",
             path.display(),
             name.file_name().unwrap_or_default().to_string_lossy()
         ));
@@ -123,8 +123,8 @@ impl Restore {
         let cluster_name = self.cluster_name.clone().unwrap_or_else(|| begun.cluster_name.clone());
         if !begun.changes.is_empty() && cluster_size != begun.founder_count {
             return Err(format!(
-                "brokers were added to the cluster or removed since it was founded: restore it for its {} founders and \
-                 brokers {:?}, and change it when it runs",
+                "brokers were added or removed after the cluster was created; restore it with --cluster-size {} and \
+                 brokers {:?}, then resize it once it is running",
                 begun.founder_count, begun.brokers
             ));
         }
@@ -147,7 +147,7 @@ impl Restore {
         identity.check().map_err(|error| error.to_string())?;
         match begun.topics.iter().find(|topic| topic.replication_factor > cluster_size) {
             Some(topic) => Err(format!(
-                "topic {} has {} copies of each partition: the new cluster needs as many brokers",
+                "topic {} has replication factor {}; the new cluster needs at least that many brokers",
                 topic.name, topic.replication_factor
             )),
             None => Ok(identity),
@@ -174,8 +174,8 @@ impl Restore {
             Some(copy) => copy,
             None => join_copy(store, begun.id, cluster, identity.node_id, token).map_err(|error| {
                 format!(
-                    "{error}; a store that cannot be written to needs --copy N, the same for all brokers of the new \
-                     cluster and another one for each cluster"
+                    "{error}; if the store is read-only, pass --copy N, using the same number for all brokers and a \
+                     different number for each restored cluster"
                 )
             })?,
         };

@@ -296,7 +296,7 @@ export const english = ({ number, count }: Words) => ({
     hint:
       "The audit log records changes made by users, administrative actions and work on tasks. " +
       "For routine application traffic, see Live records.",
-    missing: (brokers: string) => `Broker ${brokers} did not respond, so its entries are missing.`,
+    missing: (brokers: string) => `Entries are missing from brokers that did not respond: ${brokers}.`,
     who: "Actor",
     kind: "Actor type",
     kinds: { USER: "User", CLIENT: "Application" },
@@ -645,7 +645,7 @@ export const english = ({ number, count }: Words) => ({
     summary: (brokers: number, partitions: number, copies: number) =>
       `${count(brokers, "broker", "brokers")}, ${count(partitions, "partition", "partitions")}, ` +
       `replication factor ${number(copies)}`,
-    leaderless: (ids: string) => `Partition ${ids} has no leader and is unavailable until one is elected.`,
+    leaderless: (ids: string) => `Partitions unavailable until a leader is elected: ${ids}.`,
     version: "Version",
     forbidden: "You need the system:read permission to view partitions, exporters and disk usage.",
     partitions: "Partitions",

@@ -1,1 +1,0 @@
-import{a,b}from"./part-chunk-Q4LALR7J.js";import"./part-chunk-PSNFLFV7.js";import"./part-chunk-Q5CVNX3X.js";import"./part-chunk-U6JFUBKT.js";import"./part-chunk-UOJ2T26I.js";import"./part-chunk-Q5QFXPAH.js";import"./part-chunk-Y6ZDEXZB.js";export{b as Decisions,a as Evaluations};
