@@ -41,7 +41,10 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let file = arguments.settings.config.as_deref().map(Settings::from_file).transpose();
     let mut set = table_of(&file.map_err(|error| other(&error))?.unwrap_or_default())?;
     set.extend(table_of(&arguments.settings)?);
-    let text = render(&set);
+    let mut text = render(&set);
+    if let Some(sinks) = set.remove("sinks") {
+        text += &format!("\n{}", Table::from_iter([("sinks".to_owned(), sinks)]));
+    }
     let settings: Settings = toml::from_str(&text).map_err(|error| other(&error))?;
     settings.resolve().map_err(|error| other(&error))?;
     if arguments.file == Path::new("-") {

@@ -32,7 +32,8 @@ def python_files() -> list[str]:
 
 
 def is_source(name: str) -> bool:
-    return name.startswith("tests/runner/") or "tests" not in Path(name).parts
+    """The examples are type-checked by their own suite, which has their libraries."""
+    return name.startswith("tests/runner/") or not {"tests", "examples"} & set(Path(name).parts)
 
 
 def ruff() -> int:

@@ -91,6 +91,17 @@ def clients() -> Iterator[Step]:
             yield optimised(step)
 
 
+def examples() -> Iterator[Step]:
+    """Each runs the commands of its page in a private network namespace."""
+    tools = {"python": [], "typescript": ["node", "npm"], "java": ["java", "mvn"], "go": ["go"]}
+    run = [PYTHON, "tests/examples/run.py"]
+    for name, needs in tools.items():
+        yield Step(f"install/example-{name}", None, [*run, "install", name], needs=needs, cores=0.5)
+    for name in (*tools, "docs"):
+        after = ["build", "install/linters", f"install/example-{name if name in tools else 'python'}"]
+        yield Step(f"examples/{name}", ALL, [*run, name], after, ["git", "ip", "unshare"], cores=0.8)
+
+
 def history_oracle(name: str, *arguments: str) -> Step:
     """It validates responses with the models of Camunda's Python SDK."""
     python = ROOT / ".cache" / "clients" / "rest_python" / "venv" / "bin" / "python"
@@ -118,7 +129,7 @@ def broker_suites() -> Iterator[Step]:
     yield suite("history/durability", "history/durability.py")
     yield history_oracle("history/oracle", "--seeds", "0..16", "--per-cluster", "8")
     yield suite("parallel", "broker/parallel.py", cores=0.6)
-    for name in ("verbs", "dev", "tenant_jobs", "dashboards", "batches", "selection", "search_filters", "isolation", "memory"):
+    for name in ("verbs", "cli_commands", "dev", "tenant_jobs", "dashboards", "batches", "selection", "search_filters", "isolation", "memory"):
         yield suite(name, f"broker/{name}.py")
     yield suite("cluster/health", "cluster/health.py", needs=["root"])
     yield suite("cluster/slow-links", "cluster/slow_links.py", needs=["curl", "openssl", "ip", "unshare"])
@@ -244,5 +255,5 @@ def release_checks() -> Iterator[Step]:
 
 
 def all_steps() -> list[Step]:
-    groups = (preparations, crate_tests, broker_suites, clients, compatibility, static_checks, simulations)
+    groups = (preparations, crate_tests, broker_suites, clients, examples, compatibility, static_checks, simulations)
     return [step for group in (*groups, release_checks) for step in group()]

@@ -12,6 +12,7 @@ import subprocess
 import sys
 import tempfile
 import threading
+import tomllib
 
 from harness import PROCESSES, add, call, check_documents, create, expected_documents, is_event, log_records, statuses, wait_until_exported
 from targets import Directory, Receiver
@@ -92,6 +93,8 @@ def configured():
         check_documents(Directory(directory / "now").read(), expected_documents(it for it in broker.records() if it["position"] > position))
         expect(len(out.files()) > 5 and all(path.stat().st_size < 9000 for path in out.files()), "the files rotate")
         expect([it["position"] for it in recent.read()] == [it["position"] for it in out.read()[-4:]], "old files are deleted")
+        rewritten = tomllib.loads(broker.run("init", "-", "--config", directory / "tidemill.toml").stdout)
+        expect(rewritten["sinks"]["out"]["rotate-bytes"] == 3000, "`tidemill init` keeps sinks")
         status, response = call(broker, "/sinks/out/remove")
         expect(status == 400 and "configuration file" in response, response)
         expect(call(broker, "/sinks/now/remove")[0] == 200 and not statuses(broker, "now"), "it is removed")
