@@ -29,7 +29,7 @@ def backup_restores(release):
         with broker:
             if release != "0.2":
                 check_searches(broker, expected["searches"])
-            finish_instances(broker, expected["instances"])
+            finish_instances(broker, expected["instances"], expected.get("traced", ()))
 
 
 suite = Suite("released")

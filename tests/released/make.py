@@ -12,7 +12,7 @@ import subprocess
 import sys
 import tempfile
 
-from released import HERE, PASSWORD, SEARCHES, TOPICS, USER, ArchivedBroker, backup_flags, variables_of
+from released import HERE, PASSWORD, SEARCHES, TOPICS, TRACE_ID, USER, ArchivedBroker, backup_flags, variables_of
 
 from checks import eventually, expect  # isort: skip
 from common import TIDEMILL  # isort: skip
@@ -37,12 +37,18 @@ def create_stores(directory):
     (directory / "backups").mkdir()
 
 
-def start_instances(broker, instances, prefix, topics=TOPICS):
+def start_instances(broker, instances, prefix, topics=TOPICS, traced=None):
+    """If `traced` is a list, every second instance gets a trace context, and its order is appended to the list."""
     for topic in topics:
         for number in range(2):
             order = f"{prefix}-{topic}-{number}"
-            created = broker.json("create", "waits", "--variables", json.dumps(variables_of(order)), "--topic", topic)
-            instances[topic][order] = created["processInstanceKey"]
+            if number == 1 and traced is not None:
+                traced.append(order)
+                body = {"processDefinitionId": "waits", "variables": variables_of(order)}
+                created = broker.request("/v2/process-instances", body, topic, f"00-{TRACE_ID}-00f067aa0ba902b7-01")
+            else:
+                created = broker.json("create", "waits", "--variables", json.dumps(variables_of(order)), "--topic", topic)
+            instances[topic][order] = int(created["processInstanceKey"])
             receipt = ["--correlation-key", order, "--variables", json.dumps({"receipt": order}), "--topic", topic]
             broker.run("publish", "receipt", *receipt, "--time-to-live", str(CENTURY_MS))
 
@@ -78,6 +84,7 @@ def record(directory, version):
     has_deletions = version not in ("0.1", "0.2")
     flags += ["--allow-purge"] * has_deletions
     expected = {"instances": {topic: {} for topic in TOPICS}}
+    traced = None if version in ("0.1", "0.2") else expected.setdefault("traced", [])
     with ArchivedBroker(directory, flags=flags) as broker:
         broker.run("topic", "create", TOPICS[1], "--partitions", "1")
         if has_deletions:
@@ -86,11 +93,11 @@ def record(directory, version):
             broker.run("deploy", str(HERE / "waits.bpmn"), "--topic", topic)
         broker.run("create", "shipping", "--variables", json.dumps(variables_of("completed")))
         broker.work("carry", 1, TOPICS[0])
-        start_instances(broker, expected["instances"], "early")
+        start_instances(broker, expected["instances"], "early", traced=traced)
         force_snapshots(broker)
         expect(broker.stop() == 0, broker.log())
         broker.start()
-        start_instances(broker, expected["instances"], "late")
+        start_instances(broker, expected["instances"], "late", traced=traced)
         if broker.has_stores:
             expected["backup"] = "1"
             broker.request("/actuator/backups", {"backupId": 1})

@@ -21,6 +21,7 @@ RELEASES = ["0.1", "0.2", "0.3"]
 USER, PASSWORD = "keeper", "password-of-the-archive"
 TOPICS = ["default", "second"]
 SEARCHES = ["process-instances", "element-instances", "variables", "jobs", "incidents", "audit-logs", "users"]
+TRACE_ID = "0af7651916cd43dd8448eb211c80319c"
 
 
 def variables_of(order):
@@ -69,14 +70,15 @@ class ArchivedBroker(Broker):
     def json(self, *arguments):
         return json.loads(self.run(*arguments, "--json").stdout)
 
-    def request(self, path, body=None, topic=None):
+    def request(self, path, body=None, topic=None, traceparent=None):
         login = base64.b64encode(f"{USER}:{PASSWORD}".encode()).decode()
         headers = {"Authorization": f"Basic {login}", "Content-Type": "application/json"}
         headers |= {"tidemill-topic": topic} if topic else {}
+        headers |= {"traceparent": traceparent} if traceparent else {}
         data = None if body is None else json.dumps(body).encode()
         request = urllib.request.Request(f"http://{self.http}{path}", data, headers)
         with urllib.request.urlopen(request, timeout=PATIENCE_SECONDS) as response:
-            return json.load(response)
+            return json.loads(response.read() or "null")
 
     def is_running(self, key):
         try:
@@ -93,14 +95,38 @@ class ArchivedBroker(Broker):
         arguments = ["--jobs", str(count), "--topic", topic, "--variables", json.dumps(variables), "--json"]
         return [json.loads(line) for line in self.run("worker", job_type, *arguments).stdout.splitlines()]
 
+    def activate(self, job_type, count, topic):
+        """Activates jobs through the REST API, which release 0.1 does not have."""
+        jobs = []
 
-def finish_instances(broker, instances):
-    """Drives every instance past all of its wait states, and compares its final variables."""
+        def has_all():
+            body = {"type": job_type, "timeout": 3_600_000, "maxJobsToActivate": count - len(jobs), "requestTimeout": 200}
+            jobs.extend(self.request("/v2/jobs/activation", body, topic)["jobs"])
+            return len(jobs) == count
+
+        eventually(f"{count} jobs of type {job_type}", has_all)
+        return jobs
+
+
+def check_trace_contexts(broker, topic, orders, traced):
+    """Inspects the jobs of the called instances, and then makes them available again."""
+    jobs = broker.activate("carry", len(orders), topic)
+    found = {job["variables"]["order"] for job in jobs if TRACE_ID in job["customHeaders"].get("traceparent", "")}
+    expect(found == orders.keys() & traced, f"topic {topic}: {found} have a trace context")
+    for job in jobs:
+        broker.request(f"/v2/jobs/{job['jobKey']}/failure", {"retries": 1}, topic)
+
+
+def finish_instances(broker, instances, traced=()):
+    """Drives every instance past all of its wait states, and compares its final variables. `traced` lists the orders whose
+    instances have a trace context."""
     for topic, keys in instances.items():
         count = len(keys)
         expect(all(map(broker.is_running, keys.values())), f"topic {topic} has lost an instance")
         broker.work("pack", count, topic, packed=True)
         broker.work("label", 2 * count, topic)
+        if traced:
+            check_trace_contexts(broker, topic, keys, traced)
         broker.work("carry", count, topic, carrier="barge")
         for order in keys:
             broker.run("publish", "payment", "--correlation-key", order, "--variables", '{"paid": 9}', "--topic", topic)
@@ -140,7 +166,7 @@ def check_data(directory):
             broker.run("deploy", str(HERE.parent / "processes" / "one_task.bpmn"))
             check_searches(broker, expected["searches"])
             expect(not list(broker.data_dir.glob("history/1/2*.db")), "the day files of release 0.2 are removed")
-        finish_instances(broker, expected["instances"])
+        finish_instances(broker, expected["instances"], expected.get("traced", ()))
         key = broker.json("create", "shipping")["processInstanceKey"]
         expect(broker.stop() == 0, broker.log())
         broker.start()
