@@ -50,8 +50,8 @@ pub trait Writer: Send {
 /// The size of a write. A single document may exceed `bytes`.
 #[derive(Clone, Copy, Debug)]
 pub struct BatchSize {
-    records: usize,
-    bytes: usize,
+    pub records: usize,
+    pub bytes: usize,
 }
 
 impl BatchSize {
@@ -65,6 +65,30 @@ impl BatchSize {
         }
         Ok(Self { records, bytes })
     }
+}
+
+/// Writes items in order. A rejected write is split in half until the items that cause this are found and passed to `reject`.
+pub fn write_splitting<T>(
+    items: &[T],
+    mut write: impl FnMut(&[T]) -> Result<Vec<Rejection>, WriteError>,
+    reject: impl Fn(&T, &str) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    // A stack, so that the halves of a rejected write stay in order.
+    let mut writes = vec![items];
+    while let Some(items) = writes.pop().filter(|items| !items.is_empty()) {
+        match write(items) {
+            Ok(rejections) => {
+                rejections.iter().try_for_each(|(index, reason)| reject(&items[*index], reason))?
+            }
+            Err(WriteError::Unavailable(failure)) => return Err(failure),
+            Err(WriteError::Rejected(reason)) if items.len() == 1 => reject(&items[0], &reason)?,
+            Err(WriteError::Rejected(_)) => {
+                let (first, second) = items.split_at(items.len() / 2);
+                writes.extend([second, first]);
+            }
+        }
+    }
+    Ok(())
 }
 
 /// The exporter for any [`Writer`].
@@ -117,25 +141,11 @@ impl<W: Writer + 'static> DocumentExporter<W> {
             .map(|(header, range)| Document { header, json: &self.text[range.clone()] })
             .collect();
         let dead_letters = &self.context.dead_letters;
-        // A stack, so that the halves of a rejected write stay in order.
-        let mut writes = vec![documents.as_slice()];
-        while let Some(documents) = writes.pop().filter(|documents| !documents.is_empty()) {
-            match self.writer.write(documents) {
-                Ok(rejections) => {
-                    rejections
-                        .iter()
-                        .try_for_each(|(index, reason)| dead_letters.add(documents[*index].json, reason))?;
-                }
-                Err(WriteError::Unavailable(failure)) => return Err(failure),
-                Err(WriteError::Rejected(reason)) if documents.len() == 1 => {
-                    dead_letters.add(documents[0].json, &reason)?
-                }
-                Err(WriteError::Rejected(_)) => {
-                    let (first, second) = documents.split_at(documents.len() / 2);
-                    writes.extend([second, first]);
-                }
-            }
-        }
+        write_splitting(
+            &documents,
+            |part| self.writer.write(part),
+            |document, reason| dead_letters.add(document.json, reason),
+        )?;
         self.buffered.clear();
         Ok(())
     }

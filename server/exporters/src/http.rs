@@ -11,7 +11,7 @@ use ureq::http::{HeaderMap, Request};
 use url::Url;
 
 use crate::access::{Access, Secret, SecretSource};
-use crate::limits::{REQUEST_TIMEOUT, RESPONSE_BYTES_MAX};
+use crate::limits::{REQUEST_TIMEOUT, RESPONSE_BYTES_MAX, RETRY_AFTER_MAX};
 
 /// The length of a response body in an error message, in characters.
 const EXCERPT_LENGTH: usize = 200;
@@ -103,6 +103,11 @@ impl Client {
         self.url.origin().ascii_serialization()
     }
 
+    /// Whether the URL has a path or a query.
+    pub fn has_path(&self) -> bool {
+        self.url.path() != "/" || self.url.query().is_some()
+    }
+
     /// Sends a request. `path` is appended to the URL, unless it is empty.
     pub fn send(
         &self,
@@ -138,6 +143,16 @@ impl Client {
 }
 
 impl Response {
+    /// The time in `Retry-After`, which is a number of seconds or a date.
+    pub fn retry_at_ms(&self, now_ms: i64) -> Option<i64> {
+        let text = self.headers.get("retry-after")?.to_str().ok()?;
+        let date =
+            || Some(jiff::fmt::rfc2822::DateTimeParser::new().parse_timestamp(text).ok()?.as_millisecond());
+        let time_ms =
+            text.parse::<u32>().ok().map(|seconds| now_ms + i64::from(seconds) * 1000).or_else(date)?;
+        Some(time_ms.min(now_ms + RETRY_AFTER_MAX.as_millis() as i64))
+    }
+
     /// The status and the start of the body, for the dead-letter file.
     pub fn excerpt(&self) -> String {
         let text: String = String::from_utf8_lossy(&self.body).chars().take(EXCERPT_LENGTH).collect();

@@ -44,7 +44,7 @@ mod values;
 pub use contents::{ContentRow, Contents};
 pub use history::{Cluster, History};
 pub use masks::{MASKED_VALUE, Masks, Shown};
-pub use query::Span;
+pub use query::{ElementIncident, ElementSummary, Span};
 pub use replication::{Export, HistoryFile, Import, Replica, Status};
 pub use settings::{Mode, Settings};
 pub use usage::Usage;

@@ -1,6 +1,7 @@
 //! The types of sinks, one module each.
 
 mod file;
+mod otlp;
 mod webhook;
 
 use std::sync::Arc;
@@ -23,6 +24,7 @@ type Build = fn(Value, &Environment) -> Result<Arc<dyn Target>, String>;
 #[rustfmt::skip]
 const TYPES: &[(&str, Build)] = &[
     ("file", file::build),
+    ("otlp", otlp::build),
     ("webhook", webhook::build),
 ];
 

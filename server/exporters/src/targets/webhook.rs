@@ -18,7 +18,6 @@ use crate::definition::options;
 use crate::documents::{BatchSize, Document, DocumentExporter, Rejection, WriteError, Writer};
 use crate::exporter::{Context, Exporter, Target};
 use crate::http::{Client, Endpoint, Response};
-use crate::limits::RETRY_AFTER_MAX;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
@@ -134,16 +133,6 @@ impl Sender {
         headers.extend(authorization.as_deref().map(|value| ("authorization", value)));
         self.client.send("POST", "", &headers, &signed.as_bytes()[body_start..])
     }
-
-    /// The time in `Retry-After`, which is a number of seconds or a date.
-    fn retry_at_ms(response: &Response, now_ms: i64) -> Option<i64> {
-        let text = response.headers.get("retry-after")?.to_str().ok()?;
-        let date =
-            || Some(jiff::fmt::rfc2822::DateTimeParser::new().parse_timestamp(text).ok()?.as_millisecond());
-        let time_ms =
-            text.parse::<u32>().ok().map(|seconds| now_ms + i64::from(seconds) * 1000).or_else(date)?;
-        Some(time_ms.min(now_ms + RETRY_AFTER_MAX.as_millis() as i64))
-    }
 }
 
 impl Writer for Sender {
@@ -166,7 +155,7 @@ impl Writer for Sender {
                     "; no more requests are sent until `tidemill sinks test` succeeds on this broker";
                 Some(i64::MAX)
             }
-            _ => Self::retry_at_ms(&response, now_ms()),
+            _ => response.retry_at_ms(now_ms()),
         };
         if let Some(until_ms) = until_ms {
             *self.webhook.suspension() = Some((until_ms, failure.clone()));

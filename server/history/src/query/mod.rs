@@ -11,6 +11,7 @@
 //! too little.
 
 mod connections;
+mod elements;
 mod find;
 mod lookup;
 mod pruning;
@@ -22,6 +23,7 @@ mod statistics;
 mod visibility;
 
 pub use connections::Connections;
+pub use elements::{ElementIncident, ElementSummary};
 pub use find::find_in_file;
 pub use lookup::Span;
 pub use reader::{Limits, Reader};
