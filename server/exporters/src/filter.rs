@@ -78,6 +78,14 @@ impl Filter {
         })
     }
 
+    /// The value types that are exported. If the settings name none, the filter is restricted to `defaults`.
+    pub fn value_types_or(&mut self, defaults: impl Iterator<Item = ValueType>) -> &[ValueType] {
+        if self.value_types.is_empty() {
+            self.value_types.extend(defaults);
+        }
+        &self.value_types
+    }
+
     /// Whether the partitions of a topic are exported.
     pub fn covers(&self, topic: &Topic) -> bool {
         let tenant = if topic.tenant.is_empty() { DEFAULT_TENANT } else { &topic.tenant };

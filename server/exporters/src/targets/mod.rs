@@ -1,6 +1,7 @@
 //! The types of sinks, one module each.
 
 mod file;
+mod opensearch;
 mod otlp;
 mod webhook;
 
@@ -23,7 +24,9 @@ type Build = fn(Value, &Environment) -> Result<Arc<dyn Target>, String>;
 
 #[rustfmt::skip]
 const TYPES: &[(&str, Build)] = &[
+    ("elasticsearch", opensearch::build_elasticsearch),
     ("file", file::build),
+    ("opensearch", opensearch::build_opensearch),
     ("otlp", otlp::build),
     ("webhook", webhook::build),
 ];
