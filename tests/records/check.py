@@ -9,6 +9,8 @@ Scenarios that unsupported.txt names are driven as well; they have to differ. Th
 stream is quiet for a moment. What differs is driven again on another broker, with other moments: a step that came too
 early because the machine stood still comes in time then, and a real difference stays. The streams stay in FOLDER
 (default: .cache/records) for a look (show.py).
+
+The documents that a sink exports from the same runs are compared with the golden streams as well (exported.py).
 """
 
 import argparse
@@ -19,6 +21,7 @@ import sys
 
 import compare
 from drive import all_scenarios
+from exported import export
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
@@ -36,8 +39,9 @@ def drive(names, io, quiet_ms, folder):
     with Broker(partitions=1, io=io) as broker:
         records = f"http://{broker.http}/records?partition=1&from={{from}}&wait_ms=200"
         command = [sys.executable, HERE / "drive.py", "--gateway", broker.grpc, "--rest", broker.http, "--records", records, "--out", folder,
-                   "--quiet-ms", str(quiet_ms), *names]
+                   "--raw", folder / "raw", "--quiet-ms", str(quiet_ms), *names]
         done = subprocess.run(command, stdout=subprocess.PIPE, text=True)
+        export(broker, names, folder)
         return [line for line in done.stdout.splitlines() if "FAILED" in line]
 
 
@@ -63,7 +67,11 @@ def main():
             break
         print(f"with {quiet_ms} ms between steps these differ: {' '.join(left)}", *failures, sep="\n", flush=True)
     command = [sys.executable, HERE / "compare.py", "--unsupported", UNSUPPORTED, options.out, *names]
-    return subprocess.run(command).returncode
+    code = subprocess.run(command).returncode
+    print("exported documents:", flush=True)
+    supported = [name for name in names if name not in unsupported]
+    command = [sys.executable, HERE / "compare.py", "--records-only", options.out / "exported", *supported]
+    return (subprocess.run(command).returncode if supported else 0) or code
 
 
 if __name__ == "__main__":
