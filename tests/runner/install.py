@@ -69,6 +69,23 @@ def helm() -> None:
         download("env", f"GOBIN={TOOLS / 'helm' / 'bin'}", "go", "install", "helm.sh/helm/v3/cmd/helm@v3.16.4")
 
 
+def opensearch() -> None:
+    """conda-forge's package includes a Java runtime."""
+    prefix = TOOLS / "opensearch"
+    if (prefix / "installed").exists():
+        return
+    if not any(map(shutil.which, ("micromamba", "mamba", "conda"))):
+        print("SKIP install/opensearch: needs micromamba, mamba or conda")
+        return
+    for pause in (0, *RETRY_PAUSES_SECONDS):
+        time.sleep(pause)
+        shutil.rmtree(prefix, ignore_errors=True)
+        if from_conda_forge(prefix, "opensearch=3.5.0"):
+            (prefix / "installed").touch()
+            return
+    sys.exit("cannot install OpenSearch")
+
+
 def promtool() -> None:
     """Unpacks Debian's package, because installing it would start a Prometheus server."""
     if shutil.which("promtool"):
@@ -104,5 +121,5 @@ if __name__ == "__main__":
     if sys.argv[1] == "release":
         release(sys.argv[2])
     else:
-        installers = (crates, linters, moto, cargo_deny, helm, promtool, console)
+        installers = (crates, linters, moto, cargo_deny, helm, opensearch, promtool, console)
         {installer.__name__.replace("_", "-"): installer for installer in installers}[sys.argv[1]]()

@@ -64,6 +64,7 @@ def preparations() -> Iterator[Step]:
             yield Step(f"install/{name}", None, ["tests/clients/run.sh", "install", name], needs=needs, cores=0.5)
     for name in ("linters", "cargo-deny", "moto", "helm", "promtool"):
         yield Step(f"install/{name}", None, module("install", name), cores=0.3)
+    yield Step("install/opensearch", None, module("install", "opensearch"), cores=0.3)
     yield Step("install/console", None, module("install", "console"), needs=["npm"], cores=0.5)
 
 
@@ -125,6 +126,9 @@ def broker_suites() -> Iterator[Step]:
         yield suite(f"crash/{io}", "broker/crash.py", "--io", io, "--rounds", "3")
     yield suite("sinks/basics", "sinks/basics.py", needs=["openssl"])
     yield suite("sinks/faults", "sinks/faults.py")
+    golden = [f"--golden={TARGET}/records-auto-{part}" for part in (1, 2)]
+    after = ["install/opensearch", "records/auto/1", "records/auto/2"]
+    yield suite("sinks/opensearch", "sinks/opensearch.py", *golden, after=after, needs=["openssl"], cores=0.8)
     yield suite("history/lifecycle", "history/lifecycle.py")
     yield suite("history/durability", "history/durability.py")
     yield history_oracle("history/oracle", "--seeds", "0..16", "--per-cluster", "8")
