@@ -44,6 +44,7 @@ LAG_SECONDS_MAX = 1.0
 LOAD_RATE_MAX = 5_000
 POLL_SECONDS = 0.02
 DRAIN_SECONDS_MAX = 300
+RETAIN_LOG = ("--log-retention-bytes", "4G")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -98,10 +99,12 @@ class Target:
 
 
 class Broker:
-    """A broker with one partition, which retains its whole log."""
+    """A broker with one partition. By default, it retains its whole log."""
 
-    def __init__(self, name: str, binary: str, directory: pathlib.Path, history: str = "off") -> None:
-        flags = ["--partitions", "1", "--history", history, "--log-retention-bytes", "4G", "--sink-dir", directory]
+    def __init__(
+        self, name: str, binary: str, directory: pathlib.Path, history: str = "off", log_flags: Sequence[str] = RETAIN_LOG
+    ) -> None:
+        flags = ["--partitions", "1", "--history", history, "--sink-dir", directory, *log_flags]
         self.binary = binary
         self.system = loaded_broker.LoadedBroker(name, binary, directory, flags)
 

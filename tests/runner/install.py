@@ -98,6 +98,14 @@ def promtool() -> None:
         subprocess.run(["dpkg-deb", "--extract", *Path(directory).glob("*.deb"), TOOLS / "prometheus"], check=True)
 
 
+def kafka() -> None:
+    """Copies the libraries of the Kafka server that bench/engines uses."""
+    shutil.rmtree(TOOLS / "kafka", ignore_errors=True)
+    goal = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
+    selection = ["-DincludeScope=runtime", "-DexcludeGroupIds=org.operaton,org.springframework,org.junit"]
+    download("mvn", "-B", "-q", "-f", "bench/engines/java", goal, *selection, f"-DoutputDirectory={TOOLS / 'kafka'}")
+
+
 def console() -> None:
     download("npm", "--prefix", "server/console/web", "ci", "--ignore-scripts", "--no-audit", "--no-fund")
 
@@ -121,5 +129,5 @@ if __name__ == "__main__":
     if sys.argv[1] == "release":
         release(sys.argv[2])
     else:
-        installers = (crates, linters, moto, cargo_deny, helm, opensearch, promtool, console)
+        installers = (crates, linters, moto, cargo_deny, helm, kafka, opensearch, promtool, console)
         {installer.__name__.replace("_", "-"): installer for installer in installers}[sys.argv[1]]()

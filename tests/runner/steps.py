@@ -64,6 +64,7 @@ def preparations() -> Iterator[Step]:
             yield Step(f"install/{name}", None, ["tests/clients/run.sh", "install", name], needs=needs, cores=0.5)
     for name in ("linters", "cargo-deny", "moto", "helm", "promtool"):
         yield Step(f"install/{name}", None, module("install", name), cores=0.3)
+    yield Step("install/kafka", None, module("install", "kafka"), needs=["java", "mvn"], cores=0.5)
     yield Step("install/opensearch", None, module("install", "opensearch"), cores=0.3)
     yield Step("install/console", None, module("install", "console"), needs=["npm"], cores=0.5)
 
@@ -124,6 +125,7 @@ def broker_suites() -> Iterator[Step]:
         for name in ("topics", "history", "fairness"):
             yield suite(f"{name}/{io}", f"broker/{name}.py", "--io", io)
         yield suite(f"crash/{io}", "broker/crash.py", "--io", io, "--rounds", "3")
+    yield suite("sinks/kafka", "sinks/kafka_sink.py", after=["install/kafka"], needs=["openssl"], cores=0.8)
     yield suite("sinks/basics", "sinks/basics.py", needs=["openssl"])
     yield suite("sinks/faults", "sinks/faults.py")
     golden = [f"--golden={TARGET}/records-auto-{part}" for part in (1, 2)]

@@ -1,6 +1,7 @@
 //! The types of sinks, one module each.
 
 mod file;
+mod kafka;
 mod opensearch;
 mod otlp;
 mod webhook;
@@ -26,6 +27,7 @@ type Build = fn(Value, &Environment) -> Result<Arc<dyn Target>, String>;
 const TYPES: &[(&str, Build)] = &[
     ("elasticsearch", opensearch::build_elasticsearch),
     ("file", file::build),
+    ("kafka", kafka::build),
     ("opensearch", opensearch::build_opensearch),
     ("otlp", otlp::build),
     ("webhook", webhook::build),

@@ -1,0 +1,294 @@
+//! Blocking connections to Kafka brokers. Every exchange has a deadline.
+
+use std::fmt;
+use std::io::{self, ErrorKind, Read, Write};
+use std::net::{Ipv6Addr, TcpStream, ToSocketAddrs};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use kafka_protocol::messages::api_versions_response::ApiVersion;
+use kafka_protocol::messages::{ApiVersionsRequest, RequestHeader};
+use kafka_protocol::protocol::{Decodable, Encodable};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::{ClientConfig, ClientConnection, RootCertStore};
+use tidemill_core::time::Clock;
+
+use super::messages::{Call, is_well_formed};
+use super::sasl::Login;
+use crate::access::Secret;
+use crate::http::root_certificates;
+use crate::limits::{REQUEST_TIMEOUT, RESPONSE_BYTES_MAX};
+
+/// The timeout for connecting to an address, and again for the TLS and SASL handshakes together.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+const BOOTSTRAP_SERVER_COUNT_MAX: usize = 16;
+const DEFAULT_PORT: u16 = 9092;
+const CLIENT_ID: &str = "tidemill";
+
+/// The host and port of a broker.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Address {
+    pub host: String,
+    pub port: u16,
+}
+
+impl Address {
+    /// Parses the setting `url`. The error does not quote it, because it may contain a password.
+    pub fn parse_list(url: &str) -> Result<Vec<Self>, String> {
+        let servers: Option<Vec<Self>> = url.split(',').map(Self::parse).collect();
+        servers.filter(|servers| servers.len() <= BOOTSTRAP_SERVER_COUNT_MAX).ok_or_else(|| {
+            format!(
+                "url must list 1 to {BOOTSTRAP_SERVER_COUNT_MAX} bootstrap servers as HOST:PORT, separated by commas; TLS \
+                 and credentials have their own settings"
+            )
+        })
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        let text = text.trim();
+        let text = text.strip_prefix("kafka://").unwrap_or(text);
+        let (host, port) = match text.rsplit_once(':').filter(|_| !text.ends_with(']')) {
+            Some((host, port)) => (host, port.parse().ok().filter(|port| *port != 0)?),
+            None => (text, DEFAULT_PORT),
+        };
+        let is_name = !host.is_empty()
+            && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte));
+        let ipv6 =
+            || host.strip_prefix('[')?.strip_suffix(']').filter(|host| host.parse::<Ipv6Addr>().is_ok());
+        Some(Self { host: if is_name { host } else { ipv6()? }.to_owned(), port })
+    }
+
+    fn connect(&self) -> io::Result<TcpStream> {
+        let mut result = Err(io::Error::other("the host has no address"));
+        for address in (self.host.as_str(), self.port).to_socket_addrs()? {
+            result = result.or_else(|_| TcpStream::connect_timeout(&address, CONNECT_TIMEOUT));
+        }
+        result.and_then(|stream| stream.set_nodelay(true).map(|()| stream))
+    }
+}
+
+impl fmt::Display for Address {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { host, port } = self;
+        if host.contains(':') { write!(out, "[{host}]:{port}") } else { write!(out, "{host}:{port}") }
+    }
+}
+
+/// The TLS settings. The files are read for each connection, so they can be replaced without a restart.
+pub struct Tls {
+    pub ca_file: Option<PathBuf>,
+    /// The client's certificate chain and private key.
+    pub identity: Option<(Secret, Secret)>,
+}
+
+impl Tls {
+    fn session(&self, host: &str) -> Result<ClientConnection, String> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(
+            root_certificates(self.ca_file.as_deref()).map_err(|failure| failure.0)?,
+        );
+        let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+            .with_safe_default_protocol_versions()
+            .map_err(|error| error.to_string())?
+            .with_root_certificates(roots);
+        let config = match &self.identity {
+            None => builder.with_no_client_auth(),
+            Some((chain_file, key_file)) => {
+                let chain: Result<Vec<_>, _> =
+                    CertificateDer::pem_slice_iter(chain_file.read()?.as_bytes()).collect();
+                let chain = chain.ok().filter(|chain| !chain.is_empty());
+                let chain = chain.ok_or_else(|| format!("{chain_file} contains no PEM certificate"))?;
+                let key = PrivateKeyDer::from_pem_slice(key_file.read()?.as_bytes())
+                    .map_err(|_| format!("{key_file} contains no unencrypted private key in PEM format"))?;
+                builder
+                    .with_client_auth_cert(chain, key)
+                    .map_err(|error| format!("cannot use cert-file and key-file: {error}"))?
+            }
+        };
+        let name = ServerName::try_from(host.to_owned()).map_err(|error| error.to_string())?;
+        ClientConnection::new(Arc::new(config), name).map_err(|error| error.to_string())
+    }
+}
+
+/// Opens authenticated connections to the brokers of one cluster.
+pub struct Connector {
+    servers: Vec<Address>,
+    /// The index of the bootstrap server that responded last. It is tried first.
+    preferred: AtomicUsize,
+    tls: Option<Tls>,
+    login: Option<Login>,
+    pub clock: Clock,
+}
+
+impl Connector {
+    pub fn new(servers: Vec<Address>, tls: Option<Tls>, login: Option<Login>, clock: Clock) -> Self {
+        Self { servers, preferred: AtomicUsize::new(0), tls, login, clock }
+    }
+
+    /// Sends a request to the first bootstrap server that responds to it.
+    pub fn bootstrap<R: Call>(&self, request: &R) -> Result<R::Response, String> {
+        let (first, count) = (self.preferred.load(Ordering::Relaxed), self.servers.len());
+        let mut errors = Vec::new();
+        for index in (first..count).chain(0..first) {
+            match self.connect(&self.servers[index]).and_then(|mut connection| connection.call(request)) {
+                Ok(response) => {
+                    self.preferred.store(index, Ordering::Relaxed);
+                    return Ok(response);
+                }
+                Err(error) => errors.push(error),
+            }
+        }
+        Err(errors.join("; "))
+    }
+
+    pub fn connect(&self, address: &Address) -> Result<Connection, String> {
+        let connect = || {
+            let tls = self.tls.as_ref().map(|tls| tls.session(&address.host)).transpose()?;
+            let stream = address.connect().map_err(|error| error.to_string())?;
+            let mut socket = Socket { stream, clock: self.clock.clone(), deadline_ns: 0 };
+            socket.set_timeout(CONNECT_TIMEOUT);
+            let mut connection =
+                Connection { address: address.clone(), socket, tls, versions: None, correlation_id: 0 };
+            let versions = connection
+                .exchange(&ApiVersionsRequest::default())
+                .map_err(|error| format!("{error} (check the port and the TLS settings)"))?;
+            connection.versions = Some(versions.api_keys);
+            self.login.iter().try_for_each(|login| login.authenticate(&mut connection))?;
+            Ok(connection)
+        };
+        connect().map_err(|error: String| format!("cannot connect to {address}: {error}"))
+    }
+
+    /// Whether connections authenticate with SASL.
+    pub fn has_login(&self) -> bool {
+        self.login.is_some()
+    }
+}
+
+/// A TCP stream with a deadline. A timeout per read would not stop a peer that sends slowly.
+struct Socket {
+    stream: TcpStream,
+    clock: Clock,
+    deadline_ns: u64,
+}
+
+impl Socket {
+    fn set_timeout(&mut self, timeout: Duration) {
+        self.deadline_ns = self.clock.monotonic_ns() + timeout.as_nanos() as u64;
+    }
+
+    fn remaining(&self) -> io::Result<Option<Duration>> {
+        match self.deadline_ns.saturating_sub(self.clock.monotonic_ns()) {
+            0 => Err(ErrorKind::TimedOut.into()),
+            nanoseconds => Ok(Some(Duration::from_nanos(nanoseconds))),
+        }
+    }
+}
+
+impl Read for Socket {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.stream.set_read_timeout(self.remaining()?)?;
+        self.stream.read(buffer)
+    }
+}
+
+impl Write for Socket {
+    fn write(&mut self, buffer: &[u8]) -> io::Result<usize> {
+        self.stream.set_write_timeout(self.remaining()?)?;
+        self.stream.write(buffer)
+    }
+
+    fn write_vectored(&mut self, buffers: &[io::IoSlice<'_>]) -> io::Result<usize> {
+        self.stream.set_write_timeout(self.remaining()?)?;
+        self.stream.write_vectored(buffers)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// A connection with one request in flight at a time. It must be dropped after an error.
+pub struct Connection {
+    address: Address,
+    socket: Socket,
+    tls: Option<ClientConnection>,
+    /// The requests that the broker supports; `None` during the first exchange.
+    versions: Option<Vec<ApiVersion>>,
+    correlation_id: i32,
+}
+
+impl Connection {
+    /// Sends a request, and waits for the response.
+    pub fn call<R: Call>(&mut self, request: &R) -> Result<R::Response, String> {
+        self.socket.set_timeout(REQUEST_TIMEOUT);
+        self.exchange(request)
+            .map_err(|error| format!("the {} request to {} failed: {error}", R::NAME, self.address))
+    }
+
+    /// Like [`Self::call`], but within the current deadline.
+    pub fn exchange<R: Call>(&mut self, request: &R) -> Result<R::Response, String> {
+        let matches = |api: &ApiVersion| {
+            api.api_key == R::KEY && (api.min_version..=api.max_version).contains(&R::VERSION)
+        };
+        if self.versions.as_ref().is_some_and(|versions| !versions.iter().any(matches)) {
+            return Err(format!("the server does not support version {} of {}", R::VERSION, R::NAME));
+        }
+        self.correlation_id = self.correlation_id.wrapping_add(1);
+        let frame = encode(request, self.correlation_id)?;
+        let response = match &mut self.tls {
+            Some(tls) => round_trip(&mut rustls::Stream::new(tls, &mut self.socket), &frame),
+            None => round_trip(&mut self.socket, &frame),
+        };
+        let response = response.map_err(|error| match error.kind() {
+            ErrorKind::WouldBlock | ErrorKind::TimedOut => "the server did not respond in time".to_owned(),
+            ErrorKind::UnexpectedEof => "the server closed the connection".to_owned(),
+            _ => error.to_string(),
+        })?;
+        let body = response
+            .strip_prefix(&self.correlation_id.to_be_bytes())
+            .filter(|body| is_well_formed::<R>(body));
+        body.and_then(|body| R::Response::decode(&mut response.slice_ref(body), R::VERSION).ok())
+            .ok_or_else(|| invalid_response().to_string())
+    }
+}
+
+/// Encodes a request with its length and header.
+fn encode<R: Call>(request: &R, correlation_id: i32) -> Result<Vec<u8>, String> {
+    let header = RequestHeader::default()
+        .with_request_api_key(R::KEY)
+        .with_request_api_version(R::VERSION)
+        .with_correlation_id(correlation_id)
+        .with_client_id(Some(CLIENT_ID.into()));
+    let header_version = R::header_version(R::VERSION);
+    let frame = header.compute_size(header_version).and_then(|header_length| {
+        let length = header_length + request.compute_size(R::VERSION)?;
+        let mut frame = Vec::with_capacity(4 + length);
+        frame.extend(i32::try_from(length)?.to_be_bytes());
+        header.encode(&mut frame, header_version)?;
+        request.encode(&mut frame, R::VERSION).map(|()| frame)
+    });
+    frame.map_err(|error| error.to_string())
+}
+
+fn invalid_response() -> io::Error {
+    io::Error::other("the response is not a valid Kafka message")
+}
+
+fn round_trip(stream: &mut (impl Read + Write), frame: &[u8]) -> io::Result<Bytes> {
+    stream.write_all(frame)?;
+    stream.flush()?;
+    let mut length = [0; 4];
+    stream.read_exact(&mut length)?;
+    let length = u32::from_be_bytes(length);
+    if u64::from(length) > RESPONSE_BYTES_MAX {
+        return Err(invalid_response());
+    }
+    let mut response = vec![0; length as usize];
+    stream.read_exact(&mut response)?;
+    Ok(response.into())
+}
