@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
 """Compares the search API of real brokers with a naive model of the committed records.
 
-  oracle.py [--seeds FIRST..END] [--per-cluster N]
+  oracle.py [--seeds FIRST..END] [--per-cluster N] [--postgres]
 
 Each seed deploys random processes, runs random operations, and checks random filters, sort orders and page walks. The
 operations include restarts, leader changes, deletions, and a clock that moves by days in both directions. Seeds share a
 cluster, which has one or three brokers in turn. Every response must also parse as its model in Camunda's Python SDK,
 which is generated from the OpenAPI description.
+
+With --postgres, the brokers also export to PostgreSQL, and its tables are compared with the model.
 """
 
 import argparse
@@ -21,14 +23,17 @@ import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "broker"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "sinks"))
 
 import processes
 from camunda_orchestration_sdk import models as sdk
 from checks import eventually
 from cluster import Cluster
 from common import PATIENCE_SECONDS, TIDEMILL
+from harness import add, wait_until_exported
 from model import ENTITIES, Model
 from networks import Loopback
+from postgres_server import Database, Server
 from queries import Queries, wire
 
 PARTITIONS = 2
@@ -332,22 +337,42 @@ class Run:
         assert found == counts, f"{found} instead of {counts}"
 
 
+class ExportingRun(Run):
+    """A run whose brokers export to PostgreSQL."""
+
+    def __init__(self, cluster, database):
+        self.database = database
+        add(cluster.brokers[0], database.name, database.settings())
+        super().__init__(cluster)
+
+    def seed(self, seed):
+        super().seed(seed)
+        self.settled(self.check_tables, 0)
+
+    def check_tables(self, _):
+        wait_until_exported(self.cluster.brokers[0], self.database.name, PARTITIONS)
+        self.database.compare(self.model)
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seeds", default="0..20")
     parser.add_argument("--per-cluster", type=int, default=20)
+    parser.add_argument("--postgres", action="store_true")
     arguments = parser.parse_args()
     (first, end), step, counts = map(int, arguments.seeds.split("..")), arguments.per_cluster, collections.Counter()
     for start in range(first, end, step):
         size = 1 if start // step % 2 == 0 else 3
-        with tempfile.TemporaryDirectory(prefix="tidemill-oracle-") as folder:
+        with tempfile.TemporaryDirectory(prefix="tidemill-oracle-") as folder, contextlib.ExitStack() as stack:
+            server = stack.enter_context(Server(settings=["fsync=off"])) if arguments.postgres else None
             with Cluster(pathlib.Path(folder), TIDEMILL, Loopback(), size, PARTITIONS, flags=FLAGS) as cluster:
-                run = Run(cluster)
+                run = ExportingRun(cluster, Database(server)) if server else Run(cluster)
                 for seed in range(start, min(start + step, end)):
                     try:
                         run.seed(seed)
                     except Exception:
-                        print(f"FAIL seed {seed}: oracle.py --seeds {start}..{seed + 1} --per-cluster {step}\n{cluster.logs()}")
+                        flags = f"--seeds {start}..{seed + 1} --per-cluster {step}" + " --postgres" * arguments.postgres
+                        print(f"FAIL seed {seed}: oracle.py {flags}\n{cluster.logs()}")
                         raise
                 counts += run.counts + collections.Counter({entity: len(rows) for entity, rows in run.items.items()})
     print(", ".join(f"{count} {name}" for name, count in counts.items()))

@@ -92,9 +92,17 @@ impl Definition {
             if log_bytes.is_some_and(|bytes| bytes < LOG_BYTES_MIN) {
                 return Err(format!("log-bytes must be at least {} MiB", LOG_BYTES_MIN >> 20));
             }
+            let filter = Filter::new(&common)?;
+            let target = targets::build(&common.kind, Value::Object(common.options), environment)?;
+            if target.reads_history() && filter.selects_records() {
+                return Err(
+                    "record-types, value-types and intents do not apply, because it exports instances"
+                        .to_owned(),
+                );
+            }
             Ok(Self {
-                filter: Filter::new(&common)?,
-                target: targets::build(&common.kind, Value::Object(common.options), environment)?,
+                filter,
+                target,
                 kind: common.kind,
                 from: common.from,
                 on_lag: match common.on_lag {

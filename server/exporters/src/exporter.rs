@@ -6,6 +6,7 @@ use tidemill_history::{History, Masks};
 use tidemill_sinks::{Batch, Failure, Place, Sinks};
 
 use crate::dead_letters::DeadLetters;
+use crate::definition::Start;
 use crate::filter::Filter;
 
 /// A configured destination. All partitions share it.
@@ -15,6 +16,19 @@ pub trait Target: Send + Sync {
 
     /// Starts to export a partition. It is called again after each failure and each change of the leader.
     fn open(&self, context: Context) -> Result<Box<dyn Exporter>, Failure>;
+
+    /// Whether it exports finished instances from the history instead of records.
+    fn reads_history(&self) -> bool {
+        false
+    }
+}
+
+/// Checks the requirement of a target that [reads the history](Target::reads_history).
+pub fn check_history(history: Option<&History>) -> Result<(), String> {
+    if history.is_some_and(History::is_full) {
+        return Ok(());
+    }
+    Err("this type of sink exports from the history, so the brokers must run with --history full".to_owned())
 }
 
 /// Exports the records of one partition. After an error it is dropped, and a new one continues from the last checkpoint.
@@ -42,6 +56,12 @@ pub struct Context {
     pub sinks: Sinks,
     /// Identifies this export of the partition. It changes when positions start again, as after a restore.
     pub stream_id: i64,
+    /// The name of the sink.
+    pub name: String,
+    /// Where a new sink starts.
+    pub from: Start,
+    /// The place of the last checkpoint.
+    pub place: Place,
     /// The result of the last flush; null at the start.
     pub state: Value,
     /// The records to export.

@@ -92,6 +92,21 @@ impl Filter {
         allows(&self.topics, &topic.name) && allows(&self.tenants, tenant)
     }
 
+    /// Whether it is limited to some processes.
+    pub fn selects_processes(&self) -> bool {
+        !self.processes.is_empty()
+    }
+
+    /// Whether the instances of a process are exported.
+    pub fn allows_process(&self, id: &str) -> bool {
+        allows(&self.processes, id)
+    }
+
+    /// Whether it selects anything other than all events.
+    pub fn selects_records(&self) -> bool {
+        self.record_types != [RecordType::Event] || !self.value_types.is_empty() || !self.intents.is_empty()
+    }
+
     /// Whether a record is exported.
     pub fn matches(&self, record: &RecordView<'_>) -> bool {
         let header = &record.header;

@@ -24,6 +24,7 @@ mod definition;
 mod documents;
 mod exporter;
 mod filter;
+mod history_sinks;
 mod http;
 mod leader;
 mod limits;

@@ -17,6 +17,8 @@ use tidemill_sinks::{OnLag, Setup, SinkState, SinkStatus, Sinks, UnknownSink};
 
 use crate::access::Access;
 use crate::definition::Definition;
+use crate::exporter::check_history;
+use crate::history_sinks::HistorySinks;
 use crate::leader::{Broker, LeaderOnly};
 use crate::limits::{EXPORTER_COUNT_MAX, LOG_BYTES_MIN};
 use crate::peers::Peers;
@@ -91,6 +93,7 @@ struct Running {
 pub struct Exporters {
     settings: Settings,
     broker: Arc<Broker>,
+    history_sinks: Arc<HistorySinks>,
     started_ms: i64,
     /// It is locked while sinks are changed. `None` after the broker has stopped.
     running: Mutex<Option<BTreeMap<String, Running>>>,
@@ -124,9 +127,16 @@ impl Exporters {
             history: settings.history.clone(),
             dead_letters,
         });
+        let history_sinks = HistorySinks::attach(Arc::clone(&broker));
         let (stop, stopped) = sync_channel(1);
-        let exporters =
-            Arc::new(Self { settings, broker, started_ms, running: Mutex::new(Some(BTreeMap::new())), stop });
+        let exporters = Arc::new(Self {
+            settings,
+            broker,
+            history_sinks,
+            started_ms,
+            running: Mutex::new(Some(BTreeMap::new())),
+            stop,
+        });
         exporters.reconcile(&mut exporters.lock());
         let shared = Arc::clone(&exporters);
         let synchronize = move || {
@@ -169,7 +179,12 @@ impl Exporters {
                 allowed: Some(self.settings.allowed_directories.clone()),
             },
         };
-        Definition::parse(name, settings, &Environment { access, clock: self.broker.clock.clone() })
+        let definition =
+            Definition::parse(name, settings, &Environment { access, clock: self.broker.clock.clone() })?;
+        if definition.target.reads_history() {
+            check_history(self.broker.history.as_ref()).map_err(|error| format!("sink '{name}': {error}"))?;
+        }
+        Ok(definition)
     }
 
     /// Makes the running sinks match the configuration file and the shared state. The file wins if both have a name.
@@ -200,6 +215,8 @@ impl Exporters {
             let pause = u64::try_from(entry.paused_until_ms - now_ms).ok().map(Duration::from_millis);
             sinks.control(&name, pause, entry.skips);
         }
+        self.history_sinks
+            .update(running.iter().filter_map(|(name, sink)| Some((name, sink.definition.as_ref().ok()?))));
     }
 
     fn start_sink(&self, name: &str, entry: &Entry) -> Result<Arc<Definition>, String> {

@@ -1,6 +1,6 @@
 //! The state that a store shares with searches.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use crate::archive::Summary;
@@ -17,6 +17,17 @@ pub struct Catalog {
     pub complete_since_ms: i64,
     /// Whether running instances are missing because of a gap in the log.
     pub is_incomplete: bool,
+    /// Like `complete_since_ms`, but it accounts only for gaps and sampling, and not for retention.
+    pub recorded_since_ms: i64,
+    /// Retention has removed the instances that finished before this position.
+    pub expired_position: i64,
+}
+
+impl Catalog {
+    /// The position of the oldest archived row.
+    pub fn first_position(&self) -> Option<i64> {
+        self.segments.iter().find_map(|segment| segment.first_position())
+    }
 }
 
 /// Lets a search see all files of a partition as of one write.
@@ -28,6 +39,8 @@ pub struct Gate {
     pub is_copying: AtomicBool,
     /// Whether the log was complete at the last repair, so that it can replace corrupt segments.
     pub has_complete_log: AtomicBool,
+    /// No deletion or purge that the store has executed comes after this position.
+    pub erasure_position: AtomicI64,
     /// The idle connections of searches.
     pub connections: Connections,
 }

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
 use tidemill_core::time::Clock;
 use tidemill_record::DEFAULT_TENANT;
 use tidemill_search::{Completeness, Part, Query, SearchError, Statistic, Visibility};
 use tidemill_sinks::{Failure, OpenSink, Sink};
 
+use crate::external::ExternalStore;
 use crate::gate::Gate;
 use crate::masks::Masks;
 use crate::query::{Limits, Sources, View};
@@ -33,6 +34,8 @@ pub struct History {
     pub(crate) settings: Settings,
     pub(crate) clock: Clock,
     cluster: Option<Arc<dyn Cluster>>,
+    /// The reference is weak, because exporters refer to the history.
+    external: Arc<OnceLock<Weak<dyn ExternalStore>>>,
     partitions: Arc<Mutex<BTreeMap<u32, Arc<Gate>>>>,
     /// The partitions that queries cover; `None` for all.
     selected: Option<Arc<[u32]>>,
@@ -46,7 +49,16 @@ impl History {
     /// A history that has not opened any partition, and knows no other brokers.
     pub fn new(settings: Settings, clock: Clock) -> Self {
         let (selected, visibility, steps) = (None, None, Arc::default());
-        Self { settings, clock, cluster: None, partitions: Arc::default(), selected, visibility, steps }
+        Self {
+            settings,
+            clock,
+            cluster: None,
+            external: Arc::default(),
+            partitions: Arc::default(),
+            selected,
+            visibility,
+            steps,
+        }
     }
 
     /// Connects it to its cluster.
@@ -56,6 +68,15 @@ impl History {
 
     pub(crate) fn cluster(&self) -> Option<&dyn Cluster> {
         self.cluster.as_deref()
+    }
+
+    /// Connects it, and all its clones, to the external stores. Only the first call has an effect.
+    pub fn attach_external(&self, external: Weak<dyn ExternalStore>) {
+        self.external.get_or_init(|| external);
+    }
+
+    pub(crate) fn external(&self) -> Option<Arc<dyn ExternalStore>> {
+        self.external.get()?.upgrade()
     }
 
     /// A view of only these partitions.

@@ -25,6 +25,7 @@ mod contents;
 mod counts;
 mod database;
 mod draft;
+pub mod external;
 mod files;
 mod gate;
 mod history;

@@ -4,6 +4,7 @@ mod file;
 mod kafka;
 mod opensearch;
 mod otlp;
+mod postgres;
 mod webhook;
 
 use std::sync::Arc;
@@ -30,6 +31,7 @@ const TYPES: &[(&str, Build)] = &[
     ("kafka", kafka::build),
     ("opensearch", opensearch::build_opensearch),
     ("otlp", otlp::build),
+    ("postgres", postgres::build),
     ("webhook", webhook::build),
 ];
 

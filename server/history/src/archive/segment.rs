@@ -148,6 +148,22 @@ impl<'c> Segment<'c> {
         statement.query_row([], |row| row.get::<_, i64>(0)).map(|key| key >> TABLE_BITS)
     }
 
+    /// The numbers of the blocks that can have rows from this position on.
+    pub fn blocks_from(self, position: i64) -> rusqlite::Result<std::ops::RangeInclusive<i64>> {
+        let last = self.last_block()?;
+        let (mut low, mut high) = (0_i64, last);
+        while low < high {
+            let middle = low.midpoint(high);
+            let bounds = self.bounds_of(middle, 0..TABLES.len())?;
+            // An erased block says nothing about its neighbors, so it counts as a later one.
+            match bounds.iter().filter_map(|it| it.range(POSITION)).map(|(_, last)| last).max() {
+                Some(last) if last < position => low = middle + 1,
+                _ => high = middle,
+            }
+        }
+        Ok(low..=last)
+    }
+
     /// A block, which need not exist.
     pub fn block(self, number: i64) -> Block<'c> {
         Block { segment: self, number, chunks: vec![None; TABLES.len()] }

@@ -41,6 +41,8 @@ pub struct Marks {
     pub sampled_until: i64,
     /// Retention has removed instances that ended before this time.
     pub expired_until: i64,
+    /// Retention has removed the instances that ended before this position.
+    pub expired_position: i64,
     /// The number of the oldest segment that should exist.
     pub first_segment: i64,
     /// The archive already has what ended before this position, although the log is read again. If this is [`UNKNOWN`],
@@ -94,6 +96,11 @@ impl Marks {
 
     /// Instances that started at this time or later are complete; 0 if all are.
     pub fn complete_since_ms(&self) -> i64 {
-        self.known_since.unwrap_or(0).max(self.sampled_until).max(self.expired_until)
+        self.recorded_since_ms().max(self.expired_until)
+    }
+
+    /// Like [`Self::complete_since_ms`], without the effect of retention.
+    pub fn recorded_since_ms(&self) -> i64 {
+        self.known_since.unwrap_or(0).max(self.sampled_until)
     }
 }

@@ -122,6 +122,7 @@ impl Store {
             accepts_gaps: false,
             erasure_due_ns: None,
         };
+        gate.erasure_position.store(store.durable.next_position - 1, Ordering::Release);
         store.recover()?;
         Ok(store)
     }
@@ -196,6 +197,8 @@ impl Store {
             segments: self.archive.segments().to_vec(),
             complete_since_ms: marks.complete_since_ms(),
             is_incomplete: marks.unsure_key.is_some(),
+            recorded_since_ms: marks.recorded_since_ms(),
+            expired_position: marks.expired_position,
         };
         self.durable = marks.place();
         Ok(())
@@ -254,6 +257,9 @@ impl Store {
                 self.marks.known_since = Some(time_ms);
             }
             self.marks.last_ms = time_ms;
+            if matches!(record.header.value_type, ValueType::Purge | ValueType::HistoryDeletion) {
+                self.gate.erasure_position.store(record.header.position, Ordering::Release);
+            }
             if record.header.value_type == ValueType::Purge {
                 self.purge()?;
             }
@@ -273,7 +279,8 @@ impl Store {
         let mut marks = Marks::default();
         (marks.version, marks.archive_from) = (VERSION, UNKNOWN);
         (marks.sampled_until, marks.expired_until) = (self.marks.sampled_until, self.marks.expired_until);
-        marks.first_segment = self.marks.first_segment;
+        (marks.first_segment, marks.expired_position) =
+            (self.marks.first_segment, self.marks.expired_position);
         (self.marks, self.projector) = (marks, Projector::new(self.partition, &self.history.settings));
         self.commit()
     }

@@ -24,14 +24,21 @@ impl Store {
         let segments = self.archive.segments();
         let mut bytes: u64 = self.archive.bytes();
         let mut count = 0;
+        let exported =
+            self.history.external().and_then(|external| external.exported_position(self.partition));
         for segment in segments {
             let last_ms = segment.times().map(|(_, last_ms)| last_ms);
             let is_last = count + 1 == segments.len();
-            if !last_ms.map_or(!is_last, |it| it < oldest_ms) && (is_last || bytes <= bytes_max) {
+            let next_position = segment.last_position().map_or(0, |last| last + 1);
+            // Only the size limit removes instances that wait to be exported.
+            let is_exported = exported.is_none_or(|exported| exported >= next_position);
+            let is_old = last_ms.map_or(!is_last, |it| it < oldest_ms) && is_exported;
+            if !is_old && (is_last || bytes <= bytes_max) {
                 break;
             }
             bytes = bytes.saturating_sub(database::file_bytes(&self.files.segment(segment.number)));
             self.marks.expired_until = self.marks.expired_until.max(last_ms.map_or(0, |it| it + 1));
+            self.marks.expired_position = self.marks.expired_position.max(next_position);
             (self.marks.first_segment, count) = (segment.number + 1, count + 1);
         }
         let large = self.large_instances(
@@ -43,6 +50,8 @@ impl Store {
             for (key, ended_ms) in large {
                 self.delete_instance(key)?;
                 self.marks.expired_until = self.marks.expired_until.max(ended_ms + 1);
+                // Large instances count as position 0.
+                self.marks.expired_position = self.marks.expired_position.max(1);
             }
             // Searches report the new limit before anything is missing.
             self.commit()?;

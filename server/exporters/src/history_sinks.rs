@@ -1,0 +1,56 @@
+//! Connects the embedded history with the sinks that export its finished instances.
+
+use std::sync::{Arc, PoisonError, RwLock};
+
+use tidemill_history::external::ExternalStore;
+
+use crate::definition::Definition;
+use crate::leader::Broker;
+use crate::state::Checkpoint;
+
+/// The sinks that read from the history. They have their own lock, so the history never waits for a sink to stop.
+pub struct HistorySinks {
+    broker: Arc<Broker>,
+    sinks: RwLock<Vec<(String, Arc<Definition>)>>,
+}
+
+impl HistorySinks {
+    /// Creates an empty list, and registers it with the broker's history.
+    pub fn attach(broker: Arc<Broker>) -> Arc<Self> {
+        let sinks = Arc::new(Self { broker, sinks: RwLock::default() });
+        if let Some(history) = &sinks.broker.history {
+            history.attach_external(Arc::<Self>::downgrade(&sinks));
+        }
+        sinks
+    }
+
+    /// Replaces the list with those of the given sinks that read from the history.
+    pub fn update<'a>(&self, all: impl Iterator<Item = (&'a String, &'a Arc<Definition>)>) {
+        let readers = all.filter(|(_, definition)| definition.target.reads_history());
+        let readers = readers.map(|(name, definition)| (name.clone(), Arc::clone(definition))).collect();
+        *self.sinks.write().unwrap_or_else(PoisonError::into_inner) = readers;
+    }
+
+    /// The sinks that export a partition, ordered by name. Each has its checkpoint, if it has exported anything.
+    fn covering(&self, partition: u32) -> Vec<(String, Arc<Definition>, Option<Checkpoint>)> {
+        let sinks = self.sinks.read().unwrap_or_else(PoisonError::into_inner).clone();
+        if sinks.is_empty() {
+            return Vec::new();
+        }
+        let topic =
+            self.broker.view.topic_directory().topics().iter().find(|it| it.contains(partition)).cloned();
+        let covers = |definition: &Definition| topic.as_ref().is_none_or(|it| definition.filter.covers(it));
+        let with_checkpoint = |(name, definition): (String, Arc<Definition>)| {
+            let checkpoint = self.broker.state.checkpoint(&name, partition).filter(|it| !it.state.is_null());
+            (name, definition, checkpoint)
+        };
+        sinks.into_iter().filter(|(_, definition)| covers(definition)).map(with_checkpoint).collect()
+    }
+}
+
+impl ExternalStore for HistorySinks {
+    fn exported_position(&self, partition: u32) -> Option<i64> {
+        let sinks = self.covering(partition).into_iter();
+        sinks.map(|(_, _, checkpoint)| checkpoint.map_or(0, |it| it.place.next_position)).min()
+    }
+}

@@ -1,0 +1,201 @@
+//! Reads finished instances in log order, for an exporter.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use rusqlite::{Connection, OptionalExtension};
+use tidemill_sinks::Failure;
+
+use crate::History;
+use crate::archive::{Chunk, POSITION, Segment, Summary};
+use crate::database;
+use crate::files::Files;
+use crate::gate::Gate;
+use crate::limits::{BLOCK_ROWS, BLOCK_TEXT_BYTES};
+use crate::settings::Mode;
+use crate::tables::{TABLES, Table};
+
+/// Describes which finished instances a history still has.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Retained {
+    /// The position of the oldest archived row; `None` if the archive is empty.
+    pub first_position: Option<i64>,
+    /// Retention has removed the instances that finished before this position.
+    pub expired_position: i64,
+    /// Instances that started at this time or later are complete; 0 if all are.
+    pub complete_since_ms: i64,
+    /// Like `complete_since_ms`, but it accounts only for gaps and sampling, and not for retention.
+    pub recorded_since_ms: i64,
+}
+
+/// The fields of a process definition that are exported with its instances.
+#[derive(Clone, Debug, Default)]
+pub struct ProcessInfo {
+    /// The BPMN process id.
+    pub id: String,
+    /// The version.
+    pub version: i64,
+    /// The name; empty if it has none.
+    pub name: String,
+}
+
+/// Reads the instances of one partition that had finished when the reader was created.
+pub struct EndedReader {
+    /// The state of the history at that time.
+    pub retained: Retained,
+    gate: Arc<Gate>,
+    files: Files,
+    segments: Vec<Arc<Summary>>,
+    /// `open.db`, with the definitions attached as `d`.
+    running: Connection,
+}
+
+fn failure(error: rusqlite::Error) -> Failure {
+    Failure(format!("cannot read the history: {error}"))
+}
+
+impl History {
+    /// Whether every finished instance is stored.
+    pub fn is_full(&self) -> bool {
+        self.settings.mode == Mode::Full
+    }
+
+    /// Starts to read the finished instances of a partition.
+    ///
+    /// # Errors
+    /// The history is not open, it is being copied from another replica, or the disk failed.
+    pub fn ended(&self, partition: u32) -> Result<EndedReader, Failure> {
+        let not_ready = || Failure("waiting for the history of the partition to become available".to_owned());
+        let (_, gate) = self.only(&[partition]).gates().pop().ok_or_else(not_ready)?;
+        let (files, catalog) = (self.settings.files(partition), gate.read().clone());
+        if !catalog.is_open || gate.is_copying.load(Ordering::Acquire) {
+            return Err(not_ready());
+        }
+        let running = database::open_existing(&files.running()).map_err(failure)?;
+        running.execute("ATTACH ? AS d", [files.definitions().to_string_lossy()]).map_err(failure)?;
+        let retained = Retained {
+            first_position: catalog.first_position(),
+            expired_position: catalog.expired_position,
+            complete_since_ms: catalog.complete_since_ms,
+            recorded_since_ms: catalog.recorded_since_ms,
+        };
+        Ok(EndedReader { retained, gate, files, segments: catalog.segments, running })
+    }
+}
+
+impl EndedReader {
+    /// Makes the store verify its files if the error reports corruption.
+    fn failed(&self, error: rusqlite::Error) -> Failure {
+        if database::is_corruption(&error) {
+            self.gate.suspect();
+        }
+        failure(error)
+    }
+
+    /// Whether the history may have executed a deletion or a purge whose record follows this position.
+    pub fn has_erased_after(&self, position: i64) -> bool {
+        self.gate.erasure_position.load(Ordering::Acquire) > position
+    }
+
+    /// Calls `take` with the archived rows in a range of positions: one block at a time, as one chunk per table.
+    ///
+    /// # Errors
+    /// `take` failed, a segment has expired in the meantime, or the disk failed.
+    pub fn scan(
+        &self,
+        positions: Range<i64>,
+        take: &mut dyn FnMut(Vec<Chunk>) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let failed = |error| self.failed(error);
+        for summary in &self.segments {
+            let range = summary.first_position().zip(summary.last_position());
+            if range.is_none_or(|(first, last)| last < positions.start || first >= positions.end) {
+                continue;
+            }
+            let connection = database::open_existing(&self.files.segment(summary.number)).map_err(failed)?;
+            let segment = Segment(&connection);
+            for number in segment.blocks_from(positions.start).map_err(failed)? {
+                // The transaction ends before `take` runs, so a slow target does not delay an erasure.
+                let transaction = connection.unchecked_transaction().map_err(failed)?;
+                let chunks = segment.block(number).into_chunks().map_err(failed)?;
+                drop(transaction);
+                let first = chunks.iter().filter_map(|chunk| chunk.integers(POSITION).first()).min();
+                if first.is_some_and(|first| *first >= positions.end) {
+                    break;
+                }
+                let selected = |chunk: Chunk| match chunk.integers(POSITION) {
+                    all if all.iter().all(|position| positions.contains(position)) => chunk,
+                    all => chunk.filtered(|row| positions.contains(&all[row])),
+                };
+                take(chunks.into_iter().map(selected).collect())?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The key, the definition and the end time of each finished instance that is too large for the archive.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn large_instances(&self) -> Result<Vec<[i64; 3]>, Failure> {
+        let sql = "SELECT key, definition, ended FROM main.instance
+                   WHERE ended > 0 AND definition NOT IN (SELECT key FROM main.erased_resource)";
+        let read = || -> rusqlite::Result<Vec<[i64; 3]>> {
+            self.running
+                .prepare(sql)?
+                .query_map([], |row| Ok([row.get(0)?, row.get(1)?, row.get(2)?]))?
+                .collect()
+        };
+        read().map_err(|error| self.failed(error))
+    }
+
+    /// Calls `take` with the rows of a large instance, in chunks of a bounded size.
+    ///
+    /// # Errors
+    /// `take` or the disk failed.
+    pub fn scan_large(
+        &self,
+        key: i64,
+        take: &mut dyn FnMut(Chunk) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let failed = |error| self.failed(error);
+        let _snapshot = self.running.unchecked_transaction().map_err(failed)?;
+        for (table, Table { name, owner, columns }) in TABLES.iter().enumerate() {
+            let sql = format!("SELECT * FROM main.{name} WHERE {owner} = ?");
+            let mut statement = self.running.prepare(&sql).map_err(failed)?;
+            let (mut rows, mut chunk) = (statement.query([key]).map_err(failed)?, Chunk::new(table));
+            while let Some(row) = rows.next().map_err(failed)? {
+                chunk.push(0, (0..columns.len()).map(|column| row.get_ref_unwrap(column)));
+                if chunk.row_count() >= BLOCK_ROWS || chunk.text_bytes() >= BLOCK_TEXT_BYTES {
+                    take(std::mem::replace(&mut chunk, Chunk::new(table)))?;
+                }
+            }
+            take(chunk)?;
+        }
+        Ok(())
+    }
+
+    /// A process definition. Its fields are empty if it is unknown.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn process(&self, key: i64) -> Result<ProcessInfo, Failure> {
+        let sql = "SELECT process_id, version, name FROM d.process WHERE key = ?";
+        let read = |row: &rusqlite::Row<'_>| {
+            Ok(ProcessInfo { id: row.get(0)?, version: row.get(1)?, name: row.get(2)? })
+        };
+        let found = self.running.query_row(sql, [key], read).optional();
+        found.map(Option::unwrap_or_default).map_err(|error| self.failed(error))
+    }
+
+    /// The key of the requirements graph that contains a decision; 0 if it is unknown.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn requirements_of(&self, decision: i64) -> Result<i64, Failure> {
+        let sql = "SELECT requirements FROM d.decision WHERE key = ?";
+        let found = self.running.query_row(sql, [decision], |row| row.get(0)).optional();
+        found.map(Option::unwrap_or_default).map_err(|error| self.failed(error))
+    }
+}

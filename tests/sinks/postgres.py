@@ -1,0 +1,218 @@
+#!/usr/bin/env python3
+"""The PostgreSQL sink against a real server. `tests/history/oracle.py --postgres` checks its tables with random processes.
+
+  postgres.py [--rounds N] [--seed N] [WORD...]
+"""
+
+import argparse
+import contextlib
+import functools
+import json
+import pathlib
+import sys
+import tempfile
+
+from harness import PROCESSES, add, call, create, statuses, survive_faults, wait_until_exported
+from postgres_server import Database, Server
+
+import certificates  # isort: skip
+from checks import Suite, eventually, expect  # isort: skip
+from common import Broker  # isort: skip
+
+DAY_MS = 86_400_000
+suite, stack = Suite("postgres sink"), contextlib.ExitStack()
+directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
+
+
+@functools.cache
+def tls_files():
+    return certificates.server_certificate(directory, "localhost")
+
+
+@functools.cache
+def server():
+    return stack.enter_context(Server(tls_files()[1:], ["fsync=off"]))
+
+
+@contextlib.contextmanager
+def running_broker(*flags):
+    with Broker(partitions=1, flags=["--history", "full", "--controlled-clock", "--sink-dir", str(directory), *flags]) as broker:
+        broker.run("deploy", str(PROCESSES / "straight.bpmn"))
+        yield broker
+
+
+def export(broker, name, **settings):
+    database = Database(server(), name, **settings)
+    add(broker, name, database.settings())
+    wait_until_exported(broker, name, 1)
+    return database
+
+
+def expect_keys(broker, database, keys):
+    wait_until_exported(broker, database.name, 1)
+    expect(database.keys() == sorted(keys), f"{database.keys()} instead of {keys}")
+
+
+def expect_failure(broker, name, text):
+    create(broker)
+    eventually(f"the failure '{text}'", lambda: text in statuses(broker, name)[0]["reason"])
+
+
+def dead_letters(broker, name):
+    path = broker.data_dir / "sinks" / "dead-letters" / name / "1.jsonl"
+    return [json.loads(line) for line in path.read_text().splitlines()] if path.exists() else []
+
+
+def move_clock(broker, days):
+    expect(call(broker, "/actuator/clock/add", {"offsetMilli": days * DAY_MS})[0] in (200, 204), "the clock moves")
+
+
+def delete(broker, key):
+    status, response = call(broker, f"/v2/process-instances/{key}/deletion", {})
+    expect(status in (200, 204), response)
+
+
+@suite.check("invalid settings are refused, and TLS and passwords are verified")
+def access():
+    server().sql("CREATE USER exporter PASSWORD 'pä ss'; CREATE SCHEMA own AUTHORIZATION exporter")
+    (directory / "right").write_text("pä ss\n")
+    (directory / "wrong").write_text("hunter2")
+    url = f"postgres://exporter@localhost:{server().port}/postgres?sslmode=verify-full"
+    valid = {"type": "postgres", "url": url, "schema": "own", "password": {"file": str(directory / "right")}}
+    valid["ca-file"] = str(tls_files()[0])
+    with Broker(partitions=1, flags=["--history", "sampled", "--sink-dir", str(directory)]) as broker:
+        expect("--history full" in call(broker, "/sinks/a", valid)[1], "the history mode is checked")
+    with running_broker() as broker:
+        for change, text in [
+            ({"url": url.replace("exporter", "exporter:hunter2")}, "must not contain a password"),
+            ({"url": "localhost"}, "must have the form"),
+            ({"schema": 'a"; DROP'}, "lowercase letters"),
+            ({"retention-days": 0}, "at least 1"),
+            ({"intents": ["CREATED"]}, "do not apply"),
+        ]:
+            status, response = call(broker, "/sinks/invalid", valid | change)
+            expect(status == 400 and text in response and "hunter2" not in response, f"{change}: {response}")
+        for name, settings, text in [
+            ("password", valid | {"password": {"file": str(directory / "wrong")}}, "password authentication failed"),
+            ("untrusted", {key: value for key, value in valid.items() if key != "ca-file"}, "certificate"),
+            ("denied", valid | {"schema": "other"}, "permission denied"),
+        ]:
+            add(broker, name, settings)
+            response = call(broker, f"/sinks/{name}/test")[1]
+            expect(text in str(response), response)
+            call(broker, f"/sinks/{name}/remove")
+        add(broker, "own", valid)
+        expect(call(broker, "/sinks/own/test")[0] == 200, "the test succeeds")
+        expect_keys(broker, Database(server(), "own"), [create(broker)])
+        encrypted = "SELECT bool_and(ssl) FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE usename = 'exporter'"
+        expect(server().sql(encrypted) == "t", "the connection uses TLS")
+        expect("hunter2" not in broker.log_path.read_text(), "the password is not logged")
+
+
+@suite.check("values that PostgreSQL refuses are kept, and a rejected instance goes to the dead-letter file")
+def values():
+    with running_broker("--history-mask", "secret") as broker:
+        database = export(broker, "odd")
+        keys = [create(broker, **{"nul\0": "a\0b", "escaped": "\\u0000", "object": {"bb": 1, "a": [2]}, "secret": 1})]
+        expect_keys(broker, database, keys)
+        found = {row["name"]: (row["value"], json.loads(row["verbatim"] or "{}")) for row in database.rows("variables")[0]}
+        expect(found["nul\ufffd"] == ("a\ufffdb", {"name": "nul\0", "value": '"a\\u0000b"'}), found)
+        expect([found[name][0] for name in ("escaped", "object", "secret")] == ["\\u0000", {"bb": 1, "a": [2]}, "***"], found)
+        database.sql("ALTER TABLE variables ADD CHECK (name <> 'forbidden')")
+        call(broker, "/sinks/odd/pause")
+        keys += [create(broker, **{"forbidden" if number == 3 else "allowed": number}) for number in range(7)]
+        rejected = keys.pop(4)
+        call(broker, "/sinks/odd/resume")
+        expect_keys(broker, database, keys)
+        (letter,) = dead_letters(broker, "odd")
+        expect("23514" in letter["reason"] and letter["record"]["rows"]["process_instances"][0]["key"] == rejected, letter)
+        expect(statuses(broker, "odd")[0]["deadLetters"] == 1, "it is counted")
+
+
+@suite.check("the position in the database is authoritative, and fences other writers")
+def position():
+    with running_broker() as broker:
+        keys = [create(broker), create(broker)]
+        database = export(broker, "state")
+        later, none = export(broker, "later", **{"from": "now"}), export(broker, "none", processes=["other"])
+        tables = database.sql("SELECT relname FROM pg_class WHERE relnamespace = 'state'::regnamespace AND relkind = 'p'").split()
+        tables += ["positions", "days"]
+        database.sql("".join(f"CREATE TABLE saved_{table} AS TABLE {table};" for table in tables))
+        delete(broker, keys.pop(0))
+        keys.append(create(broker))
+        expect_keys(broker, database, keys)
+        expect_keys(broker, later, keys[1:])
+        expect_keys(broker, none, [])
+        # The database fails over to a replica that has neither the deletion nor the last instance.
+        restore = "".join(f"DELETE FROM {table}; INSERT INTO {table} TABLE saved_{table};" for table in reversed(tables))
+        database.sql(f"BEGIN; {restore} COMMIT")
+        keys.append(create(broker))
+        expect_keys(broker, database, keys)
+        call(broker, "/sinks/state/remove")
+        keys.append(create(broker))
+        expect_keys(broker, export(broker, "state"), keys)
+        database.sql("UPDATE positions SET term = term + 10")
+        expect_failure(broker, "state", "newer leader")
+        expect(database.keys() == keys and not dead_letters(broker, "state"), "a former leader writes nothing")
+    with running_broker() as broker:
+        database.sql("UPDATE positions SET term = 0")
+        add(broker, "state", database.settings())
+        expect_failure(broker, "state", "another cluster")
+        database.sql("UPDATE positions SET next_position = NULL")
+        wait_until_exported(broker, "state", 1)
+        expect(database.check(broker.records()) == 1, "a resync replaces the rows")
+
+
+@suite.check("the history waits for the export, and retention drops whole days")
+def retention():
+    with running_broker("--history-days", "1") as broker:
+        database = export(broker, "kept")
+        call(broker, "/sinks/kept/pause")
+        move_clock(broker, -20)
+        keys = [create(broker)]
+        for days in (15, 5):
+            move_clock(broker, days)
+            keys.append(create(broker))
+            expect(call(broker, "/v2/process-instances/search", {})[1]["page"]["totalItems"] == len(keys), "nothing expires yet")
+        recent = export(broker, "recent", **{"retention-days": 10})
+        expect_keys(broker, recent, keys[1:])
+        count = "SELECT count(*) FROM pg_tables WHERE schemaname = 'recent' AND tablename LIKE 'variables_2%'"
+        expect(recent.sql(count) == "2", "the tables of the oldest day are dropped")
+        call(broker, "/sinks/kept/resume")
+        expect_keys(broker, database, keys)
+        keys.append(create(broker))
+        eventually("the expiry", lambda: len(list(broker.data_dir.glob("history/1/ended/*.db"))) == 1)
+        # This sink sees the expired instances in the log, but cannot read them any more.
+        expect_keys(broker, export(broker, "late", **{"from": "oldest"}), keys[2:])
+        expect([it["record"]["instances"] for it in dead_letters(broker, "late")] == [2], dead_letters(broker, "late"))
+        expect(not dead_letters(broker, "kept"), "nothing was lost")
+
+
+@suite.check("an instance that is too large for the archive is exported once")
+def large():
+    with running_broker() as broker:
+        broker.run("deploy", str(PROCESSES / "one_task.bpmn"))
+        database, key = export(broker, "large"), create(broker, "one_task")
+        for number in range(9):
+            body = {"variables": {"text": str(number) * 2_000_000}}
+            expect(call(broker, f"/v2/element-instances/{key}/variables", body, "PUT")[0] == 204, "the variable is set")
+        call(broker, f"/v2/process-instances/{key}/cancellation", {})
+        expect_keys(broker, database, [key])
+        database.link.cut()
+        expect_keys(broker, database, [key, create(broker)])
+        found = database.sql("SELECT end_position, length(value #>> '{}'), left(value #>> '{}', 1) FROM variables")
+        expect(found == "0|2000000|8" and not dead_letters(broker, "large"), found)
+
+
+@suite.check("no instance is missing or duplicated under random faults")
+def random_faults():
+    return survive_faults([Database(server(), "faults")], options.rounds, options.seed, ["--history", "full"])
+
+
+parser = argparse.ArgumentParser()
+parser.add_argument("--rounds", type=int, default=6)
+parser.add_argument("--seed", type=int, default=1)
+parser.add_argument("words", nargs="*")
+options = parser.parse_args()
+with stack:
+    sys.exit(suite.main(options.words))
