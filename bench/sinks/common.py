@@ -18,6 +18,7 @@ import importlib
 import json
 import pathlib
 import statistics
+import subprocess
 import sys
 import tempfile
 import time
@@ -107,6 +108,14 @@ class Broker:
         flags = ["--partitions", "1", "--history", history, "--sink-dir", directory, *log_flags]
         self.binary = binary
         self.system = loaded_broker.LoadedBroker(name, binary, directory, flags)
+        # The gRPC port opens before the HTTP port does, and before the partition has a leader.
+        wait = [binary, "status", "--address", self.system.address, "--wait", "60"]
+        try:
+            subprocess.run(wait, check=True, stdout=subprocess.DEVNULL)
+            in_turn.until(lambda: loaded_broker.listens(self.system.http), name, self.system.servers[0])
+        except BaseException:
+            self.close()
+            raise
 
     def close(self) -> None:
         self.system.end()
