@@ -100,10 +100,14 @@ def promtool() -> None:
 
 def kafka() -> None:
     """Copies the libraries of the Kafka server that bench/engines uses."""
-    shutil.rmtree(TOOLS / "kafka", ignore_errors=True)
+    pom, installed = ROOT / "bench/engines/java/pom.xml", TOOLS / "kafka" / "pom.xml"
+    if installed.exists() and installed.read_bytes() == pom.read_bytes():
+        return
+    shutil.rmtree(installed.parent, ignore_errors=True)
     goal = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
     selection = ["-DincludeScope=runtime", "-DexcludeGroupIds=org.operaton,org.springframework,org.junit"]
-    download("mvn", "-B", "-q", "-f", "bench/engines/java", goal, *selection, f"-DoutputDirectory={TOOLS / 'kafka'}")
+    download("mvn", "-B", "-q", "-f", pom, goal, *selection, f"-DoutputDirectory={installed.parent}")
+    shutil.copy(pom, installed)
 
 
 def console() -> None:
