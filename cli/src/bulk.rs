@@ -136,7 +136,7 @@ fn show(plan: &Value, things: &str) {
         examples.iter().take(5).map(|example| output::cell(&example["itemKey"])).collect();
     if !keys.is_empty() {
         output::note(&format!(
-            "{} {things}, for example {}",
+            "matching {things}: {} (for example {})",
             output::cell(&plan["itemsCount"]),
             keys.join(", ")
         ));

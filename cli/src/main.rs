@@ -96,7 +96,7 @@ enum Verb {
     // Its own --version is the version of the process.
     #[command(disable_version_flag = true)]
     Create(create::Arguments),
-    /// Handle jobs by running a program, or complete or fail them
+    /// Run a program for each job, or complete or fail jobs directly
     Worker(worker::Arguments),
     /// Complete a job or a user task
     Complete(complete::Arguments),
@@ -129,7 +129,7 @@ enum Verb {
     ///
     /// The command shows the matching incidents, asks for confirmation, and starts a batch operation.
     Retry(retry::Arguments),
-    /// Set variables of a process instance
+    /// Set variables on a process instance
     SetVariables(set_variables::Arguments),
     /// Move, activate or terminate elements of a process instance
     ///
@@ -154,7 +154,7 @@ enum Verb {
     Topic(topic::Arguments),
     /// Create, verify, restore and delete backups
     Backup(backup::Arguments),
-    /// Export records to other systems, and control the history
+    /// Export records to other systems and manage the history
     Sinks(sinks::Arguments),
     /// Show or change the log levels of a running broker
     Log(log::Arguments),

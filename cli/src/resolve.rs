@@ -45,7 +45,7 @@ struct Changes {
 
 impl Changes {
     fn descriptions(&self) -> Vec<String> {
-        let variables = self.scope_key.map(|key| format!("updated the variables of {key}"));
+        let variables = self.scope_key.map(|key| format!("updated the variables of element instance {key}"));
         let retries = self
             .job_key
             .zip(self.retries)

@@ -30,7 +30,7 @@ pub struct Arguments {
     /// What happens when the sink falls too far behind [default: skip]
     #[arg(long, value_name = "POLICY", value_parser = ["skip", "backpressure"])]
     on_lag: Option<String>,
-    /// How much log each partition retains for the sink
+    /// Maximum amount of log data that each partition retains for the sink
     #[arg(long, value_name = "BYTES")]
     log_bytes: Option<String>,
     /// Export only these record types: event, command or rejection [default: event]

@@ -285,10 +285,10 @@ pub struct Settings {
     /// failed logins from delaying other clients
     #[arg(long, env = "TIDEMILL_TRUSTED_PROXIES", value_name = "CIDR,...", value_delimiter = ',', help_heading = SECURITY)]
     pub trusted_proxies: Option<Vec<String>>,
-    /// Take a snapshot of a partition after this much log has been written [default: 64MiB]
+    /// Take a snapshot of a partition after this much log data has been written [default: 64MiB]
     ///
     /// At startup, the broker loads the latest snapshot and replays the log after it, so this setting limits the startup
-    /// time. A state larger than this value is snapshotted less often. If it consists mostly of waiting instances, the
+    /// time. If the state is larger than this value, snapshots are less frequent. If it consists mostly of waiting instances, the
     /// broker starts from checkpoints instead.
     #[arg(long, env = "TIDEMILL_SNAPSHOT_LOG_BYTES", value_name = "BYTES", help_heading = STORAGE)]
     pub snapshot_log_bytes: Option<ByteCount>,
@@ -296,11 +296,11 @@ pub struct Settings {
     /// size (1 to 100). A lower value speeds up crash recovery, but uses more CPU and disk bandwidth [default: 20]
     #[arg(long, env = "TIDEMILL_CHECKPOINT_LOG_FACTOR", value_name = "FACTOR", help_heading = STORAGE)]
     pub checkpoint_log_factor: Option<u64>,
-    /// Minimum amount of log to retain per partition for `tidemill records` and other readers
+    /// Minimum amount of log data to retain per partition for `tidemill records` and other readers
     /// [default: 1GiB; at most an eighth of the disk for all partitions together]
     ///
-    /// Older log is deleted after a snapshot. A reader that falls further behind gets an error with the oldest available
-    /// position. While the disk is nearly full, the broker retains only the log that it needs for recovery.
+    /// Older entries are deleted after a snapshot. A reader that falls further behind gets an error with the oldest available
+    /// position. While the disk is nearly full, the broker retains only the entries needed for recovery.
     #[arg(long, env = "TIDEMILL_LOG_RETENTION_BYTES", value_name = "BYTES", help_heading = STORAGE)]
     pub log_retention_bytes: Option<ByteCount>,
     /// Memory budget of the broker, such as 2G. At 90% of the budget, new instances are refused while running instances
@@ -351,7 +351,7 @@ pub struct Settings {
     /// Allow clients to delete all process data with `POST /actuator/cluster/purge`. Use it only for tests [default: false]
     #[arg(long, env = "TIDEMILL_ALLOW_PURGE", num_args = 0..=1, default_missing_value = "true", help_heading = TESTING)]
     pub allow_purge: Option<bool>,
-    /// Directories whose files may be used by sinks that are added with `tidemill sinks add`, separated by commas
+    /// Comma-separated directories that sinks added with `tidemill sinks add` can access
     #[arg(long, env = "TIDEMILL_SINK_DIR", value_name = "DIR", value_delimiter = ',')]
     pub sink_dir: Option<Vec<PathBuf>>,
     /// The `[sinks.NAME]` tables. They exist only in the configuration file.

@@ -183,7 +183,7 @@ export const english = ({ number, count }: Words) => ({
     newest: (amount: number) => `Only the ${number(amount)} most recent incidents are grouped and searched.`,
     latest: "last seen",
     retry: "Retry",
-    retryAll: (amount: number) => `Retry all ${number(amount)}`,
+    retryAll: (amount: number) => (amount === 1 ? "Retry" : `Retry all ${number(amount)}`),
     examples: "Most recent incidents",
     allInstances: "View instances",
     retried: "Retry started. If the problem persists, a new incident will be created.",
