@@ -136,6 +136,27 @@ pub fn oldest_place(journal: &JournalHandle) -> Place {
     }
 }
 
+/// The position after entry `index`, without a chain value. Its `next_position` is only an estimate if no committed record
+/// follows, so it is suitable for the status of a sink, but not for reading.
+pub fn place_after(journal: &JournalHandle, index: u64) -> Place {
+    let next_position = || {
+        let mut reader = journal.reader();
+        reader.seek_index(index + 1).ok()?;
+        loop {
+            let header = reader.next().ok()??.header;
+            if header.record_count > 0 {
+                return Some(header.first_position);
+            }
+        }
+    };
+    let next_position = if index < journal.first_index() {
+        Some(journal.first_position())
+    } else {
+        (index < journal.readable_index()).then(next_position).flatten()
+    };
+    Place { index, next_position: next_position.unwrap_or_else(|| journal.written_position()), chain: None }
+}
+
 fn fill(reader: &mut Reader, place: Place, last: Option<u64>, batch: &mut Batch) -> Result<Next, ReadError> {
     reader.seek_index(place.index + 1)?;
     let mut next_position = place.next_position;
@@ -165,6 +186,10 @@ fn fill(reader: &mut Reader, place: Place, last: Option<u64>, batch: &mut Batch)
 
 fn failed(place: Place, error: &ReadError) -> Next {
     match error {
+        // Positions only grow within one log.
+        ReadError::Compacted { first_position, .. } if *first_position < place.next_position => {
+            Next::OtherLog
+        }
         ReadError::Compacted { first_index, first_position } => behind(place, *first_index, *first_position),
         ReadError::Damaged(range) => {
             Next::Damage { reason: error.to_string(), next_index: range.last_index + 1 }

@@ -84,7 +84,7 @@ impl Sinks {
         }
         running.setups.push(setup.clone());
         for (partition, journal) in running.journals.clone() {
-            let following = self.0.follow(setup.clone(), partition, journal)?;
+            let following = self.0.follow(setup.clone(), partition, journal, None)?;
             running.followers.push(following);
         }
         Ok(())
@@ -99,7 +99,8 @@ impl Sinks {
         assert!(running.journals.iter().all(|(other, _)| *other != partition), "a partition is added once");
         running.journals.push((partition, journal.clone()));
         for setup in running.setups.clone() {
-            let following = self.0.follow(setup, partition, journal.clone())?;
+            let sibling = running.followers.iter().find(|following| following.sink == setup.name);
+            let following = self.0.follow(setup, partition, journal.clone(), sibling)?;
             running.followers.push(following);
         }
         Ok(())
@@ -185,11 +186,12 @@ impl Sinks {
     /// Ends a sink, removes what it has kept and frees the log, until the broker starts again with it.
     ///
     /// # Errors
-    /// There is no such sink, or something of it stays.
+    /// There is no such sink, it refuses to be removed, or some of its data cannot be deleted.
     pub fn remove(&self, name: &str) -> Result<(), String> {
         let mut running = self.0.lock();
         let at = running.setups.iter().position(|setup| *setup.name == *name);
         let at = at.ok_or_else(|| UnknownSink(name.to_owned()).to_string())?;
+        running.setups[at].sink.check_removal().map_err(|failure| failure.0)?;
         let setup = running.setups.remove(at);
         let gone: Vec<_> = running.followers.extract_if(.., |following| *following.sink == *name).collect();
         drop(running);
@@ -242,10 +244,22 @@ impl Inner {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn follow(&self, setup: Setup, partition: u32, journal: JournalHandle) -> std::io::Result<Following> {
+    /// `sibling` is the same sink on another partition. The operator's commands for it also apply to the new one.
+    fn follow(
+        &self,
+        setup: Setup,
+        partition: u32,
+        journal: JournalHandle,
+        sibling: Option<&Following>,
+    ) -> std::io::Result<Following> {
         let (sink, on_lag) = (Arc::clone(&setup.name), setup.on_lag);
         let follower = SinkRunner::new(setup, partition, journal.clone(), self.clock.clone());
         let (hold, control) = (Arc::clone(&follower.hold), Arc::clone(&follower.control));
+        if let Some(other) = sibling.map(|sibling| sibling.control.lock()) {
+            control
+                .update(|state| (state.paused_until_ns, state.skips) = (other.paused_until_ns, other.skips));
+            hold.set_strict(on_lag == OnLag::Refuse && !other.skips);
+        }
         let thread = std::thread::Builder::new().name(format!("{sink}-{partition}"));
         let thread = thread.spawn(move || follower.run())?;
         let metrics = SinkMetrics::register(&self.metrics, &sink, partition);
@@ -276,13 +290,17 @@ impl Inner {
             following.control.update(|state| state.is_stopped = true);
         }
         let end_ns = self.clock.monotonic_ns() + SINK_END_WAIT.as_nanos() as u64;
-        for Following { sink, partition, thread, .. } in followers {
+        for Following { sink, partition, thread, hold, .. } in followers {
             SinkMetrics::remove(&self.metrics, &sink, partition);
             while !thread.is_finished() && self.clock.monotonic_ns() < end_ns {
                 std::thread::sleep(LOOK_FOR_END);
             }
             if !thread.is_finished() || thread.join().is_err() {
                 tracing::warn!(sink = &*sink, partition, "a sink did not shut down cleanly");
+                // A thread that hangs still owns the hold, which must not retain log or refuse new instances any longer.
+                hold.move_to(u64::MAX);
+                hold.set_strict(false);
+                hold.set_recovering(false);
             }
         }
     }

@@ -110,28 +110,14 @@ impl SinkRunner {
 
     /// Takes a step and says how long to rest behind it; `None` once it is stopped.
     pub fn turn(&mut self) -> Option<Rest> {
-        let duty = self.setup.sink.duty(self.partition);
-        let term = if let Duty::Run { term } = duty { Some(term) } else { None };
-        if std::mem::replace(&mut self.term, term) != term {
-            // Records that were not flushed are delivered again, by whichever broker leads now.
-            (self.feeding, self.retry_pause) = (None, RETRY_PAUSE);
-        }
-        self.control.lock().duty = duty;
-        if term.is_none() {
-            return self.stand_by(duty);
-        }
-        let feeding = self.feeding.take();
-        let opened_at = feeding.as_ref().map(|feeding| feeding.opened_at);
-        let ended = catch_unwind(AssertUnwindSafe(|| self.feed(feeding)));
-        let failure = match ended {
-            Ok(Ok(next)) => {
-                let (feeding, rest) = next?;
-                self.feeding = Some(feeding);
-                return Some(rest);
-            }
+        let is_last = self.control.lock().is_stopped;
+        let opened_at = self.feeding.as_ref().map(|feeding| feeding.opened_at);
+        let failure = match catch_unwind(AssertUnwindSafe(|| self.do_duty())) {
+            Ok(Ok(rest)) => return rest,
             Ok(Err(failure)) => failure.0,
             Err(_) => "the sink panicked; see the broker's log".to_owned(),
         };
+        self.feeding = None;
         // From now on only the limit of the retained log applies, which leaves an operator time.
         self.hold.admit_up_to(i64::MAX);
         let (sink, partition) = (&*self.setup.name, self.partition);
@@ -147,7 +133,24 @@ impl SinkRunner {
         }
         let pause = self.retry_pause;
         self.retry_pause = (pause * 2).min(SINK_RETRY_PAUSE_MAX);
-        Some(Rest::of(pause))
+        (!is_last).then_some(Rest::of(pause))
+    }
+
+    fn do_duty(&mut self) -> Result<Option<Rest>, Failure> {
+        let duty = self.setup.sink.duty(self.partition);
+        let term = if let Duty::Run { term } = duty { Some(term) } else { None };
+        if std::mem::replace(&mut self.term, term) != term {
+            // Records that were not flushed are delivered again, by whichever broker leads now.
+            (self.feeding, self.retry_pause) = (None, RETRY_PAUSE);
+        }
+        self.control.lock().duty = duty;
+        if term.is_none() {
+            return Ok(self.stand_by(duty));
+        }
+        let feeding = self.feeding.take();
+        let Some((feeding, rest)) = self.feed(feeding)? else { return Ok(None) };
+        self.feeding = Some(feeding);
+        Ok(Some(rest))
     }
 
     /// Retains the log that this replica would need as the leader.
@@ -180,11 +183,16 @@ impl SinkRunner {
             }
             (state.is_stopped, state.is_paused(now_ns), state.skips)
         };
+        let polls = self.setup.sink.reads_journal() && !is_paused;
         let mut feeding = match feeding {
-            None if is_stopped => return Ok(None),
+            None if is_stopped && !polls => return Ok(None),
             None => self.open()?,
             Some(feeding) => feeding,
         };
+        if polls {
+            self.poll(&mut feeding, is_stopped, now_ns)?;
+            return Ok((!is_stopped).then_some((feeding, Rest::of(IDLE_LOOK_AGAIN))));
+        }
         feeding.sink.accept_gaps(skips);
         if is_stopped || is_paused {
             self.flush(&mut feeding)?;
@@ -203,6 +211,20 @@ impl SinkRunner {
         self.limit_lag(&mut feeding);
         let rest = self.step(&mut feeding)?;
         Ok(Some((feeding, rest)))
+    }
+
+    /// Gives a turn to a sink that reads the journal itself.
+    fn poll(&self, feeding: &mut Feeding, is_last: bool, start_ns: u64) -> Result<(), Failure> {
+        let blocked = feeding.sink.poll(is_last)?;
+        let before = std::mem::replace(&mut feeding.place, feeding.sink.acknowledged());
+        self.hold_log(feeding);
+        self.control.update(|state| {
+            if blocked.is_none() && feeding.place.index > before.index {
+                state.at_end_ns = start_ns;
+            }
+            (state.acknowledged, state.failure) = (feeding.place, blocked.unwrap_or_default());
+        });
+        Ok(())
     }
 
     fn repair(&self, mut feeding: Feeding) -> Result<Feeding, Failure> {
@@ -259,14 +281,18 @@ impl SinkRunner {
         match next {
             Next::End => return self.rest(feeding),
             Next::Records => self.deliver(feeding)?,
-            Next::Gap(gap, next) => match self.fetch(feeding.place)? {
-                Some(batch) => {
-                    feeding.batch = batch;
-                    self.deliver(feeding)?;
+            // No replica is needed if the deleted entries had no records.
+            Next::Gap(gap, next) if gap.record_count() == 0 => self.skip(feeding, gap, next)?,
+            Next::Gap(gap, next) => {
+                if !self.deliver_from_replica(feeding)? {
+                    self.skip(feeding, gap, next)?;
                 }
-                None => self.skip(feeding, gap, next)?,
-            },
-            Next::Damage { reason, next_index } => return self.pass_damage(feeding, reason, next_index),
+            }
+            Next::Damage { reason, next_index } => {
+                if !self.deliver_from_replica(feeding)? {
+                    return self.pass_damage(feeding, reason, next_index);
+                }
+            }
             Next::OtherLog if feeding.may_be_ahead && self.journal.durable_index() < feeding.place.index => {
                 return self.rest(feeding);
             }
@@ -286,10 +312,21 @@ impl SinkRunner {
         Ok(Rest::NONE)
     }
 
-    /// Only a sink that must not lose records waits for a replica that is unavailable.
-    fn fetch(&self, place: Place) -> Result<Option<Batch>, Failure> {
-        let fetched = self.setup.sink.fetch(self.partition, place);
-        if self.is_strict() { fetched } else { Ok(fetched.ok().flatten()) }
+    /// Returns whether another replica had the next records. Only a sink that must not lose records waits for a replica
+    /// that is unavailable.
+    fn deliver_from_replica(&self, feeding: &mut Feeding) -> Result<bool, Failure> {
+        let batch = match self.setup.sink.fetch(self.partition, feeding.place) {
+            Ok(Some(batch)) => batch,
+            Err(failure) if self.is_strict() => {
+                // Otherwise, each retry would deliver the same records again.
+                self.flush(feeding)?;
+                return Err(failure);
+            }
+            Ok(None) | Err(_) => return Ok(false),
+        };
+        assert!(batch.place().index > feeding.place.index, "a replica returns later entries");
+        feeding.batch = batch;
+        self.deliver(feeding).map(|()| true)
     }
 
     fn is_strict(&self) -> bool {

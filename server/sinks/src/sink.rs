@@ -92,6 +92,54 @@ pub trait Sink: Send {
     fn take_state(&mut self, _state: &mut dyn Present) -> Result<(), Failure> {
         Ok(())
     }
+
+    /// The same as [`JournalSink::copy`]. It is called only if [`OpenSink::reads_journal`] is true.
+    ///
+    /// # Errors
+    /// The target is unavailable.
+    fn poll(&mut self, _is_last: bool) -> Result<Option<String>, Failure> {
+        Ok(None)
+    }
+}
+
+/// A sink that reads the journal itself, because it needs whole entries instead of records. The runner provides its thread,
+/// retains the log after its position, and handles pauses and retries.
+pub trait JournalSink: Send {
+    /// The log up to here is no longer needed. The target decides it, so it can move in either direction.
+    fn position(&self) -> Place;
+
+    /// Copies new entries to the target if it is time to. It is called ten times per second even if the log is idle, and
+    /// with `is_last` before the sink stops. If the sink cannot continue without help, it returns the reason.
+    ///
+    /// # Errors
+    /// The target is unavailable.
+    fn copy(&mut self, is_last: bool) -> Result<Option<String>, Failure>;
+}
+
+impl<S: JournalSink> Sink for S {
+    fn acknowledged(&self) -> Place {
+        self.position()
+    }
+
+    fn poll(&mut self, is_last: bool) -> Result<Option<String>, Failure> {
+        self.copy(is_last)
+    }
+
+    fn deliver(&mut self, _batch: &Batch) -> Result<(), Failure> {
+        unreachable!("the sink reads the journal itself")
+    }
+
+    fn flush(&mut self) -> Result<(), Failure> {
+        unreachable!("the sink reads the journal itself")
+    }
+
+    fn skip(&mut self, _gap: Gap, _next: Place) -> Result<(), Failure> {
+        unreachable!("the sink reads the journal itself")
+    }
+
+    fn restart(&mut self) -> Result<(), Failure> {
+        unreachable!("the sink reads the journal itself")
+    }
 }
 
 /// What a replica has to do for a sink.
@@ -118,13 +166,18 @@ pub trait OpenSink: Send + Sync {
         Duty::Run { term: 0 }
     }
 
-    /// Reads the records after `place` from another replica, because the local log no longer has them. Returns `None` if
+    /// Reads the records after `place` from another replica, because the local log has lost them. Returns `None` if
     /// no replica has them.
     ///
     /// # Errors
     /// A replica that may have them is unavailable.
     fn fetch(&self, _partition: u32, _place: Place) -> Result<Option<Batch>, Failure> {
         Ok(None)
+    }
+
+    /// Whether [`Self::open`] returns a [`JournalSink`].
+    fn reads_journal(&self) -> bool {
+        false
     }
 
     /// Opens it where it stopped.
@@ -135,6 +188,14 @@ pub trait OpenSink: Send + Sync {
 
     /// The partition has moved to another broker. Its data stays.
     fn close(&self, _partition: u32) {}
+
+    /// Checks that an operator may remove the sink.
+    ///
+    /// # Errors
+    /// The reason why it must keep running.
+    fn check_removal(&self) -> Result<(), Failure> {
+        Ok(())
+    }
 
     /// Removes what it has kept of a partition.
     ///

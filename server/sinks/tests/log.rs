@@ -52,6 +52,11 @@ impl Log {
         }
     }
 
+    /// Appends entries without records.
+    pub fn append_empty(&mut self, entry_count: u32) {
+        self.append_records(entry_count, 0, 0);
+    }
+
     fn settle(&mut self) {
         let mut completions = Vec::new();
         while !self.journal.is_idle() {

@@ -4,5 +4,6 @@ mod log;
 mod states;
 mod target;
 
+mod duties;
 mod faults;
 mod following;
