@@ -261,12 +261,49 @@ def lag():
         broker = site.broker("--backup-log")
         broker.start()
         wait_for("a warning", lambda: "no log is archived" in broker.log())
+        wait_for("a lag", lambda: lag_seconds(broker) > 0)
+        wait_for("the reason", lambda: "the store has no backup" in archiver(broker)["reason"])
+        expect(archiver(broker)["state"] == "failing", archiver(broker))
 
-        def seconds():
-            lines = broker.get("/metrics")[1].splitlines()
-            return sum(float(line.split()[-1]) for line in lines if line.startswith("tidemill_backup_log_lag_seconds"))
 
-        wait_for("a lag", lambda: seconds() > 0)
+def lag_seconds(broker):
+    lines = broker.get("/metrics")[1].splitlines()
+    return sum(float(line.split()[-1]) for line in lines if line.startswith("tidemill_backup_log_lag_seconds"))
+
+
+def archiver(broker):
+    """The status of the sink on the first partition."""
+    return next(it for it in request(broker, "GET", "/sinks")["sinks"] if it["sink"] == "backup-log" and it["partition"] == 1)
+
+
+@suite.check("the sink backup-log can be paused but not removed, and archives the rest of every partition at shutdown")
+def archiver_sink():
+    with Site() as site:
+        broker = site.broker("--backup-log")
+        broker.start()
+        broker.run("deploy", str(PROCESS))
+        broker.run("backup", "create", "1")
+        create_topic(broker, "later")
+        keys = [create(broker)]
+        wait_for("archived log", lambda: request(broker, "GET", "/backups")["backups"][0]["logToMs"])
+        refused = broker.run("sinks", "remove", "backup-log", check=False)
+        expect(refused.returncode and "cannot be removed" in refused.stderr, refused.stderr)
+
+        broker.run("sinks", "pause", "backup-log")
+        keys.append(create(broker))
+        wait_for("a growing lag", lambda: lag_seconds(broker) >= 7)
+        expect(archiver(broker)["state"] == "paused" and archiver(broker)["lagRecords"] > 0, archiver(broker))
+        broker.run("sinks", "resume", "backup-log")
+        wait_for("the end of the lag", lambda: archiver(broker)["lagRecords"] == 0)
+
+        keys.append(create(broker))
+        # The marks are a second behind, to allow for clocks that differ.
+        time.sleep(1.2)
+        expect(broker.stop() == 0, broker.log())
+        restored = site.broker()
+        site.restore(restored, "--to", "latest")
+        restored.start()
+        wait_for_instances(restored, keys)
 
 
 if __name__ == "__main__":

@@ -28,7 +28,6 @@ use super::sinks::SinkFolder;
 use super::site::{CLUSTER_ID, Site, address};
 use super::swarm::{MS_NS, Swarm};
 pub use process::{Process, ShardRun};
-use tidemill_broker::backup::LogShipper;
 use tidemill_broker::disk_space::DiskSpace;
 use tidemill_broker::shard::{BrokerShard, Outbound};
 use tidemill_broker::start::wire_to;
@@ -188,10 +187,9 @@ impl Host {
         }
         let gateway =
             SimulatedGateway::new(&gateway_config(swarm, wall_ms), links(gateway_sides, &self.site));
-        let log_shipper = LogShipper::new(view.clone(), self.site.cluster_id, u64::MAX, clock.clone());
         self.process = Some(Process {
             view,
-            log_shipper,
+            archivers: Vec::new(),
             shards,
             gateway,
             gateway_ns: now_ns,

@@ -1,286 +1,332 @@
-//! Sends the log of the partitions that this broker leads to the store, every few seconds, so that a restore can go back
-//! to any moment.
+//! The sink `backup-log`, which archives the log of the partitions that this broker leads. Its position is what the store has.
 //!
-//! All replicas keep their log until the store has it: whoever leads next goes on where the last leader has stopped.
+//! The archive contains whole entries, so the sink reads the journal itself. It works in rounds, which start at the same time
+//! for all partitions. They share one listing of the store, and the last one to finish a round writes the marks of all.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
-use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::thread::JoinHandle;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tidemill_backup::limits::ARCHIVE_LOG_BYTES_MAX;
 use tidemill_backup::{BackupError, LogStream, Mark, Progress, Store, Stored, keep_marks};
 use tidemill_cluster::ClusterView;
-use tidemill_core::background::give_way;
-use tidemill_core::metrics::Registry;
+use tidemill_core::metrics::{Gauge, Registry};
 use tidemill_core::time::Clock;
-use tidemill_journal::{JournalHandle, LogHold};
+use tidemill_journal::JournalHandle;
+use tidemill_sinks::{Duty, Failure, JournalSink, OnLag, OpenSink, Place, Setup, Sink, place_after};
 
-use super::BrokerPart;
 use crate::shard::CLOCK_DIFFERENCE_MS_MAX;
 
-/// Time between two turns: what a lost cluster may lose.
-const SEND_EVERY: Duration = Duration::from_secs(5);
-/// The first turn comes soon: until then nothing keeps log for the store.
-const BEGIN_AFTER: Duration = Duration::from_millis(200);
-/// Time between two looks at what others have sent, and whether there is still a backup.
-const LOOK_NS: u64 = 60_000_000_000;
-/// The longest pause after a failure. It begins with that between two turns, and doubles.
-const PAUSE_MAX: Duration = Duration::from_secs(60);
-/// The last log is sent within this time when the broker stops.
-const END_WAIT: Duration = Duration::from_secs(10);
-/// The lack of a backup is logged when it has lasted this long, ms.
+/// The length of a round. If a cluster is destroyed, this much of its log may be lost.
+pub(crate) const ARCHIVE_INTERVAL: Duration = Duration::from_secs(5);
+/// The maximum age of a listing of the store, and the longest pause after a failure, in milliseconds.
+const REFRESH_MS: u64 = 60_000;
+/// The lack of a backup is logged when it has lasted this long, in milliseconds.
 const NO_BASE_WARNING_MS: i64 = 4000;
-const LOOK_FOR_END: Duration = Duration::from_millis(5);
+const NO_BASE: &str =
+    "no log is archived, because the store has no backup of this cluster; run `tidemill backup create`";
+const GAP: &str = "the log since the last backup is no longer available, so point-in-time restore is not possible until the \
+    next backup; run `tidemill backup create`";
 
-/// The thread that sends.
-pub(crate) struct Archiver {
-    stop: SyncSender<()>,
-    progress: Arc<Progress>,
-    clock: Clock,
-    thread: Mutex<Option<JoinHandle<()>>>,
+type OpenStore = dyn Fn() -> Result<Arc<Store>, BackupError> + Send + Sync;
+
+/// Returns the sink. Up to `log_bytes` of each partition's log are retained while the store is unavailable.
+pub fn log_archiver(
+    (view, cluster_id): (Arc<ClusterView>, u64),
+    open_store: Box<OpenStore>,
+    (interval, log_bytes): (Duration, u64),
+    (clock, registry): (Clock, &Registry),
+) -> Setup {
+    let help = "Age of the newest restorable point in time, for the partition led by this broker that lags the most. \
+        If no log has been archived yet, the time since archiving started.";
+    let lag = registry.gauge("tidemill_backup_log_lag_seconds", help, &[]);
+    let (round_ms, partitions, session) = (interval.as_millis() as u64, Mutex::default(), Mutex::default());
+    let archiver = Archiver { view, cluster_id, open_store, clock, round_ms, lag, partitions, session };
+    let (sink, log_bytes) = (Arc::new(Opener(Arc::new(archiver))), log_bytes.min(ARCHIVE_LOG_BYTES_MAX));
+    Setup { name: "backup-log".into(), sink, log_bytes, on_lag: OnLag::Skip, flush_after: interval }
 }
 
-impl Archiver {
-    /// Starts it; up to `log_bytes` of a partition wait for a store that does not take them.
-    ///
-    /// # Errors
-    /// The system gives no thread.
-    pub(crate) fn start(
-        part: Arc<BrokerPart>,
-        view: Arc<ClusterView>,
-        log_bytes: u64,
-        registry: &Registry,
-    ) -> std::io::Result<Self> {
-        let (stop, stopped) = sync_channel(1);
-        let clock = part.clock.clone();
-        let help = "Age of the newest restorable point in time, for the partition led by this broker that lags the most. \
-            If no log has been archived yet, the time since archiving started.";
-        let lag = registry.gauge("tidemill_backup_log_lag_seconds", help, &[]);
-        let cluster_id = part.directory.identity().cluster_id;
-        let mut shipper = LogShipper::new(view, cluster_id, log_bytes, clock.clone());
-        let progress = Arc::clone(&shipper.progress);
-        let thread = std::thread::Builder::new().name("backup-log".to_owned()).spawn(move || {
-            give_way();
-            let mut pause = BEGIN_AFTER;
-            loop {
-                let is_last = stopped.recv_timeout(pause) != Err(RecvTimeoutError::Timeout);
-                pause = match shipper.ship(part.records.journals(), &|| part.open_store()) {
-                    Ok(()) => SEND_EVERY,
-                    Err(error) => {
-                        tracing::warn!("cannot archive the log to the backup store: {error}; retrying");
-                        (pause * 2).clamp(SEND_EVERY, PAUSE_MAX)
-                    }
-                };
-                lag.set(shipper.lag_ms() / 1000);
-                if is_last {
-                    return;
-                }
-            }
-        })?;
-        Ok(Self { stop, progress, clock, thread: Mutex::new(Some(thread)) })
-    }
-
-    /// Sends what is left, and ends. Call it when nothing is committed any more.
-    pub(crate) fn stop(&self) {
-        let _ = self.stop.try_send(());
-        let Some(thread) = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take() else { return };
-        let until_ns = self.clock.monotonic_ns() + END_WAIT.as_nanos() as u64;
-        while !thread.is_finished() {
-            if self.clock.monotonic_ns() >= until_ns {
-                self.progress.is_cancelled.store(true, Ordering::Relaxed);
-                return tracing::warn!(
-                    "timed out archiving the rest of the log to the backup store during shutdown"
-                );
-            }
-            std::thread::sleep(LOOK_FOR_END);
-        }
-        if thread.join().is_err() {
-            tracing::warn!("the log archiver thread panicked");
-        }
-    }
-}
-
-/// A partition here.
-struct Place {
-    journal: JournalHandle,
-    hold: LogHold,
-    /// The log on its way, and the term that this broker leads in.
-    stream: Option<(u64, LogStream)>,
-    mark: Option<Mark>,
-    /// While this broker leads: up to when the log is archived, or since when this broker has archived none, epoch ms.
-    covered_ms: Option<i64>,
-    /// A gap was told.
-    is_waiting: bool,
-    /// The log could not be read where the store's ends: it goes on behind the next backup, if need be.
-    is_damaged: bool,
-}
-
-/// The state of log shipping on one broker. The thread of a broker drives it, and so does the simulator.
-pub struct LogShipper {
+/// The state that all partitions share.
+struct Archiver {
     view: Arc<ClusterView>,
     cluster_id: u64,
+    open_store: Box<OpenStore>,
     clock: Clock,
-    log_bytes: u64,
-    progress: Arc<Progress>,
-    store: Option<Arc<Store>>,
-    /// What the store had, and when that was looked at, monotonic ns.
-    stored: Option<(Stored, u64)>,
-    places: BTreeMap<u32, Place>,
-    /// Whether the lack of a backup has been logged.
+    round_ms: u64,
+    lag: Gauge,
+    partitions: Mutex<BTreeMap<u32, Partition>>,
+    /// It is locked during requests, so only one upload is in memory at a time.
+    session: Mutex<Session>,
+}
+
+struct Partition {
+    journal: JournalHandle,
+    /// The log up to here is in the store, or is not needed.
+    place: Place,
+    /// The last round that it has finished.
+    round: u64,
+    mark: Option<Mark>,
+    /// While this broker leads: the time up to which the log is archived, or since which none is, in epoch milliseconds.
+    covered_ms: Option<i64>,
+}
+
+#[derive(Default)]
+struct Session {
+    listing: Option<Listing>,
+    /// The last error, the round of the next attempt, and the length of that pause in rounds.
+    failure: Option<(Failure, u64, u64)>,
+    marked_round: u64,
     has_reported_no_base: bool,
 }
 
-impl LogShipper {
-    /// Up to `log_bytes` of each partition's log are retained while the store is unavailable.
-    pub fn new(view: Arc<ClusterView>, cluster_id: u64, log_bytes: u64, clock: Clock) -> Self {
-        Self {
-            view,
-            cluster_id,
-            clock,
-            log_bytes: log_bytes.min(ARCHIVE_LOG_BYTES_MAX),
-            progress: Arc::default(),
-            store: None,
-            stored: None,
-            places: BTreeMap::new(),
-            has_reported_no_base: false,
+struct Listing {
+    store: Arc<Store>,
+    stored: Stored,
+    round: u64,
+    /// The end of each log before the listing. A backup that the listing does not show cuts the log after it.
+    ends: BTreeMap<u32, u64>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Archiver {
+    fn round(&self) -> u64 {
+        self.clock.monotonic_ns() / 1_000_000 / self.round_ms + 1
+    }
+
+    /// Updates the metric, and returns the lag in milliseconds.
+    fn report_lag(&self) -> i64 {
+        let covered_ms = lock(&self.partitions).values().filter_map(|it| it.covered_ms).min();
+        let lag_ms = covered_ms.map_or(0, |covered_ms| self.clock.wall().ms() - covered_ms).max(0);
+        self.lag.set(lag_ms / 1000);
+        lag_ms
+    }
+
+    /// Runs `work` with a listing that is not older than `oldest_round`. After a failure, no partition makes requests for
+    /// a pause that doubles.
+    fn with_listing(
+        &self,
+        session: &mut Session,
+        (round, oldest_round): (u64, u64),
+        work: impl FnOnce(&mut Session, &Listing) -> Result<(), BackupError>,
+    ) -> Result<(), Failure> {
+        if let Some((failure, ..)) = session.failure.as_ref().filter(|(_, retry, _)| round < *retry) {
+            return Err(failure.clone());
         }
-    }
-
-    /// Sends the new entries of those `journals` whose partitions this broker leads.
-    ///
-    /// # Errors
-    /// The store fails, or a journal cannot be read. The next call continues.
-    pub fn ship(
-        &mut self,
-        journals: Vec<(u32, JournalHandle)>,
-        open_store: &dyn Fn() -> Result<Arc<Store>, BackupError>,
-    ) -> Result<(), BackupError> {
-        self.follow_partitions(journals);
-        // After a failure, what was known of the store may be wrong.
-        self.turn(open_store).inspect_err(|_| (self.store, self.stored) = (None, None))
-    }
-
-    fn turn(&mut self, open_store: &dyn Fn() -> Result<Arc<Store>, BackupError>) -> Result<(), BackupError> {
-        let (node, leaders) = (self.view.node(), self.view.live_leaders());
-        let term_here = |partition: &u32| {
-            let leader = leaders.get(partition).filter(|(leader, _)| *leader == node);
-            leader.map(|(_, term)| *term)
+        let refresh_rounds = REFRESH_MS / self.round_ms;
+        let oldest_round = oldest_round.max((self.round() + 1).saturating_sub(refresh_rounds));
+        let listing = match session.listing.take() {
+            Some(listing) if listing.round >= oldest_round => Ok(listing),
+            Some(listing) => self.list(listing.store, round),
+            None => (self.open_store)().and_then(|store| self.list(store, round)),
         };
-        // Before the store is looked at: a backup that is not there then cuts the log behind these ends.
-        let now = self.clock.now();
-        for (partition, place) in &mut self.places {
-            place.covered_ms = term_here(partition).map(|_| place.covered_ms.unwrap_or(now.wall.ms()));
-        }
-        let ends: BTreeMap<u32, u64> = self
-            .places
-            .iter()
-            .map(|(partition, place)| (*partition, place.journal.readable_index()))
-            .collect();
-        let store = match &self.store {
-            Some(store) => Arc::clone(store),
-            None => Arc::clone(self.store.insert(open_store()?)),
-        };
-        let begins = |(partition, place): (&u32, &Place)| {
-            place.stream.as_ref().map(|(term, _)| *term) != term_here(partition)
-        };
-        let is_old = |(_, looked_ns): &(Stored, u64)| now.monotonic_ns - looked_ns >= LOOK_NS;
-        let looks = self.stored.as_ref().is_none_or(is_old) || self.places.iter().any(begins);
-        if looks {
-            self.stored = Some((Stored::read(&store, self.cluster_id)?, now.monotonic_ns));
-        }
-        let (stored, _) = self.stored.as_ref().expect("it was looked at");
-        let lacks_base = !stored.has_base() && !stored.is_making;
-        if lacks_base && !self.has_reported_no_base && self.lag_ms() >= NO_BASE_WARNING_MS {
-            tracing::warn!(
-                "no log is archived, because the store has no backup of this cluster; run `tidemill backup create`"
-            );
-            self.has_reported_no_base = true;
-        }
-        self.has_reported_no_base &= lacks_base;
-        let mut failure = None;
-        for (partition, place) in &mut self.places {
-            let (end, term) = (ends[partition], term_here(partition));
-            let is_needed = stored.has_base() || stored.is_making;
-            let Some(term) = term.filter(|_| stored.has_base()) else {
-                (place.stream, place.mark) = (None, None);
-                if looks {
-                    let next_index = if is_needed { stored.last_index(*partition).min(end) } else { end } + 1;
-                    place.hold.move_to(next_index.max(place.journal.first_index()));
-                }
-                continue;
-            };
-            place.lead(*partition, term, stored);
-            match &mut place.stream {
-                Some((_, stream)) => match stream.send(&store, end, &self.progress) {
-                    Ok(()) => {
-                        let (index, covered_ms) =
-                            (stream.sent_index(), now.wall.ms() - CLOCK_DIFFERENCE_MS_MAX);
-                        place.hold.move_to(index + 1);
-                        place.mark = Some(Mark { partition: *partition, term, index, covered_ms });
-                        place.covered_ms = Some(covered_ms);
-                    }
-                    // Others can be read.
-                    Err(error @ BackupError::Local(_)) => {
-                        (place.stream, place.is_damaged) = (None, true);
-                        failure.get_or_insert(error);
-                    }
-                    Err(error) => return Err(error),
-                },
-                // The next backup cuts the log behind this end.
-                None if !stored.is_making => place.hold.move_to(end + 1),
-                None => {}
-            }
-        }
-        let marks: Vec<Mark> = self.places.values().filter_map(|place| place.mark).collect();
-        if !marks.is_empty() {
-            keep_marks(&store, self.cluster_id, node - 1, &marks)?;
-        }
-        failure.map_or(Ok(()), Err)
+        // After a failure the listing may be wrong, so it is dropped.
+        let listing = listing.and_then(|listing| work(session, &listing).map(|()| listing));
+        session.listing = Some(listing.map_err(|error| {
+            let failure = Failure(format!("cannot archive the log to the backup store: {error}"));
+            tracing::warn!("{failure}; retrying");
+            // The runner may be up to two rounds late with its retry.
+            let previous = session.failure.take().filter(|(_, retry, _)| round <= retry + 2);
+            let pause = previous.map_or(1, |(.., pause)| (2 * pause).min(refresh_rounds));
+            session.failure = Some((failure.clone(), self.round() + pause, pause));
+            failure
+        })?);
+        Ok(())
     }
 
-    /// Partitions come and go.
-    fn follow_partitions(&mut self, held: Vec<(u32, JournalHandle)>) {
-        self.places.retain(|partition, _| held.iter().any(|(other, _)| other == partition));
-        for (partition, journal) in held {
-            self.places.entry(partition).or_insert_with(|| Place {
-                hold: journal.hold(journal.first_index(), self.log_bytes, false),
-                journal,
-                stream: None,
-                mark: None,
-                covered_ms: None,
-                is_waiting: false,
-                is_damaged: false,
-            });
+    /// Lists the store, and advances the position of each partition that another broker leads.
+    fn list(&self, store: Arc<Store>, round: u64) -> Result<Listing, BackupError> {
+        let ends: BTreeMap<u32, u64> =
+            lock(&self.partitions).iter().map(|(id, it)| (*id, it.journal.readable_index())).collect();
+        let stored = Stored::read(&store, self.cluster_id)?;
+        for (id, it) in lock(&self.partitions).iter_mut().filter(|(_, it)| it.covered_ms.is_none()) {
+            let last = if stored.has_base() || stored.is_making { stored.last_index(*id) } else { u64::MAX };
+            it.place = place_after(&it.journal, last.min(ends.get(id).copied().unwrap_or(0)));
         }
+        Ok(Listing { store, stored, round, ends })
     }
 
-    /// The lag of the partition that is furthest behind among those led here.
-    fn lag_ms(&self) -> i64 {
-        let covered_ms = self.places.values().filter_map(|place| place.covered_ms).min();
-        covered_ms.map_or(0, |covered_ms| self.clock.wall().ms() - covered_ms).max(0)
+    /// Writes the marks once all partitions that this broker leads have finished another round.
+    fn write_marks(&self, session: &mut Session, store: &Store) -> Result<(), BackupError> {
+        let partitions = lock(&self.partitions);
+        let led = partitions.iter().filter(|(id, _)| self.view.own_term(**id).is_some());
+        let round = led.clone().map(|(_, it)| it.round).min().unwrap_or(0);
+        let marks: Vec<Mark> = led.filter_map(|(_, it)| it.mark).collect();
+        drop(partitions);
+        if round > session.marked_round && !marks.is_empty() {
+            keep_marks(store, self.cluster_id, self.view.node() - 1, &marks)?;
+            self.report_lag();
+        }
+        session.marked_round = session.marked_round.max(round);
+        Ok(())
     }
 }
 
-impl Place {
-    /// Makes sure that the log is on its way since this broker leads.
-    fn lead(&mut self, partition: u32, term: u64, stored: &Stored) {
-        if self.stream.as_ref().is_some_and(|(known, _)| *known == term) {
-            return;
+struct Opener(Arc<Archiver>);
+
+impl OpenSink for Opener {
+    fn attach(&self, partition: u32, journal: &JournalHandle) {
+        let state = Partition {
+            journal: journal.clone(),
+            place: Place::START,
+            round: 0,
+            mark: None,
+            covered_ms: None,
+        };
+        lock(&self.0.partitions).insert(partition, state);
+    }
+
+    fn duty(&self, partition: u32) -> Duty {
+        let (archiver, term, now_ms) = (&*self.0, self.0.view.own_term(partition), self.0.clock.wall().ms());
+        let (place, covered_ms) = lock(&archiver.partitions).get_mut(&partition).map_or((None, None), |it| {
+            let covered_ms = term.map(|_| it.covered_ms.unwrap_or(now_ms));
+            (Some(it.place), std::mem::replace(&mut it.covered_ms, covered_ms))
+        });
+        // The metric must also change while no round succeeds.
+        let is_late =
+            |covered_ms| now_ms - covered_ms > archiver.round_ms as i64 + 2 * CLOCK_DIFFERENCE_MS_MAX;
+        if covered_ms.is_some_and(|covered_ms| term.is_none() || is_late(covered_ms)) {
+            archiver.report_lag();
         }
-        let stream = LogStream::resume(&self.journal, partition, stored, self.is_damaged);
-        self.stream = stream.map(|stream| (term, stream));
-        self.is_damaged = false;
-        let waits = self.stream.is_none();
-        if waits && !self.is_waiting {
-            tracing::warn!(
-                partition,
-                "the log since the last backup is no longer available, so point-in-time restore is not possible until \
-                 the next backup; run `tidemill backup create`"
-            );
+        if let Some(term) = term {
+            return Duty::Run { term };
         }
-        self.is_waiting = waits;
+        if let Ok(mut session) = archiver.session.try_lock() {
+            // A failure is logged, and the log stays retained.
+            let _ = archiver.with_listing(&mut session, (archiver.round(), 0), |_, _| Ok(()));
+        }
+        Duty::Standby(place)
+    }
+
+    fn reads_journal(&self) -> bool {
+        true
+    }
+
+    fn open(&self, partition: u32) -> Result<Box<dyn Sink>, Failure> {
+        let archiver = Arc::clone(&self.0);
+        let local = lock(&archiver.partitions).get(&partition).map(|it| (it.journal.clone(), it.place));
+        let ((journal, place), term) = local
+            .zip(archiver.view.own_term(partition))
+            .ok_or_else(|| Failure::of("this broker no longer leads the partition"))?;
+        let (stream, blocked, round) = (None, None, 0);
+        let upload = Upload {
+            archiver,
+            partition,
+            term,
+            journal,
+            place,
+            stream,
+            blocked,
+            round,
+            is_damaged: false,
+            has_gap: false,
+        };
+        Ok(Box::new(upload))
+    }
+
+    fn close(&self, partition: u32) {
+        lock(&self.0.partitions).remove(&partition);
+        self.0.report_lag();
+    }
+
+    fn check_removal(&self) -> Result<(), Failure> {
+        Err(Failure::of(
+            "sink 'backup-log' cannot be removed; pause it, or restart the broker without --backup-log",
+        ))
+    }
+
+    fn remove(&self, _partition: u32) -> Result<(), Failure> {
+        self.check_removal()
+    }
+}
+
+/// The sink on one partition, during one term.
+struct Upload {
+    archiver: Arc<Archiver>,
+    partition: u32,
+    term: u64,
+    journal: JournalHandle,
+    place: Place,
+    /// `None` until the store has a backup or a piece that the journal continues.
+    stream: Option<LogStream>,
+    /// Why the last round archived nothing.
+    blocked: Option<String>,
+    round: u64,
+    /// The journal was unreadable at the end of the archive, so the stream restarts after the newest backup.
+    is_damaged: bool,
+    has_gap: bool,
+}
+
+impl Upload {
+    /// Archives the log up to entry `end`. If it cannot, the stream is dropped and `blocked` has the reason.
+    fn send(&mut self, session: &mut Session, listing: &Listing, end: u64) -> Result<(), BackupError> {
+        let (stored, partition) = (&listing.stored, self.partition);
+        let is_damaged = std::mem::take(&mut self.is_damaged);
+        let stream = self.stream.take().filter(|_| stored.has_base());
+        let stream = stream.or_else(|| LogStream::resume(&self.journal, partition, stored, is_damaged));
+        let (has_gap, lacks_base) =
+            (stream.is_none() && stored.has_base(), !stored.has_base() && !stored.is_making);
+        if !std::mem::replace(&mut self.has_gap, has_gap) && has_gap {
+            tracing::warn!(partition, "{GAP}");
+        }
+        session.has_reported_no_base &= lacks_base;
+        if lacks_base && !session.has_reported_no_base && self.archiver.report_lag() >= NO_BASE_WARNING_MS {
+            tracing::warn!("{NO_BASE}");
+            session.has_reported_no_base = true;
+        }
+        self.blocked = None;
+        let Some(mut stream) = stream else {
+            if !stored.is_making {
+                self.place = place_after(&self.journal, listing.ends.get(&partition).copied().unwrap_or(0));
+                self.blocked = Some(if has_gap { GAP } else { NO_BASE }.to_owned());
+            }
+            return Ok(());
+        };
+        let sent = stream.send(&listing.store, end, &Progress::default());
+        self.place = place_after(&self.journal, stream.sent_index());
+        // An unreadable journal must not delay the other partitions.
+        if let Err(error @ BackupError::Local(_)) = sent {
+            tracing::warn!("cannot archive the log to the backup store: {error}; retrying");
+            (self.blocked, self.is_damaged) = (Some(error.to_string()), true);
+            return Ok(());
+        }
+        self.stream = Some(stream);
+        sent
+    }
+}
+
+impl JournalSink for Upload {
+    fn position(&self) -> Place {
+        self.place
+    }
+
+    fn copy(&mut self, is_last: bool) -> Result<Option<String>, Failure> {
+        let archiver = Arc::clone(&self.archiver);
+        // The last round starts early, even during the pause after a failure.
+        let round = archiver.round() + u64::from(is_last);
+        if std::mem::replace(&mut self.round, round) == round {
+            return Ok(self.blocked.clone());
+        }
+        // In this order: the log up to `end` has everything that was acknowledged before `covered_ms`.
+        let covered_ms = archiver.clock.wall().ms() - CLOCK_DIFFERENCE_MS_MAX;
+        let end = self.journal.readable_index();
+        let oldest_round = if self.stream.is_some() { 0 } else { round };
+        let mut session = lock(&archiver.session);
+        session.failure.take_if(|_| is_last);
+        archiver.with_listing(&mut session, (round, oldest_round), |session, listing| {
+            self.send(session, listing, end)?;
+            if let Some(it) = lock(&archiver.partitions).get_mut(&self.partition) {
+                (it.place, it.round, it.mark) =
+                    (self.place, round, it.mark.filter(|_| listing.stored.has_base()));
+                if let Some(index) = self.stream.as_ref().map(LogStream::sent_index) {
+                    it.mark = Some(Mark { partition: self.partition, term: self.term, index, covered_ms });
+                    it.covered_ms = Some(covered_ms);
+                }
+            }
+            archiver.write_marks(session, &listing.store)
+        })?;
+        Ok(self.blocked.clone())
     }
 }

@@ -24,8 +24,8 @@ use std::sync::Arc;
 
 use tidemill_backup::{BackupError, Key, Location, Store};
 
-pub(crate) use archiver::Archiver;
-pub use archiver::LogShipper;
+pub(crate) use archiver::ARCHIVE_INTERVAL;
+pub use archiver::log_archiver;
 pub use cut::{Brokers, Cuts, cut};
 pub(crate) use history::{HistoryBackup, restore_history};
 pub(crate) use maker::{Maker, Refused};

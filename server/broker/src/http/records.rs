@@ -90,11 +90,6 @@ impl Records {
         journals.iter().find(|(id, _)| *id == partition).map(|(_, journal)| journal.clone())
     }
 
-    /// The local journals, by partition.
-    pub(crate) fn journals(&self) -> Vec<(u32, JournalHandle)> {
-        self.journals.read().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
     /// Adds partitions.
     pub fn add(&self, journals: Vec<(u32, JournalHandle)>) {
         self.journals.write().unwrap_or_else(PoisonError::into_inner).extend(journals);

@@ -22,14 +22,14 @@ use super::machine::{self, Machine};
 use super::metric_names::ALIASES;
 use super::no_thread;
 use super::plan::{Plan, settings};
-use super::sinks::{Following, log_share};
+use super::sinks::Following;
 use super::supervisor::Pulse;
 use super::topics::{ShardWay, TopicStarter};
 use super::wiring::{GatewaySide, ShardSide, wire};
 use crate::http::{ClusterRoutes, Records};
 use tidemill_cluster::peer_rpc::PeerRpc;
 
-use crate::backup::{Archiver, BrokerPart, HistoryBackup};
+use crate::backup::{BrokerPart, HistoryBackup};
 use crate::config::{Config, core_count};
 use crate::disk_space::{DiskGauges, DiskSpace};
 use crate::history::HistoryPeers;
@@ -51,8 +51,6 @@ pub struct Running {
     peer_port: Option<ListenerThread>,
     topics: TopicStarter,
     following: Following,
-    /// Sends log to the backup store.
-    archiver: Option<Archiver>,
 }
 
 /// One shard a core unless told otherwise; one without a partition waits for topics.
@@ -172,12 +170,6 @@ impl Running {
             clock.clone(),
         )?;
         let backup = Arc::new(backup);
-        let log_bytes = log_share(config, view.map().held_count());
-        let archiver = config
-            .sends_log
-            .then(|| Archiver::start(Arc::clone(&backup), view.clone(), log_bytes, &registry))
-            .transpose()
-            .map_err(|error| no_thread("backup-log", &error))?;
         let topics = TopicStarter::start(plan, orders, (records.clone(), following.clone()))?;
         let peer_port = clustering.open_peer_port(config, directory.identity())?;
         let routes = ClusterRoutes::new(view.clone(), clustering.take_controls());
@@ -193,7 +185,6 @@ impl Running {
             peer_port,
             topics,
             following: following_too,
-            archiver,
         };
         Ok((running, inside))
     }
@@ -220,9 +211,6 @@ impl Running {
         }
         self.topics.join();
         self.following.exporters.stop();
-        if let Some(archiver) = self.archiver {
-            archiver.stop();
-        }
         Ok(())
     }
 }

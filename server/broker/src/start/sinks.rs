@@ -1,4 +1,4 @@
-//! Starts the sinks that follow the log of each partition (the history and the exporters), and the audit log.
+//! Starts the sinks that follow the log of each partition (the history, the log archiver and the exporters), and the audit log.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +19,7 @@ use tidemill_sinks::{OnLag, Setup, Sinks};
 use super::data_directory::DataDirectory;
 use super::no_thread;
 use super::states::WithStates;
+use crate::backup::{ARCHIVE_INTERVAL, log_archiver};
 use crate::config::{Config, HISTORY_BYTES_MIN, HistoryChoice};
 use crate::disk_space::disk_bytes;
 use crate::history::{AUDIT, HISTORY, HistoryPeers, choose_mode, serve_copies};
@@ -40,7 +41,7 @@ pub(crate) struct Following {
 }
 
 /// Log of a partition that may wait for one of those who follow it, bytes.
-pub(super) fn log_share(config: &Config, held_count: usize) -> u64 {
+fn log_share(config: &Config, held_count: usize) -> u64 {
     disk_bytes(&config.data_dir) / LOG_SHARE / held_count.max(1) as u64
 }
 
@@ -85,7 +86,16 @@ impl Following {
             on_lag: if choice == HistoryChoice::Full { OnLag::Refuse } else { OnLag::Skip },
             flush_after: HISTORY_FLUSH_AFTER,
         };
-        let setups = history.iter().map(setup).collect();
+        let archiver = config.backup.clone().filter(|_| config.sends_log).map(|store| {
+            let cluster = (peers.view.clone(), directory.identity().cluster_id);
+            log_archiver(
+                cluster,
+                Box::new(move || store.open()),
+                (ARCHIVE_INTERVAL, share),
+                (clock.clone(), registry),
+            )
+        });
+        let setups = history.iter().map(setup).chain(archiver).collect();
         let sinks = Sinks::start(setups, clock.clone(), registry.clone());
         let sinks = sinks.map_err(|error| no_thread("sinks", &error))?;
         if let Some(history) = &history {

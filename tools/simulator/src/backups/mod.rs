@@ -13,12 +13,19 @@ mod restore;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tidemill_backup::{BackupId, Location, Moment, Store, Wanted, delete};
+use tidemill_broker::backup::log_archiver;
+use tidemill_core::metrics::Registry;
+use tidemill_sinks::SinkRunner;
 
 use crate::oracle::Oracle;
 use crate::temporary_folder::TemporaryFolder;
 use crate::world::World;
+
+/// Short enough that each call of [`Backups::archive_logs`] is a new round.
+const ARCHIVE_INTERVAL: Duration = Duration::from_millis(1);
 
 /// The number of committed entries of each partition, in order.
 type Committed = Vec<u64>;
@@ -63,21 +70,41 @@ impl Backups {
     }
 
     /// Has each running broker archive its log, as with `--backup-log`.
-    pub fn archive_logs(&mut self, world: &mut World) {
+    pub fn archive_logs(&mut self, world: &mut World) -> Result<(), String> {
         self.samples.insert((world.cluster_id, world.wall_ms(0)), committed(world));
         for (number, host) in world.hosts.iter_mut().enumerate() {
-            let journals =
+            let journals: Vec<_> =
                 host.replicas().map(|replica| (replica.id(), replica.journal().handle())).collect();
             let Some(process) = host.process.as_mut().filter(|it| it.paused_until_ns <= world.now_ns) else {
                 continue;
             };
-            let shipped =
-                host.disk.inspect(|| process.log_shipper.ship(journals, &|| Ok(Arc::clone(&self.store))));
-            // Injected faults make logs unreadable for a while. The end of the run shows that shipping recovers.
-            if shipped.is_err() {
-                world.trace.event(world.now_ns, "not archived", &[number as i64], String::new);
+            if process.archivers.is_empty() {
+                let (store, clock) = (Arc::clone(&self.store), &process.clock);
+                let setup = log_archiver(
+                    (process.view.clone(), host.site.cluster_id),
+                    Box::new(move || Ok(Arc::clone(&store))),
+                    (ARCHIVE_INTERVAL, u64::MAX),
+                    (clock.clone(), &Registry::default()),
+                );
+                let start = |(id, journal)| SinkRunner::new(setup.clone(), id, journal, clock.clone());
+                process.archivers = journals.into_iter().map(start).collect();
+            }
+            for archiver in &mut process.archivers {
+                host.disk.inspect(|| archiver.turn());
+                let failure = archiver.failure();
+                if failure.contains("panicked") {
+                    return Err(format!(
+                        "the archiver of machine {number} panicked at {}",
+                        crate::PANIC_PLACE.take()
+                    ));
+                }
+                // Injected faults make logs unreadable for a while. The end of the run shows that archiving recovers.
+                if !failure.is_empty() {
+                    world.trace.event(world.now_ns, "not archived", &[number as i64], || failure);
+                }
             }
         }
+        Ok(())
     }
 
     /// The time that `restore --to latest` would reach with archived log, epoch ms.

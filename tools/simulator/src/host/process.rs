@@ -19,9 +19,9 @@ use crate::rng::Rng;
 use crate::shard_mailbox::ShardMailbox;
 use crate::sinks::SinkRun;
 use crate::site::Membership;
-use tidemill_broker::backup::LogShipper;
 use tidemill_broker::shard::{BrokerShard, ShardOrder};
 use tidemill_partition::Partition;
+use tidemill_sinks::SinkRunner;
 
 /// One shard of a process.
 pub struct ShardRun {
@@ -43,8 +43,8 @@ pub struct Process {
     pub shards: Vec<ShardRun>,
     /// Its view of the cluster.
     pub view: Arc<ClusterView>,
-    /// Archives its log, in runs with backups.
-    pub log_shipper: LogShipper,
+    /// The sink `backup-log` on each of its replicas, in runs with backups.
+    pub archivers: Vec<SinkRunner>,
     /// Its gateway thread.
     pub gateway: SimulatedGateway,
     /// Time of the gateway's next turn.
@@ -63,7 +63,7 @@ pub struct Process {
     pub gateway_stalled_ns: u64,
     /// Its clock.
     pub time: SimulatedTime,
-    pub(super) clock: Clock,
+    pub(crate) clock: Clock,
     pub(super) born_ns: u64,
 }
 

@@ -43,7 +43,7 @@ fn operate(world: &mut World) -> Result<(), String> {
     while world.now_ns < world.swarm.faults_ns {
         let pause_ns = world.rng.around(ACTION_NS);
         world.run_until(world.now_ns + pause_ns)?;
-        backups.archive_logs(world);
+        backups.archive_logs(world)?;
         // With these weights, a restored cluster usually runs for some seconds.
         match world.rng.weighted(&[6, 5, 3, 2, 1]) {
             0 => {}
@@ -66,13 +66,13 @@ fn restore_latest_and_replace_disk(world: &mut World, backups: &mut Backups) -> 
     wait_until(world, "a complete cluster", |world| Ok(world.common.is_deployed && world.is_whole()))?;
     wait_until(world, "a backup", |world| {
         // A broker's log shipping begins with its start, and retains the log after the backup.
-        backups.archive_logs(world);
+        backups.archive_logs(world)?;
         backups.create(world)
     })?;
     world.run_until(world.now_ns + ACTION_NS)?;
     let time_ms = world.wall_ms(0);
     wait_until(world, "archived log", |world| {
-        backups.archive_logs(world);
+        backups.archive_logs(world)?;
         Ok(backups.latest_ms()? >= Some(time_ms))
     })?;
     backups.restore_latest(world)?;
