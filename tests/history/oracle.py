@@ -8,7 +8,8 @@ operations include restarts, leader changes, deletions, and a clock that moves b
 cluster, which has one or three brokers in turn. Every response must also parse as its model in Camunda's Python SDK,
 which is generated from the OpenAPI description.
 
-With --postgres, the brokers also export to PostgreSQL, and its tables are compared with the model.
+With --postgres, the brokers also export to PostgreSQL, and its tables are compared with the model. The embedded
+history then keeps only one day, and the clock moves ahead by days, so most finished instances are found only in PostgreSQL.
 """
 
 import argparse
@@ -18,6 +19,7 @@ import http.client
 import json
 import pathlib
 import random
+import sqlite3
 import sys
 import tempfile
 
@@ -37,7 +39,7 @@ from postgres_server import Database, Server
 from queries import Queries, wire
 
 PARTITIONS = 2
-FLAGS = ["--history", "full", "--history-days", "36500", "--controlled-clock", "--allow-purge"]
+FLAGS = ["--history", "full", "--controlled-clock", "--allow-purge"]
 DAY_MS = 86_400_000
 # For each entity: the SDK's prefix of its models, and the field by which one item is fetched.
 SCHEMAS = {
@@ -92,6 +94,8 @@ class Run:
 
     def query(self, path, body=None):
         status, text = self.send("GET" if body is None else "POST", f"/v2/{path}", body)
+        if status == 503 and b"PostgreSQL" in text:
+            raise Unsettled
         assert status == 200, f"{path} {body}: {status} {text[:500]}"
         response = json.loads(text)
         page = response.get("page", {})
@@ -179,6 +183,15 @@ class Run:
         self.disturb()
         self.deploy("price.dmn", processes.DECISION)
 
+    def move_clock(self, offset_ms):
+        self.send("POST", "/actuator/clock/add", {"offsetMilli": offset_ms})
+
+    def reset_clock(self):
+        self.send("DELETE", "/actuator/clock")
+
+    def before_checks(self):
+        pass
+
     def operate(self):
         rng, pick, command = self.rng, self.pick, self.command
 
@@ -212,8 +225,8 @@ class Run:
             (2, lambda: command(f"decision-instances/{evaluation()}/deletion")),
             (3, lambda: command(f"process-instances/{rng.choice(['cancellation', 'incident-resolution', 'deletion'])}", of_process())),
             (2, delete_definition),
-            (3, lambda: self.send("POST", "/actuator/clock/add", {"offsetMilli": rng.choice([DAY_MS, DAY_MS // 2, -DAY_MS])})),
-            (1, lambda: self.send("DELETE", "/actuator/clock")),
+            (3, lambda: self.move_clock(rng.choice([DAY_MS, DAY_MS // 2, -DAY_MS]))),
+            (1, self.reset_clock),
             (1, self.disturb),
         ]
         weights, actions = zip(*operations, strict=True)
@@ -233,6 +246,7 @@ class Run:
             self.operate()
             if step % 4 == 3:
                 self.read_records()
+        self.before_checks()
         self.refresh()
         for check in [self.check_search] * 16 + [self.check_item] * 4 + [self.check_instance] * 2 + [self.check_running]:
             self.settled(check, rng.random())
@@ -341,13 +355,40 @@ class ExportingRun(Run):
     """A run whose brokers export to PostgreSQL."""
 
     def __init__(self, cluster, database):
-        self.database = database
+        self.database, self.offset_ms = database, -3_000 * DAY_MS
         add(cluster.brokers[0], database.name, database.settings())
         super().__init__(cluster)
+        self.reset_clock()
+
+    def reset_clock(self):
+        """The clock stays in the past, because the history expires nothing that is new by the wall clock."""
+        super().reset_clock()
+        self.move_clock(self.offset_ms)
+
+    def disturb(self):
+        super().disturb()
+        self.reset_clock()
+
+    def before_checks(self):
+        if self.rng.random() < 0.75:
+            wait_until_exported(self.cluster.brokers[0], self.database.name, PARTITIONS)
+            self.offset_ms += 3 * DAY_MS
+            self.reset_clock()
+            for _ in range(4):
+                self.create()
+        self.read_records()
+
+    def archived(self):
+        """The keys of the finished instances that the leaders' own files still have."""
+        for partition, leader in self.leaders.items():
+            for path in self.cluster.brokers[leader].data.glob(f"history/{partition}/ended/*.db"):
+                with contextlib.suppress(sqlite3.Error), contextlib.closing(sqlite3.connect(f"file:{path}?mode=ro", uri=True)) as file:
+                    yield from (key for (key,) in file.execute("SELECT key FROM instance"))
 
     def seed(self, seed):
         super().seed(seed)
         self.settled(self.check_tables, 0)
+        self.counts["expired instances"] += len(set(self.database.keys()) - set(self.archived()))
 
     def check_tables(self, _):
         wait_until_exported(self.cluster.brokers[0], self.database.name, PARTITIONS)
@@ -365,7 +406,7 @@ def main():
         size = 1 if start // step % 2 == 0 else 3
         with tempfile.TemporaryDirectory(prefix="tidemill-oracle-") as folder, contextlib.ExitStack() as stack:
             server = stack.enter_context(Server(settings=["fsync=off"])) if arguments.postgres else None
-            with Cluster(pathlib.Path(folder), TIDEMILL, Loopback(), size, PARTITIONS, flags=FLAGS) as cluster:
+            with Cluster(pathlib.Path(folder), TIDEMILL, Loopback(), size, PARTITIONS, flags=[*FLAGS, "--history-days", 1 if server else 36500]) as cluster:
                 run = ExportingRun(cluster, Database(server)) if server else Run(cluster)
                 for seed in range(start, min(start + step, end)):
                     try:
@@ -375,6 +416,7 @@ def main():
                         print(f"FAIL seed {seed}: oracle.py {flags}\n{cluster.logs()}")
                         raise
                 counts += run.counts + collections.Counter({entity: len(rows) for entity, rows in run.items.items()})
+    assert counts["expired instances"] or not arguments.postgres, "the embedded history has expired nothing"
     print(", ".join(f"{count} {name}" for name, count in counts.items()))
     print(f"history oracle: {end - first} passed, 0 failed, 0 skipped")
 

@@ -204,6 +204,55 @@ def large():
         expect(found == "0|2000000|8" and not dead_letters(broker, "large"), found)
 
 
+@suite.check("searches find expired instances, read only what they need, and report an outage")
+def searches():
+    def search(entity="process-instances", **body):
+        status, response = call(broker, f"/v2/{entity}/search", body)
+        expect(status == 200, response)
+        return response
+
+    def complete(**body):
+        return eventually("a complete response", lambda: "incompletePartitions" not in (it := search(**body))["page"] and it)
+
+    def found(**body):
+        return [int(item["processInstanceKey"]) for item in complete(**body)["items"]]
+
+    def lookup(key):
+        return call(broker, f"/v2/process-instances/{key}", method="GET")[0]
+
+    with running_broker("--history-days", "1") as broker:
+        database = export(broker, "searched")
+        move_clock(broker, -10)
+        keys = [create(broker, **{"nul\0": "a\0b", "object": {"bb": 1, "a": 2}})]
+        keys += [create(broker, **{f"v{name}": number for name in range(250)}) for number in range(48)]
+        expect_keys(broker, database, keys)
+        move_clock(broker, 10)
+        keys.append(create(broker))
+        eventually("the expiry", lambda: search() and len(list(broker.data_dir.glob("history/1/ended/*.db"))) == 1)
+        expect(found() == keys and complete()["page"]["completeSince"] is None, search())
+        expect(found(filter={"variables": [{"name": "nul\0", "value": '"a\\u0000b"'}]}) == keys[:1], "a filter with NUL")
+        variables = complete(entity="variables", filter={"processInstanceKey": str(keys[0])})["items"]
+        originals = {it["value"]["name"]: it["value"]["value"] for it in broker.records(str(keys[0])) if it["valueType"] == "VARIABLE"}
+        expect({it["name"]: it["value"] for it in variables} == originals, variables)
+        # There are too many variables to count, so the database sorts them.
+        ordered = [int(key) for key in database.sql("SELECT key FROM variables ORDER BY scope_key DESC, key LIMIT 600").split()]
+        body, walked = {"sort": [{"field": "scopeKey", "order": "DESC"}], "page": {"limit": 300}}, []
+        for _ in range(2):
+            response = complete(entity="variables", **body)
+            walked += [int(item["variableKey"]) for item in response["items"]]
+            body["page"]["after"] = response["page"]["endCursor"]
+        expect(walked == ordered and response["page"]["hasMoreTotalItems"], response["page"])
+        delete(broker, keys.pop(1))
+        expect(found() == keys, "an expired instance can be deleted")
+        database.kill()
+        response = search()
+        expect(response["page"].get("incompletePartitions") == [1] and response["page"]["completeSince"], response)
+        expect((lookup(keys[0]), lookup(keys[-1])) == (503, 200), "only lookups of expired instances fail")
+        expect("incompletePartitions" not in search(filter={"state": "ACTIVE"})["page"], "running instances need no database")
+        database.start()
+        expect(found() == keys and lookup(keys[0]) == 200, "searches recover")
+
+
 @suite.check("no instance is missing or duplicated under random faults")
 def random_faults():
     return survive_faults([Database(server(), "faults")], options.rounds, options.seed, ["--history", "full"])

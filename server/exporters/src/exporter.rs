@@ -2,7 +2,9 @@
 
 use serde_json::Value;
 use tidemill_cluster::Topic;
+use tidemill_history::external::{Inventory, Scan, ScanPage};
 use tidemill_history::{History, Masks};
+use tidemill_search::SearchError;
 use tidemill_sinks::{Batch, Failure, Place, Sinks};
 
 use crate::dead_letters::DeadLetters;
@@ -21,6 +23,33 @@ pub trait Target: Send + Sync {
     fn reads_history(&self) -> bool {
         false
     }
+
+    /// Returns the reader of the exported instances, if searches should use them.
+    fn history_reader(&self) -> Option<&dyn HistoryReader> {
+        None
+    }
+}
+
+/// What a target has stored of a partition's history.
+pub struct Exported {
+    /// The [`Context::stream_id`] of the last exporter.
+    pub stream_id: i64,
+    /// The erasures before this position have been executed.
+    pub log_position: i64,
+    pub inventory: Inventory,
+}
+
+/// Reads finished instances back from a target.
+pub trait HistoryReader {
+    /// Returns `None` if the partition has not been exported.
+    fn exported(&self, partition: u32) -> Result<Option<Exported>, SearchError>;
+
+    /// See [`tidemill_history::external::ExternalStore::scan`].
+    fn scan(
+        &self,
+        scan: &Scan<'_>,
+        take: &mut dyn FnMut(ScanPage) -> Result<bool, SearchError>,
+    ) -> Result<(), SearchError>;
 }
 
 /// Checks the requirement of a target that [reads the history](Target::reads_history).

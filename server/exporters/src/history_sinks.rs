@@ -1,12 +1,17 @@
 //! Connects the embedded history with the sinks that export its finished instances.
 
 use std::sync::{Arc, PoisonError, RwLock};
+use std::time::Duration;
 
-use tidemill_history::external::ExternalStore;
+use tidemill_history::external::{ExternalStore, Inventory, Scan, ScanPage};
+use tidemill_search::SearchError;
 
 use crate::definition::Definition;
 use crate::leader::Broker;
 use crate::state::Checkpoint;
+
+/// How long a search waits for a sink to execute an erasure.
+const ERASURE_WAIT: Duration = Duration::from_millis(500);
 
 /// The sinks that read from the history. They have their own lock, so the history never waits for a sink to stop.
 pub struct HistorySinks {
@@ -46,9 +51,50 @@ impl HistorySinks {
         };
         sinks.into_iter().filter(|(_, definition)| covers(definition)).map(with_checkpoint).collect()
     }
+
+    /// The first sink that exports all instances of a partition and can read them back.
+    fn searchable(&self, partition: u32) -> Option<(String, Arc<Definition>, Checkpoint)> {
+        self.covering(partition).into_iter().find_map(|(name, definition, checkpoint)| {
+            let is_searchable =
+                definition.target.history_reader().is_some() && !definition.filter.selects_processes();
+            Some((name, definition, checkpoint.filter(|_| is_searchable)?))
+        })
+    }
+}
+
+fn removed() -> SearchError {
+    SearchError::Unavailable("The sink has been removed".into())
 }
 
 impl ExternalStore for HistorySinks {
+    fn is_searchable(&self, partition: u32) -> bool {
+        self.searchable(partition).is_some()
+    }
+
+    fn inventory(&self, partition: u32, erasure_position: i64) -> Result<Option<Inventory>, SearchError> {
+        let (name, definition, checkpoint) = self.searchable(partition).ok_or_else(removed)?;
+        if checkpoint.place.next_position <= erasure_position {
+            self.broker.sinks.catch_up(&name, &[partition], ERASURE_WAIT);
+        }
+        let exported = definition.target.history_reader().ok_or_else(removed)?.exported(partition)?;
+        // Data that another cluster has written to the same place must never be shown.
+        match exported.filter(|exported| exported.stream_id == checkpoint.stream_id) {
+            Some(exported) if exported.log_position <= erasure_position => {
+                Err(SearchError::Unavailable("The sink has not yet executed a deletion".into()))
+            }
+            exported => Ok(exported.map(|exported| exported.inventory)),
+        }
+    }
+
+    fn scan(
+        &self,
+        scan: &Scan<'_>,
+        take: &mut dyn FnMut(ScanPage) -> Result<bool, SearchError>,
+    ) -> Result<(), SearchError> {
+        let (_, definition, _) = self.searchable(scan.partition).ok_or_else(removed)?;
+        definition.target.history_reader().ok_or_else(removed)?.scan(scan, take)
+    }
+
     fn exported_position(&self, partition: u32) -> Option<i64> {
         let sinks = self.covering(partition).into_iter();
         sinks.map(|(_, _, checkpoint)| checkpoint.map_or(0, |it| it.place.next_position)).min()

@@ -1,7 +1,7 @@
 //! The state that a store shares with searches.
 
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use crate::archive::Summary;
 use crate::query::Connections;
@@ -41,6 +41,8 @@ pub struct Gate {
     pub has_complete_log: AtomicBool,
     /// No deletion or purge that the store has executed comes after this position.
     pub erasure_position: AtomicI64,
+    /// The time from which the external store was last seen to be complete, after the boundary that applied then.
+    pub external_since: Mutex<Option<(i64, i64)>>,
     /// The idle connections of searches.
     pub connections: Connections,
 }

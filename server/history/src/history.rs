@@ -145,6 +145,9 @@ impl History {
                 gate,
                 tenant.unwrap_or_else(|| DEFAULT_TENANT.to_owned()),
                 &limits,
+                self.external()
+                    .filter(|external| external.is_searchable(partition))
+                    .map(|external| (external, partition)),
             )
         };
         let views = self.gates().into_iter().map(open).filter_map(Result::transpose);
@@ -156,12 +159,32 @@ impl History {
     /// # Errors
     /// The search timed out, or the disk failed.
     pub fn part(&self, query: &Query, statistic: Option<&Statistic>) -> Result<Part, SearchError> {
-        self.check_corruption(self.sources().and_then(|sources| match statistic {
+        self.search(query, statistic).map(|(part, ..)| part)
+    }
+
+    /// Like [`Self::part`]. It also returns the partitions whose external store could not be read, and the completeness of
+    /// the history together with the external stores.
+    ///
+    /// # Errors
+    /// As for [`Self::part`].
+    pub fn search(
+        &self,
+        query: &Query,
+        statistic: Option<&Statistic>,
+    ) -> Result<(Part, Vec<u32>, Completeness), SearchError> {
+        let sources = self.check_corruption(self.sources())?;
+        let part = self.check_corruption(match statistic {
             None => sources.find(query).map(Part::Found),
             Some(statistic) => {
                 sources.aggregate(statistic, query).map(|sums| Part::Aggregates(sums.into_iter().collect()))
             }
-        }))
+        })?;
+        let mut since_ms = 0;
+        for (partition, gate) in self.gates() {
+            let extended = sources.extended_since_ms(partition).unwrap_or(i64::MAX);
+            since_ms = extended.min(gate.read().complete_since_ms).max(since_ms);
+        }
+        Ok((part, sources.incomplete(), Completeness { since_ms, ..self.completeness() }))
     }
 
     /// Makes the stores verify their files if a search has found corruption.

@@ -69,11 +69,12 @@ impl LocalHistory for BrokerHistory {
         let (history, mut incomplete) = self.catch_up(scope);
         // Both before and after the search, because the files can be closed in between.
         incomplete.extend(history.incomplete());
-        let part = history.part(query, statistic)?;
+        let (part, unavailable, completeness) = history.search(query, statistic)?;
+        incomplete.extend(unavailable);
         incomplete.extend(history.incomplete());
         let incomplete =
             scope.partitions.iter().copied().filter(|partition| incomplete.contains(&partition.get()));
-        Ok((part, incomplete.collect(), history.completeness()))
+        Ok((part, incomplete.collect(), completeness))
     }
 
     fn lookup(&self, lookup: &Lookup, scope: &Scope) -> Result<Response, SearchError> {

@@ -10,11 +10,13 @@ use rusqlite::types::ValueRef;
 use tidemill_search::limits::{SEARCH_COUNT_MAX, SEARCH_PAGE_BYTES_MAX};
 use tidemill_search::{Found, Item, Kind, Page, Query, SearchError, Start, Value};
 
+use super::expired::groups;
 use super::reader::Reader;
 use super::sources::{Sources, View, candidates};
 use super::sql::{self, MANY, Plan, Sql};
 use super::{pruning, render};
 use crate::archive::{Bounds, Selection, Summary, Values};
+use crate::external::Day;
 use crate::row::Row as _;
 use crate::tables::{Instance, TABLES, index_of};
 
@@ -88,6 +90,9 @@ impl Sources {
         segments.sort_by(|one, other| query.compare(&one.0, &other.0));
         for (_, view, selection, summary) in segments {
             finder.read_segment(view, selection, summary)?;
+        }
+        for (view, selection) in self.0.iter().zip(&selections) {
+            finder.read_expired(view, selection)?;
         }
         finder.finish()
     }
@@ -262,6 +267,36 @@ impl<'q> Finder<'q> {
             if counts {
                 self.count(reader, None)?;
             }
+        }
+        Ok(())
+    }
+
+    /// Searches the external store. Its days are read like segments: in the order of their best item, and only counted
+    /// once they cannot improve the page.
+    fn read_expired(&mut self, view: &View, selection: &Selection) -> Result<(), SearchError> {
+        let Some(table) = pruning::table_of(self.query.entity) else { return Ok(()) };
+        let (tables, order, mut days) =
+            (self.tables.clone(), self.columns.clone(), view.expired_days(selection));
+        let best = |day: &Day| self.extremes(&day.bounds, true);
+        days.sort_by(|one, other| self.query.compare(&best(one), &best(other)));
+        for days in groups(&days) {
+            let is_read = self.counts()
+                && view.scan_expired(days, (table, &tables), selection, &[], &mut |page| {
+                    merge(self.query, &self.of_block[0], page.reader, &mut self.merged)?;
+                    self.count(page.reader, None)?;
+                    self.count_steps_left -= page.steps;
+                    Ok(self.counts())
+                })?;
+            let days: Vec<&Day> = days.iter().copied().filter(|day| self.may_improve(&day.bounds)).collect();
+            if is_read || days.is_empty() {
+                continue;
+            }
+            // There are too many matches to count, so the store sorts them, and the scan stops at the end of the page.
+            let narrowed = Selection::All(vec![self.improving(), selection.clone()]);
+            view.scan_expired(&days, (table, &tables), &narrowed, &order, &mut |page| {
+                merge(self.query, &self.of_block[0], page.reader, &mut self.merged)?;
+                Ok(self.last().is_none_or(|last| self.query.compare(&page.sort_key, last).is_le()))
+            })?;
         }
         Ok(())
     }

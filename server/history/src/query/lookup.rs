@@ -4,6 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use rusqlite::types::Value as SqlValue;
 use serde_json::{Value as Json, json};
+use tidemill_core::ids::PartitionId;
 use tidemill_search::entity::*;
 use tidemill_search::{Entity, Lookup, Query, Response, SearchError, Test, Value};
 
@@ -31,7 +32,10 @@ impl History {
     pub fn span_of(&self, instance: i64) -> Result<Option<Span>, SearchError> {
         let sql = Sql::new("SELECT started, ended FROM instance WHERE key = ?", [instance.into()]);
         let selection = Selection::column("instance", "key", Values::of([instance]));
-        self.sources()?.first(&selection, &sql, |row| Ok(Span { started: row.get(0)?, ended: row.get(1)? }))
+        let sources = self.sources()?;
+        let span =
+            sources.first(&selection, &sql, |row| Ok(Span { started: row.get(0)?, ended: row.get(1)? }))?;
+        if span.is_none() && !sources.incomplete().is_empty() { Err(external_failure()) } else { Ok(span) }
     }
 
     /// Serves a lookup from the selected partitions. [`Lookup::Records`] needs the log, which is not here.
@@ -39,11 +43,57 @@ impl History {
     /// # Errors
     /// There is no such key, the search timed out, or the disk failed.
     pub fn lookup(&self, lookup: &Lookup) -> Found {
-        self.check_corruption(self.sources().and_then(|sources| sources.lookup(lookup)))
+        self.check_corruption(self.sources().and_then(|sources| sources.lookup_anywhere(lookup)))
     }
 }
 
+fn external_failure() -> SearchError {
+    SearchError::Unavailable(
+        "The key may belong to an instance that is stored only in PostgreSQL, which is unavailable or lagging".into(),
+    )
+}
+
+/// The item that a lookup is about; `None` for deployed resources, which never expire.
+fn subject(lookup: &Lookup) -> Option<(&'static Entity, Value)> {
+    use Lookup::*;
+    let (entity, key): (&'static Entity, &i64) = match lookup {
+        Item(entity, id) => return (!entity.is_deployed).then(|| (*entity, id.clone())),
+        TaskForm(key) | TaskVariables(key, _) | EffectiveTaskVariables(key, _) => (&USER_TASKS, key),
+        InstanceIncidents(key, _) | CallHierarchy(key) | SequenceFlows(key) | ElementCounts(key) => {
+            (&PROCESS_INSTANCES, key)
+        }
+        ElementIncidents(key, _) => (&ELEMENT_INSTANCES, key),
+        Resource(..) | Form(_) | StartForm(_) | Records(_) => return None,
+    };
+    Some((entity, Value::Integer(*key)))
+}
+
 impl Sources {
+    /// Reads the external store only if necessary, so that its outage does not affect the instances that are stored here.
+    fn lookup_anywhere(&self, lookup: &Lookup) -> Found {
+        self.include_expired(false);
+        let Some((entity, id)) = subject(lookup).filter(|_| self.has_expired()) else {
+            return self.lookup(lookup);
+        };
+        let is_local = match self.item(entity, id) {
+            Err(SearchError::NotFound(_)) => false,
+            item => item.map(|_| true)?,
+        };
+        // Called instances finish before their caller, so they also expire before it.
+        let reads_children = matches!(lookup, Lookup::InstanceIncidents(..) | Lookup::ElementIncidents(..));
+        self.include_expired(!is_local || reads_children);
+        let (result, incomplete) = (self.lookup(lookup), self.incomplete());
+        match result {
+            result if incomplete.is_empty() => result,
+            Ok(Response::Page(mut page)) if is_local => {
+                page.page.coverage.incomplete_partitions =
+                    incomplete.into_iter().filter_map(PartitionId::new).collect();
+                Ok(Response::Page(page))
+            }
+            _ => Err(external_failure()),
+        }
+    }
+
     fn lookup(&self, lookup: &Lookup) -> Found {
         match lookup {
             Lookup::Item(entity, id) => self.item(entity, id.clone()).map(Response::Json),

@@ -3,7 +3,7 @@
 //! ```text
 //! Query ─▶ SQL ───────▶ open.db
 //!       │           ├─▶ a segment's table of instances, if the query needs no other table
-//!       │           └─▶ an in-memory database with the selected instances of one block
+//!       │           └─▶ an in-memory database with the selected instances of one block, or of an external store
 //!       └▶ Selection ─▶ which segments, blocks and instances are read
 //! ```
 //!
@@ -12,6 +12,7 @@
 
 mod connections;
 mod elements;
+mod expired;
 mod find;
 mod lookup;
 mod pruning;

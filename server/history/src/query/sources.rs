@@ -10,12 +10,15 @@ use rusqlite::{Connection, params_from_iter};
 use tidemill_search::{Aggregates, SearchError, Visibility, add_to};
 
 use super::connections::Target;
+use super::expired::{Expired, groups};
 use super::reader::{Limits, Reader, search_error};
 use super::sql::Sql;
-use crate::archive::{Block, Bounds, Segment, Selection, Subset, Summary};
+use crate::archive::{Block, Bounds, Chunk, Segment, Selection, Subset, Summary};
+use crate::external::ExternalStore;
 use crate::files::Files;
 use crate::gate::Gate;
-use crate::tables::{TABLES, Table};
+use crate::row::Row;
+use crate::tables::{Instance, TABLES, Table, table_number};
 
 /// The cost of reading a block and of copying one of its rows, in steps of SQLite that take the same time.
 const STEPS_PER_BLOCK: u64 = 500;
@@ -27,9 +30,11 @@ pub struct Sources(pub Vec<View>);
 /// A partition as of one write.
 pub struct View {
     files: Files,
-    gate: Arc<Gate>,
+    pub(super) gate: Arc<Gate>,
     tenant: String,
-    limits: Arc<Limits>,
+    pub(super) limits: Arc<Limits>,
+    /// `None` unless the partition is exported to a store that can be searched.
+    pub(super) expired: Option<Expired>,
     pub(super) running: Reader,
     pub(super) segments: Vec<Arc<Summary>>,
     /// The last segment grows, so its transaction starts together with that of `running`.
@@ -44,6 +49,7 @@ impl View {
         gate: Arc<Gate>,
         tenant: String,
         limits: &Arc<Limits>,
+        external: Option<(Arc<dyn ExternalStore>, u32)>,
     ) -> Result<Option<Self>, SearchError> {
         let catalog = gate.read();
         if !catalog.is_open {
@@ -57,6 +63,7 @@ impl View {
             gate: Arc::clone(&gate),
             tenant,
             limits,
+            expired: external.map(|(store, partition)| Expired::new(store, partition, &gate, &catalog)),
             running,
             segments,
             last: None,
@@ -103,15 +110,28 @@ impl View {
         if instances.as_ref().is_some_and(|instances| instances.is_empty()) {
             return Ok(None);
         }
-        if self.scratch.get().is_none() {
-            drop(self.scratch.set(self.reader(None).map_err(search_error)?));
-        }
-        let scratch = self.scratch.get().expect("it was just set");
+        let scratch = self.scratch()?;
         let row_count =
             copy_rows(&mut block, &instances, tables, scratch.connection()).map_err(search_error)?;
         self.limits.charge(row_count * STEPS_PER_ROW)?;
         *budget -= (row_count * STEPS_PER_ROW) as i64;
         Ok(Some(scratch))
+    }
+
+    /// Copies rows into memory. They replace the earlier rows of their tables.
+    pub(super) fn load_chunks(&self, chunks: &[Chunk]) -> Result<&Reader, SearchError> {
+        let scratch = self.scratch()?;
+        for chunk in chunks {
+            copy_chunk(chunk, &None, scratch.connection()).map_err(search_error)?;
+        }
+        Ok(scratch)
+    }
+
+    fn scratch(&self) -> Result<&Reader, SearchError> {
+        if self.scratch.get().is_none() {
+            drop(self.scratch.set(self.reader(None).map_err(search_error)?));
+        }
+        Ok(self.scratch.get().expect("it was just set"))
     }
 }
 
@@ -130,17 +150,18 @@ fn copy_rows(
     tables: &[usize],
     scratch: &Connection,
 ) -> rusqlite::Result<u64> {
-    let mut count = 0;
-    for table in tables {
-        let (Table { name, columns, .. }, chunk) = (&TABLES[*table], block.chunk(*table)?);
-        scratch.prepare_cached(&format!("DELETE FROM main.{name}"))?.execute([])?;
-        let marks = vec!["?"; columns.len()].join(",");
-        let mut insertion =
-            scratch.prepare_cached(&format!("INSERT OR IGNORE INTO main.{name} VALUES ({marks})"))?;
-        for (row, owner) in chunk.owners().iter().enumerate() {
-            if instances.as_ref().is_none_or(|instances| instances.contains(owner)) {
-                count += insertion.execute(params_from_iter(chunk.cells(row)))? as u64;
-            }
+    tables.iter().map(|table| copy_chunk(block.chunk(*table)?, instances, scratch)).sum()
+}
+
+fn copy_chunk(chunk: &Chunk, instances: &Subset, scratch: &Connection) -> rusqlite::Result<u64> {
+    let (Table { name, columns, .. }, mut count) = (&TABLES[chunk.table], 0);
+    scratch.prepare_cached(&format!("DELETE FROM main.{name}"))?.execute([])?;
+    let marks = vec!["?"; columns.len()].join(",");
+    let mut insertion =
+        scratch.prepare_cached(&format!("INSERT OR IGNORE INTO main.{name} VALUES ({marks})"))?;
+    for (row, owner) in chunk.owners().iter().enumerate() {
+        if instances.as_ref().is_none_or(|instances| instances.contains(owner)) {
+            count += insertion.execute(params_from_iter(chunk.cells(row)))? as u64;
         }
     }
     Ok(count)
@@ -180,6 +201,23 @@ impl Sources {
                     {
                         return Ok(());
                     }
+                }
+            }
+            // A selection of one table tests the rows that the statement reads. Otherwise, whole instances are selected.
+            let table = match Vec::from_iter(selection.tables())[..] {
+                [table] => table,
+                _ => table_number(Instance::TABLE).expect("a table of instances"),
+            };
+            let days = view.expired_days(&selection);
+            for days in groups(&days) {
+                if !view.scan_expired(
+                    days,
+                    (table, &tables),
+                    &selection,
+                    &[],
+                    &mut |page| run(page.reader),
+                )? {
+                    return Ok(());
                 }
             }
         }

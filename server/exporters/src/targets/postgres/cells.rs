@@ -91,6 +91,36 @@ impl Format {
         }
     }
 
+    /// Whether the column is a timestamp.
+    pub fn is_time(self) -> bool {
+        matches!(self, Self::Time | Self::RequiredTime)
+    }
+
+    /// The text that stands for a number in a column of names.
+    pub fn name_of(self, number: i64) -> Cow<'static, str> {
+        let names: &'static [(i64, &'static str)] = if let Self::Name(names) = self { names } else { &[] };
+        names
+            .iter()
+            .find(|(known, _)| *known == number)
+            .map_or_else(|| number.to_string().into(), |(_, name)| (*name).into())
+    }
+
+    /// Reads a field that is not NULL. Returns `None` if it does not have this format.
+    pub fn take(self, bytes: &[u8]) -> Option<ValueRef<'_>> {
+        let integer = || <[u8; 8]>::try_from(bytes).ok().map(i64::from_be_bytes);
+        Some(match self {
+            Self::Integer | Self::Key | Self::Hidden => ValueRef::Integer(integer()?),
+            Self::Time | Self::RequiredTime => ValueRef::Integer(integer()? / 1000 + EPOCH_MS),
+            Self::Name(names) => {
+                let text = std::str::from_utf8(bytes).ok()?;
+                let named = names.iter().find(|(_, name)| *name == text).map(|(number, _)| *number);
+                ValueRef::Integer(named.or_else(|| text.parse().ok())?)
+            }
+            Self::Text => ValueRef::Text(bytes),
+            Self::Json | Self::ExactJson => ValueRef::Text(bytes.strip_prefix(JSONB_VERSION)?),
+        })
+    }
+
     /// Appends the field for a value. Returns whether the value can be restored from the field.
     pub fn put(self, value: ValueRef<'_>, out: &mut Vec<u8>) -> bool {
         match (self, value) {
@@ -104,12 +134,7 @@ impl Format {
                 put_field(&[&((clamped - EPOCH_MS) * 1000).to_be_bytes()], out);
                 return clamped == time_ms;
             }
-            (Self::Name(names), ValueRef::Integer(number)) => {
-                match names.iter().find(|(it, _)| *it == number) {
-                    Some((_, name)) => put_field(&[name.as_bytes()], out),
-                    None => put_field(&[number.to_string().as_bytes()], out),
-                }
-            }
+            (Self::Name(_), ValueRef::Integer(number)) => put_field(&[self.name_of(number).as_bytes()], out),
             (Self::Text, ValueRef::Text(bytes)) => {
                 let text = String::from_utf8_lossy(bytes);
                 put_field(&[storable(&text).as_bytes()], out);

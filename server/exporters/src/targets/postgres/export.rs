@@ -193,7 +193,8 @@ impl Session {
                 self.next_record = position;
             }
             self.pending.is_backfill = true;
-            let gap = json!({"partitionId": self.context.partition, "firstPosition": first, "lastPosition": self.next_record - 1});
+            let (partition, last) = (self.context.partition, self.next_record - 1);
+            let gap = json!({"partitionId": partition, "firstPosition": first, "lastPosition": last});
             let reason = "the log no longer has these records; deletion requests among them must be repeated";
             self.context.dead_letters.add(&gap.to_string(), reason)?;
         }
@@ -398,7 +399,12 @@ impl Session {
         let Some(last_ms) = missing.values().map(|(_, time_ms)| *time_ms).max() else { return Ok(()) };
         self.complete_since_ms = self.complete_since_ms.max(last_ms + 1);
         let (first, last) = (missing.keys().next(), missing.keys().next_back());
-        let summary = json!({"partitionId": self.context.partition, "firstPosition": first, "lastPosition": last, "instances": missing.len()});
+        let summary = json!({
+            "partitionId": self.context.partition,
+            "firstPosition": first,
+            "lastPosition": last,
+            "instances": missing.len(),
+        });
         self.context
             .dead_letters
             .add(&summary.to_string(), "the history no longer has the instances that finished here")

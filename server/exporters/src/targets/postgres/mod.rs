@@ -13,6 +13,7 @@ mod connection;
 mod export;
 mod loader;
 mod schema;
+mod search;
 mod store;
 
 use std::path::PathBuf;
@@ -26,7 +27,7 @@ use tidemill_sinks::Failure;
 use super::Environment;
 use crate::access::SecretSource;
 use crate::definition::options;
-use crate::exporter::{Context, Exporter, Target};
+use crate::exporter::{Context, Exporter, HistoryReader, Target};
 use crate::limits::REQUEST_TIMEOUT;
 use connection::Server;
 
@@ -38,6 +39,7 @@ struct Options {
     ca_file: Option<PathBuf>,
     schema: Option<String>,
     retention_days: Option<u32>,
+    search: Option<bool>,
 }
 
 #[derive(Clone)]
@@ -45,6 +47,8 @@ struct Postgres {
     server: Server,
     retention_days: Option<u32>,
     clock: Clock,
+    /// `None` if searches do not use this sink.
+    reader: Option<Arc<search::Reader>>,
 }
 
 pub fn build(
@@ -56,7 +60,9 @@ pub fn build(
         return Err("retention-days must be at least 1; omit it to keep all data".to_owned());
     }
     let server = Server::new(&options, access)?;
-    Ok(Arc::new(Postgres { server, retention_days: options.retention_days, clock: clock.clone() }))
+    let reader =
+        options.search.unwrap_or(true).then(|| Arc::new(search::Reader::new(server.clone(), clock.clone())));
+    Ok(Arc::new(Postgres { server, reader, retention_days: options.retention_days, clock: clock.clone() }))
 }
 
 impl Target for Postgres {
@@ -76,5 +82,9 @@ impl Target for Postgres {
 
     fn reads_history(&self) -> bool {
         true
+    }
+
+    fn history_reader(&self) -> Option<&dyn HistoryReader> {
+        Some(&**self.reader.as_ref()?)
     }
 }

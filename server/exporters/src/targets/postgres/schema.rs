@@ -12,7 +12,7 @@ use super::cells::Format::{self, *};
 use super::connection::{Connection, Error};
 
 /// The version of the tables. A change to them, or to the columns of the history, needs a migration.
-const VERSION: i32 = 1;
+pub const VERSION: i32 = 1;
 
 /// Serializes changes to the schema until the end of the transaction. The number is arbitrary.
 pub const LOCK: &str = "SELECT pg_advisory_xact_lock(8388346167743836524)";
