@@ -98,9 +98,10 @@ impl History {
             }
             Ok(true)
         };
-        self.check_corruption(
-            self.sources().and_then(|sources| sources.rows(|_| Ok(selection.clone()), &sql, take)),
-        )?;
+        let sources = self.check_corruption(self.sources())?;
+        // An outage of the external store must not delay another sink.
+        sources.include_expired(false);
+        self.check_corruption(sources.rows(|_| Ok(selection.clone()), &sql, take))?;
         Ok(found)
     }
 }
