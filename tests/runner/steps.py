@@ -127,6 +127,7 @@ def broker_suites() -> Iterator[Step]:
         yield suite(f"crash/{io}", "broker/crash.py", "--io", io, "--rounds", "3")
     yield suite("sinks/kafka", "sinks/kafka_sink.py", after=["install/kafka"], needs=["openssl"], cores=0.8)
     yield suite("sinks/basics", "sinks/basics.py", needs=["openssl"])
+    yield suite("sinks/otlp", "sinks/otlp.py", needs=["openssl"])
     yield suite("sinks/faults", "sinks/faults.py")
     golden = [f"--golden={TARGET}/records-auto-{part}" for part in (1, 2)]
     after = ["install/opensearch", "records/auto/1", "records/auto/2"]

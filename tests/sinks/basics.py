@@ -14,7 +14,18 @@ import tempfile
 import threading
 import tomllib
 
-from harness import PROCESSES, add, call, check_documents, create, expected_documents, is_event, log_records, statuses, wait_until_exported
+from harness import (
+    PROCESSES,
+    add,
+    call,
+    check_documents,
+    create,
+    expected_documents,
+    is_event,
+    log_records,
+    statuses,
+    wait_until_exported,
+)
 from targets import Directory, Receiver
 
 import certificates  # isort: skip

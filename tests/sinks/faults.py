@@ -11,7 +11,18 @@ import shutil
 import sys
 import tempfile
 
-from harness import PROCESSES, add, call, check_documents, create, expected_documents, log_records, statuses, survive_faults, wait_until_exported
+from harness import (
+    PROCESSES,
+    add,
+    call,
+    check_documents,
+    create,
+    expected_documents,
+    log_records,
+    statuses,
+    survive_faults,
+    wait_until_exported,
+)
 from targets import Directory, Receiver
 
 from checks import Suite, eventually, expect  # isort: skip
