@@ -71,7 +71,6 @@ pub trait Exporter: Send {
 }
 
 /// What an [`Exporter`] needs to know about its partition.
-#[allow(dead_code, reason = "each type of sink uses only some fields")]
 pub struct Context {
     /// The partition.
     pub partition: u32,

@@ -21,7 +21,9 @@ pub fn root_certificates(ca_file: Option<&Path>) -> Result<Vec<CertificateDer<'s
     let Some(path) = ca_file else { return Ok(rustls_native_certs::load_native_certs().certs) };
     let failed =
         |reason: &dyn std::fmt::Display| Failure(format!("cannot read ca-file {}: {reason}", path.display()));
-    let roots = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+    let bytes = std::fs::read(path).map_err(|error| failed(&error))?;
+    let text = tidemill_model::encoding::decode(&bytes).map_err(|_| failed(&"it is not a PEM file"))?;
+    let roots = CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>();
     let roots = roots.map_err(|error| failed(&error))?;
     if roots.is_empty() { Err(failed(&"it contains no PEM certificate")) } else { Ok(roots) }
 }

@@ -79,6 +79,7 @@ impl LeaderOnly {
                 let checkpoint = self.first_checkpoint(oldest_place(&journal), term);
                 self.store(partition, &checkpoint);
                 state.save().map_err(Failure)?;
+                peers.push();
                 Ok(checkpoint)
             }
         }

@@ -10,6 +10,7 @@ use serde::Serialize;
 use serde_json::Value;
 use tidemill_cluster::ClusterView;
 use tidemill_cluster::peer_rpc::PeerRpc;
+use tidemill_core::level::Level;
 use tidemill_core::time::Clock;
 use tidemill_history::{History, Masks};
 use tidemill_sinks::limits::SINK_PAUSE_MAX;
@@ -204,6 +205,8 @@ impl Exporters {
         });
         let now_ms = self.broker.clock.wall().ms();
         for (name, entry) in entries {
+            let pause = u64::try_from(entry.paused_until_ms - now_ms).ok().map(Duration::from_millis);
+            sinks.control(&name, pause, entry.skips);
             running.entry(name.clone()).or_insert_with(|| {
                 let definition = self.start_sink(&name, &entry);
                 if let Err(error) = &definition {
@@ -211,9 +214,6 @@ impl Exporters {
                 }
                 Running { generation: entry.generation, definition }
             });
-            // This is repeated, because partitions may have been added.
-            let pause = u64::try_from(entry.paused_until_ms - now_ms).ok().map(Duration::from_millis);
-            sinks.control(&name, pause, entry.skips);
         }
         self.history_sinks
             .update(running.iter().filter_map(|(name, sink)| Some((name, sink.definition.as_ref().ok()?))));
@@ -278,6 +278,9 @@ impl Exporters {
         self.change(name, |entry, now_ms, names| {
             if names.contains(&name) {
                 return Err(format!("sink '{name}' already exists"));
+            }
+            if self.broker.view.level().get() < Level::RELEASE_0_3 {
+                return Err("brokers of earlier releases do not export; run `tidemill cluster upgrade --finish` first".to_owned());
             }
             check_count(names.len() + 1)?;
             self.parse(name, &settings)?;

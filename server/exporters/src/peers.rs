@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use tidemill_cluster::peer_rpc::{CallError, PeerRequest, PeerRpc, ServiceId};
 use tidemill_cluster::{BrokerId, ClusterView};
-use tidemill_sinks::{Batch, Failure, Place, SinkStatus, Sinks, read_batch};
+use tidemill_sinks::{Batch, Failure, Place, SinkStatus, Sinks, oldest_place, read_batch};
 
 use crate::state::{Item, SharedState};
 
@@ -76,7 +76,7 @@ impl Peers {
     ) -> std::io::Result<Self> {
         if let Some(rpc) = &rpc {
             let state = Arc::clone(&state);
-            rpc.serve(2, move |request| Some(respond(request, &state, &sinks, started_ms)))?;
+            rpc.serve(2, move |request| respond(request, &state, &sinks, started_ms))?;
         }
         Ok(Self { view, rpc, state, pushed: Mutex::default() })
     }
@@ -118,16 +118,21 @@ impl Peers {
         }
     }
 
-    /// Learns the newest checkpoint that any reachable peer has. Returns false if one of them timed out.
+    /// Learns the newest checkpoint that any reachable peer has. Returns whether a majority of the partition's replicas and
+    /// all other reachable peers have responded.
     pub fn pull(&self, sink: &str, partition: u32) -> bool {
-        let mut is_complete = true;
-        for (_, response) in self.call_all(&Request::Pull { sink: sink.to_owned(), partition }) {
-            match response {
-                Ok(Response::Items(items)) => self.state.merge(items, false),
-                response => is_complete &= !matches!(response, Err(CallError::TimedOut)),
+        let mut responded = vec![self.view.node()];
+        let responses = self.call_all(&Request::Pull { sink: sink.to_owned(), partition });
+        let peer_count = responses.len();
+        for (node, response) in responses {
+            if let Ok(Response::Items(items)) = response {
+                self.state.merge(items, false);
+                responded.push(node);
             }
         }
-        is_complete
+        let replicas = self.view.map().members(partition);
+        let replica_count = replicas.iter().filter(|broker| responded.contains(&(*broker + 1))).count();
+        responded.len() > peer_count && 2 * replica_count > replicas.len()
     }
 
     /// The status of the sinks on each peer that responds, by broker id.
@@ -181,8 +186,9 @@ impl Peers {
     }
 }
 
-fn respond(request: Request, state: &SharedState, sinks: &Sinks, started_ms: i64) -> Response {
-    match request {
+/// Returns `None` to refuse the request.
+fn respond(request: Request, state: &SharedState, sinks: &Sinks, started_ms: i64) -> Option<Response> {
+    Some(match request {
         Request::Push(items) => {
             state.merge(items, false);
             Response::Pushed(started_ms)
@@ -195,12 +201,14 @@ fn respond(request: Request, state: &SharedState, sinks: &Sinks, started_ms: i64
         }
         Request::Status => Response::Status(sinks.list()),
         Request::Read { partition, place, last, offset } => {
-            let batch = sinks.journal(partition).and_then(|journal| read_batch(&journal, place, last));
-            batch.map_or(Response::NoLog, |batch| {
-                let rest = batch.bytes().get(offset..).unwrap_or_default();
-                let base64 = STANDARD.encode(&rest[..rest.len().min(CHUNK_BYTES)]);
-                Response::Chunk { end: batch.place(), length: batch.byte_count(), base64 }
-            })
+            let journal = sinks.journal(partition)?;
+            // A replica that is still loading or catching up may have the records later, so only compaction is final.
+            let Some(batch) = read_batch(&journal, place, last) else {
+                return (oldest_place(&journal).index > place.index).then_some(Response::NoLog);
+            };
+            let rest = batch.bytes().get(offset..).unwrap_or_default();
+            let base64 = STANDARD.encode(&rest[..rest.len().min(CHUNK_BYTES)]);
+            Response::Chunk { end: batch.place(), length: batch.byte_count(), base64 }
         }
-    }
+    })
 }

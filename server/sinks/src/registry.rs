@@ -1,5 +1,6 @@
 //! All sinks of a broker on all of its partitions.
 
+use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -43,6 +44,40 @@ struct Running {
     followers: Vec<Following>,
     journals: Vec<(u32, JournalHandle)>,
     watcher: Option<JoinHandle<()>>,
+    overrides: HashMap<String, Overrides>,
+}
+
+/// What an operator has set for a sink. It also applies to partitions that are added later.
+#[derive(Clone, Copy, Default)]
+struct Overrides {
+    paused_until_ns: Option<u64>,
+    skips: bool,
+}
+
+impl Overrides {
+    fn apply(self, control: &Control, hold: &LogHold, on_lag: OnLag) {
+        let skipped = control.update(|state| {
+            state.paused_until_ns = self.paused_until_ns;
+            std::mem::replace(&mut state.skips, self.skips)
+        });
+        if skipped != self.skips {
+            hold.set_strict(!self.skips && on_lag == OnLag::Refuse);
+        }
+        if self.skips {
+            // A sink that cannot be opened must not block a move either.
+            hold.set_recovering(false);
+        }
+    }
+}
+
+impl Running {
+    fn change(&mut self, name: &str, change: impl FnOnce(&mut Overrides)) {
+        let overrides = self.overrides.entry(name.to_owned()).or_default();
+        change(overrides);
+        for following in self.followers.iter().filter(|following| *following.sink == *name) {
+            overrides.apply(&following.control, &following.hold, following.on_lag);
+        }
+    }
 }
 
 /// A sink on a partition, as others see it.
@@ -84,7 +119,7 @@ impl Sinks {
         }
         running.setups.push(setup.clone());
         for (partition, journal) in running.journals.clone() {
-            let following = self.0.follow(setup.clone(), partition, journal, None)?;
+            let following = self.0.follow(setup.clone(), partition, journal, &running)?;
             running.followers.push(following);
         }
         Ok(())
@@ -99,8 +134,7 @@ impl Sinks {
         assert!(running.journals.iter().all(|(other, _)| *other != partition), "a partition is added once");
         running.journals.push((partition, journal.clone()));
         for setup in running.setups.clone() {
-            let sibling = running.followers.iter().find(|following| following.sink == setup.name);
-            let following = self.0.follow(setup, partition, journal.clone(), sibling)?;
+            let following = self.0.follow(setup, partition, journal.clone(), &running)?;
             running.followers.push(following);
         }
         Ok(())
@@ -147,9 +181,7 @@ impl Sinks {
     /// There is no such sink.
     pub fn pause(&self, name: &str, time: Duration) -> Result<(), UnknownSink> {
         let until_ns = self.0.clock.monotonic_ns() + time.min(SINK_PAUSE_MAX).as_nanos() as u64;
-        self.0.each(name, |following| {
-            following.control.update(|state| state.paused_until_ns = Some(until_ns));
-        })
+        self.0.change(name, |overrides| overrides.paused_until_ns = Some(until_ns))
     }
 
     /// Ends the backpressure of a sink until it is resumed or the broker restarts. It loses the log beyond its limit.
@@ -157,7 +189,7 @@ impl Sinks {
     /// # Errors
     /// There is no such sink.
     pub fn skip(&self, name: &str) -> Result<(), UnknownSink> {
-        self.0.each(name, |following| following.set_skipping(true))
+        self.0.change(name, |overrides| overrides.skips = true)
     }
 
     /// Ends a pause, and the effect of [`Self::skip`].
@@ -165,22 +197,14 @@ impl Sinks {
     /// # Errors
     /// There is no such sink.
     pub fn resume(&self, name: &str) -> Result<(), UnknownSink> {
-        self.0.each(name, |following| {
-            following.control.update(|state| state.paused_until_ns = None);
-            following.set_skipping(false);
-        })
+        self.0.change(name, |overrides| *overrides = Overrides::default())
     }
 
-    /// Sets the remaining pause of a sink, and whether it skips records.
+    /// Sets the remaining pause of a sink, and whether it skips records. Call it before [`Self::add`] for a paused sink.
     pub fn control(&self, name: &str, pause: Option<Duration>, skips: bool) {
         let until_ns =
             pause.map(|time| self.0.clock.monotonic_ns() + time.min(SINK_PAUSE_MAX).as_nanos() as u64);
-        let _ = self.0.each(name, |following| {
-            following.control.lock().paused_until_ns = until_ns;
-            if following.control.lock().skips != skips {
-                following.set_skipping(skips);
-            }
-        });
+        self.0.lock().change(name, |overrides| *overrides = Overrides { paused_until_ns: until_ns, skips });
     }
 
     /// Ends a sink, removes what it has kept and frees the log, until the broker starts again with it.
@@ -193,6 +217,7 @@ impl Sinks {
         let at = at.ok_or_else(|| UnknownSink(name.to_owned()).to_string())?;
         running.setups[at].sink.check_removal().map_err(|failure| failure.0)?;
         let setup = running.setups.remove(at);
+        running.overrides.remove(name);
         let gone: Vec<_> = running.followers.extract_if(.., |following| *following.sink == *name).collect();
         drop(running);
         let partitions: Vec<u32> = gone.iter().map(|following| following.partition).collect();
@@ -244,34 +269,29 @@ impl Inner {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// `sibling` is the same sink on another partition. The operator's commands for it also apply to the new one.
     fn follow(
         &self,
         setup: Setup,
         partition: u32,
         journal: JournalHandle,
-        sibling: Option<&Following>,
+        running: &Running,
     ) -> std::io::Result<Following> {
         let (sink, on_lag) = (Arc::clone(&setup.name), setup.on_lag);
         let follower = SinkRunner::new(setup, partition, journal.clone(), self.clock.clone());
         let (hold, control) = (Arc::clone(&follower.hold), Arc::clone(&follower.control));
-        if let Some(other) = sibling.map(|sibling| sibling.control.lock()) {
-            control
-                .update(|state| (state.paused_until_ns, state.skips) = (other.paused_until_ns, other.skips));
-            hold.set_strict(on_lag == OnLag::Refuse && !other.skips);
-        }
+        running.overrides.get(&*sink).copied().unwrap_or_default().apply(&control, &hold, on_lag);
         let thread = std::thread::Builder::new().name(format!("{sink}-{partition}"));
         let thread = thread.spawn(move || follower.run())?;
         let metrics = SinkMetrics::register(&self.metrics, &sink, partition);
         Ok(Following { sink, partition, on_lag, journal, hold, control, metrics, thread })
     }
 
-    fn each(&self, name: &str, change: impl Fn(&Following)) -> Result<(), UnknownSink> {
-        let running = self.lock();
+    fn change(&self, name: &str, change: impl FnOnce(&mut Overrides)) -> Result<(), UnknownSink> {
+        let mut running = self.lock();
         if !running.setups.iter().any(|setup| *setup.name == *name) {
             return Err(UnknownSink(name.to_owned()));
         }
-        running.followers.iter().filter(|following| *following.sink == *name).for_each(change);
+        running.change(name, change);
         Ok(())
     }
 
@@ -307,15 +327,6 @@ impl Inner {
 }
 
 impl Following {
-    fn set_skipping(&self, skips: bool) {
-        self.control.update(|state| state.skips = skips);
-        self.hold.set_strict(!skips && self.on_lag == OnLag::Refuse);
-        if skips {
-            // A sink that cannot be opened must not block a move either.
-            self.hold.set_recovering(false);
-        }
-    }
-
     fn status(&self, clock: &Clock) -> SinkStatus {
         let held_log_bytes = self.hold.check();
         let now = clock.now();
