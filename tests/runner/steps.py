@@ -128,6 +128,8 @@ def broker_suites() -> Iterator[Step]:
     yield suite("sinks/kafka", "sinks/kafka_sink.py", after=["install/kafka"], needs=["openssl"], cores=0.8)
     yield suite("sinks/basics", "sinks/basics.py", needs=["openssl"])
     yield suite("sinks/otlp", "sinks/otlp.py", needs=["openssl"])
+    yield suite("sinks/postgres", "sinks/postgres.py", needs=["openssl"])
+    yield history_oracle("history/oracle-postgres", "--postgres", "--seeds", "0..8", "--per-cluster", "8")
     yield suite("sinks/faults", "sinks/faults.py")
     golden = [f"--golden={TARGET}/records-auto-{part}" for part in (1, 2)]
     after = ["install/opensearch", "records/auto/1", "records/auto/2"]
@@ -249,6 +251,7 @@ def release_checks() -> Iterator[Step]:
     yield optimised(suite("rolling-restart", "packages/rolling_upgrade.py", "--tidemill", RELEASE_BINARY))
     yield optimised(suite("idle-memory", "broker/start_stop.py", "restart"))
     yield optimised(history_oracle("history-oracle-long", "--seeds", "0..2000"))
+    yield optimised(history_oracle("history-oracle-postgres-long", "--postgres", "--seeds", "0..200"))
     # Checking the records of an optimised broker takes much longer than writing them.
     yield replace(optimised(suite("cluster/full", "cluster/run.py", "--seconds", "5", cores=1.5)), seconds_max=3600)
     yield optimised(suite("cluster/topics", "cluster/topics.py", cores=1))

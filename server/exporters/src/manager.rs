@@ -280,7 +280,9 @@ impl Exporters {
                 return Err(format!("sink '{name}' already exists"));
             }
             if self.broker.view.level().get() < Level::RELEASE_0_3 {
-                return Err("brokers of earlier releases do not export; run `tidemill cluster upgrade --finish` first".to_owned());
+                return Err(
+                    "older releases do not export; run `tidemill cluster upgrade --finish` first".to_owned()
+                );
             }
             check_count(names.len() + 1)?;
             self.parse(name, &settings)?;

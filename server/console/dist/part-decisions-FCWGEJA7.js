@@ -1,1 +1,0 @@
-import{a,b}from"./part-chunk-JXBHMMBX.js";import"./part-chunk-7VLDRP6G.js";import"./part-chunk-O75QBP6X.js";import"./part-chunk-CLCWDOTU.js";import"./part-chunk-PW542UF7.js";import"./part-chunk-HPSSQKBJ.js";import"./part-chunk-ZO3KP3PR.js";export{b as Decisions,a as Evaluations};
