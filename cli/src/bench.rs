@@ -68,7 +68,7 @@ enum BenchVerb {
     Feel(feel::Arguments),
     /// Measure speed, memory use and snapshots with many waiting instances
     State(state::Arguments),
-    /// Count the CPU instructions of hot paths with Valgrind, and compare them with a baseline
+    /// Count the CPU instructions executed on hot paths with Valgrind, and compare the counts with a baseline
     Instructions(instructions::Arguments),
     /// Execute a hot path repeatedly while its instructions are counted
     #[command(hide = true)]

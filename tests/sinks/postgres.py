@@ -161,6 +161,9 @@ def position():
         database.sql("UPDATE positions SET next_position = NULL")
         wait_until_exported(broker, "state", 1)
         expect(database.check(broker.records()) == 1, "a resync replaces the rows")
+        database.sql("UPDATE process_instances SET tenant_id = 'other'; UPDATE positions SET next_position = NULL")
+        database.link.cut()
+        expect_failure(broker, "state", "another tenant")
 
 
 @suite.check("the history waits for the export, and retention drops whole days")
@@ -186,6 +189,11 @@ def retention():
         expect_keys(broker, export(broker, "late", **{"from": "oldest"}), keys[2:])
         expect([it["record"]["instances"] for it in dead_letters(broker, "late")] == [2], dead_letters(broker, "late"))
         expect(not dead_letters(broker, "kept"), "nothing was lost")
+        for name in ("late", "recent", "kept"):
+            call(broker, f"/sinks/{name}/remove")
+        export(broker, "kept", search=False)
+        delete(broker, keys.pop(0))
+        expect_keys(broker, database, keys)
 
 
 @suite.check("an instance that is too large for the archive is exported once")

@@ -32,7 +32,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// Credentials of the client, and the certificates that it trusts.
 #[derive(Args, Clone, Debug, Default)]
 pub struct Login {
-    /// PEM file with CA certificates to trust in addition to those of the system
+    /// PEM file with CA certificates to trust in addition to the system's CA certificates
     #[arg(long, env = "TIDEMILL_CA", value_name = "FILE", help_heading = HEADING)]
     pub ca: Option<PathBuf>,
     /// User name. Set the password in TIDEMILL_PASSWORD, or set a bearer token in TIDEMILL_TOKEN instead

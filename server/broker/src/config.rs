@@ -262,7 +262,7 @@ pub struct Settings {
     #[arg(long, env = "TIDEMILL_OIDC_ACCEPT_ID_TOKENS", num_args = 0..=1, default_missing_value = "true")]
     #[arg(help_heading = SECURITY)]
     pub oidc_accept_id_tokens: Option<bool>,
-    /// PEM CA certificates for verifying the provider, in addition to those of the system
+    /// PEM CA certificates for verifying the provider, in addition to the system's CA certificates
     #[arg(long, env = "TIDEMILL_OIDC_CA", value_name = "FILE", help_heading = SECURITY)]
     pub oidc_ca: Option<PathBuf>,
     /// OAuth client ID of the web console [default: tidemill]

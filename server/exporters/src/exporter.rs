@@ -11,6 +11,10 @@ use crate::dead_letters::DeadLetters;
 use crate::definition::Start;
 use crate::filter::Filter;
 
+/// The field of a checkpoint's state in which a target that [reads the history](Target::reads_history) reports the position
+/// before which it has all finished instances. The checkpoint's own position also advances when the sink skips records.
+pub const EXPORTED_POSITION: &str = "exportedPosition";
+
 /// A configured destination. All partitions share it.
 pub trait Target: Send + Sync {
     /// Checks the connection and the credentials, for `tidemill sinks test`. Returns a description of what was checked.

@@ -7,6 +7,7 @@ use tidemill_history::external::{ExternalStore, Inventory, Scan, ScanPage};
 use tidemill_search::SearchError;
 
 use crate::definition::Definition;
+use crate::exporter::EXPORTED_POSITION;
 use crate::leader::Broker;
 use crate::state::Checkpoint;
 
@@ -97,6 +98,10 @@ impl ExternalStore for HistorySinks {
 
     fn exported_position(&self, partition: u32) -> Option<i64> {
         let sinks = self.covering(partition).into_iter();
-        sinks.map(|(_, _, checkpoint)| checkpoint.map_or(0, |it| it.place.next_position)).min()
+        sinks
+            .map(|(_, _, checkpoint)| {
+                checkpoint.and_then(|it| it.state[EXPORTED_POSITION].as_i64()).unwrap_or(0)
+            })
+            .min()
     }
 }

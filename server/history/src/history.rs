@@ -79,6 +79,11 @@ impl History {
         self.external.get()?.upgrade()
     }
 
+    /// Whether an external store receives the finished instances of a partition.
+    pub fn is_exported(&self, partition: u32) -> bool {
+        self.external().is_some_and(|external| external.exported_position(partition).is_some())
+    }
+
     /// A view of only these partitions.
     pub fn only(&self, partitions: &[u32]) -> Self {
         Self { selected: Some(partitions.into()), ..self.clone() }

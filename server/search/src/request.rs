@@ -17,6 +17,11 @@ pub trait Searcher: Send + Sync {
     /// # Errors
     /// See [`SearchError`].
     fn search(&self, request: &Request, scope: &Scope) -> Result<Response, SearchError>;
+
+    /// Whether an external store may have instances of a partition that searches do not find.
+    fn is_exported(&self, _partition: u32) -> bool {
+        false
+    }
 }
 
 /// A parsed request.

@@ -56,6 +56,10 @@ impl LocalHistory for BrokerHistory {
         self.history.partitions().into_iter().filter_map(PartitionId::new).collect()
     }
 
+    fn is_exported(&self, partition: u32) -> bool {
+        self.history.is_exported(partition)
+    }
+
     fn copying(&self) -> Vec<PartitionId> {
         self.history.copying().into_iter().filter_map(PartitionId::new).collect()
     }

@@ -55,6 +55,7 @@ pub(super) fn quarantine(files: &Files, gate: &Gate, is_certain: bool) -> rusqli
         let mut marks = Marks::default();
         (marks.version, marks.archive_from, marks.first_segment) = (VERSION, UNKNOWN, before.first_segment);
         (marks.sampled_until, marks.expired_until) = (before.sampled_until, before.expired_until);
+        marks.expired_position = before.expired_position;
         let mut running = database::open(&files.running())?;
         let transaction = running.transaction()?;
         Marks::create(&transaction)?;

@@ -41,8 +41,10 @@ impl Store {
             self.marks.expired_position = self.marks.expired_position.max(next_position);
             (self.marks.first_segment, count) = (segment.number + 1, count + 1);
         }
+        // Large instances have no position. While the export lags, they expire only together with the segments.
+        let is_export_behind = exported.is_some_and(|exported| exported < self.durable.next_position);
         let large = self.large_instances(
-            self.marks.expired_until.max(oldest_ms),
+            self.marks.expired_until.max(if is_export_behind { i64::MIN } else { oldest_ms }),
             if open_bytes > share / 2 { share / 2 } else { u64::MAX },
         )?;
         if count > 0 || !large.is_empty() {

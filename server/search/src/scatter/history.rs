@@ -29,6 +29,11 @@ pub trait LocalHistory: Send + Sync + 'static {
     /// The partitions whose history is being copied. Searches prefer another replica for them.
     fn copying(&self) -> Vec<PartitionId>;
 
+    /// See [`Searcher::is_exported`].
+    fn is_exported(&self, _partition: u32) -> bool {
+        false
+    }
+
     /// Returns the partial result for the scope, the partitions that lag or have a gap, and their completeness.
     ///
     /// # Errors
@@ -258,6 +263,10 @@ impl<H: LocalHistory> HistorySearch<H> {
 }
 
 impl<H: LocalHistory> Searcher for HistorySearch<H> {
+    fn is_exported(&self, partition: u32) -> bool {
+        self.local.is_exported(partition)
+    }
+
     fn search(&self, request: &Request, scope: &Scope) -> Result<Response, SearchError> {
         match &request.search {
             Search::All(query, None) => self.list(request, query, scope).map(Response::Page),

@@ -62,14 +62,16 @@ async fn delete(deletion: DeleteHistory, state: &RestState, context: &RequestCon
     let body = json!({"filter": {field: key}, "page": {"limit": 1}}).to_string();
     let request = Request::parse("POST", &format!("{}/search", entity.name), "", body.as_bytes())?;
     let scope = Scope { partitions: searched_partitions(context, &[key])?, ..Scope::default() };
+    let is_exported = scope.partitions.iter().any(|partition| history.is_exported(partition.get()));
     let Response::Page(found) =
         state.helpers.run(Work::Search, move || history.search(&request, &scope)).await??
     else {
         return Err(Problem::internal("The search did not return a page"));
     };
-    // A history that lags may still get the instance, and then the deletion.
+    // A history that lags may still get the instance, and then the deletion. An external store may have it too.
     let coverage = &found.page.coverage;
     if found.items.is_empty()
+        && !is_exported
         && coverage.missing_partitions.is_empty()
         && coverage.incomplete_partitions.is_empty()
     {

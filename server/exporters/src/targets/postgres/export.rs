@@ -27,7 +27,7 @@ use super::schema::{DECISIONS, INSTANCES, SCHEMA};
 use super::store::{Position, Store, array};
 use crate::definition::Start;
 use crate::documents::WriteError;
-use crate::exporter::{Context, Exporter};
+use crate::exporter::{Context, EXPORTED_POSITION, Exporter};
 use crate::limits::REQUEST_TIMEOUT;
 
 /// The name of the history's sink.
@@ -91,7 +91,9 @@ impl Exporter for Export {
     fn flush(&mut self, _place: Place) -> Result<Value, Failure> {
         let session = self.session.as_mut().expect("records are delivered before a flush");
         session.flush()?;
-        serde_json::to_value(session.origin).map_err(Failure::of)
+        let mut state = serde_json::to_value(session.origin).map_err(Failure::of)?;
+        state[EXPORTED_POSITION] = session.exported().into();
+        Ok(state)
     }
 }
 
@@ -339,10 +341,16 @@ impl Session {
     fn copy_ended(&mut self, reader: &EndedReader, pending: &mut Pending) -> Result<(), Failure> {
         let retained = reader.retained;
         if self.store.position.next_position.is_none() {
+            self.check_tenant()?;
             // A resync replaces everything that the history still has.
             let start =
                 retained.first_position.unwrap_or(self.place.next_position).min(self.place.next_position);
-            self.store.erase_instances(&format!("end_position >= {}", start.max(1)))?;
+            // Large instances have position 0.
+            let is_large = format!(
+                "end_position = 0 AND started_at >= to_timestamp({} / 1000.0)",
+                retained.complete_since_ms
+            );
+            self.store.erase_instances(&format!("(end_position >= {} OR {is_large})", start.max(1)))?;
             self.store.erase_decisions(&format!("end_position >= {}", start.max(1)))?;
         }
         let start = self.exported();
@@ -383,6 +391,26 @@ impl Session {
         })?;
         self.report_missing(reader, std::mem::take(&mut pending.ended))?;
         self.write(reader, &chunks, self.place.next_position)
+    }
+
+    /// Searches show all rows of a partition to the tenant of its topic, so a resync must not adopt another tenant's rows.
+    fn check_tenant(&self) -> Result<(), Failure> {
+        let partition = self.context.partition;
+        let select = |table| {
+            format!("(SELECT 1 FROM {table} WHERE partition_id = {partition} AND tenant_id <> $1 LIMIT 1)")
+        };
+        let (sql, mut has_others) =
+            (["process_instances", "decision_instances"].map(select).join(" UNION ALL "), false);
+        self.store.connection.each(&sql, &[self.tenant()], &mut |_| {
+            has_others = true;
+            Ok(())
+        })?;
+        if has_others {
+            return Err(Failure(
+                "the schema has data of another tenant for this partition; use a new schema".to_owned(),
+            ));
+        }
+        Ok(())
     }
 
     /// Reports instances that the log has shown to be finished but the history does not have, unless they were erased.

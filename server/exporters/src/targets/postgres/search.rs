@@ -87,10 +87,14 @@ impl Reader {
             Ok(connection)
         };
         let result = connect();
-        if result.is_err() && self.has_timed_out(start_ns) {
+        self.back_off_after_timeout(start_ns, result.is_err());
+        result
+    }
+
+    fn back_off_after_timeout(&self, start_ns: u64, has_failed: bool) {
+        if has_failed && self.has_timed_out(start_ns) {
             *lock(&self.backoff_end_ns) = self.clock.monotonic_ns() + BACKOFF_NS;
         }
-        result
     }
 
     fn finish(&self, connection: Connection) {
@@ -134,7 +138,6 @@ impl Reader {
         chunk: &mut Chunk,
         bytes: &mut usize,
     ) -> Result<(), SearchError> {
-        let start_ns = self.clock.monotonic_ns();
         let result = connection.each(sql, &[], &mut |row| {
             *bytes += row.raw_size_bytes();
             if *bytes > PAGE_BYTES_MAX {
@@ -147,7 +150,6 @@ impl Reader {
                 "The search would read more than {} MiB from PostgreSQL at once; use a narrower filter",
                 PAGE_BYTES_MAX >> 20
             )),
-            _ if self.has_timed_out(start_ns) => SearchError::TimedOut,
             error => unavailable(error),
         })
     }
@@ -155,7 +157,10 @@ impl Reader {
 
 impl HistoryReader for Reader {
     fn exported(&self, partition: u32) -> Result<Option<Exported>, SearchError> {
-        self.read_exported(partition).map_err(unavailable)
+        let start_ns = self.clock.monotonic_ns();
+        let result = self.read_exported(partition);
+        self.back_off_after_timeout(start_ns, result.is_err());
+        result.map_err(unavailable)
     }
 
     fn scan(
