@@ -89,6 +89,8 @@ def record(directory, version):
         broker.run("topic", "create", TOPICS[1], "--partitions", "1")
         if has_deletions:
             delete_data(broker)
+            expected["sink"] = "created"
+            broker.request("/sinks/created", {"type": "file", "path": "out", "intents": ["PROCESS_INSTANCE_CREATION.CREATED"], "min-free-bytes": 0})
         for topic in TOPICS:
             broker.run("deploy", str(HERE / "waits.bpmn"), "--topic", topic)
         broker.run("create", "shipping", "--variables", json.dumps(variables_of("completed")))

@@ -154,6 +154,21 @@ def check_searches(broker, searches):
             expect(any(fields.items() <= other.items() for other in found), f"{entity}: {row} is missing or changed")
 
 
+def check_sink(broker, last_key):
+    """The stored sink continues its files and its sequence numbers."""
+
+    def exported():
+        paths = sorted(broker.data_dir.glob("sinks/files/out/*/*.jsonl"))
+        records = [json.loads(line) for path in paths for line in path.read_text().split("\n")[:-1]]
+        return any(record["value"]["processInstanceKey"] == last_key for record in records) and records
+
+    records = eventually("the export of the new instance", exported)
+    expect(len({record["value"]["processInstanceKey"] for record in records}) == len(records) > 8, "each instance appears once")
+    for partition in {record["partitionId"] for record in records}:
+        numbers = [record["sequence"] - (partition << 51) for record in records if record["partitionId"] == partition]
+        expect(numbers == list(range(1, len(numbers) + 1)), numbers)
+
+
 def check_data(directory):
     expected = json.loads((directory / "expected.json").read_text())
     with ArchivedBroker(directory) as broker:
@@ -171,3 +186,5 @@ def check_data(directory):
         expect(broker.stop() == 0, broker.log())
         broker.start()
         expect(broker.work("carry", 1, "default")[0]["processInstanceKey"] == key, "the new instance is lost")
+        if "sink" in expected:
+            check_sink(broker, key)
