@@ -95,6 +95,7 @@ def failover():
             else:
                 raise AssertionError("the new replica got the whole log")
             lead(third)
+            eventually("the new replica learns the sink", lambda: [row["state"] for row in statuses(third, "hook")] == ["paused"])
             expect(len(receiver.read()) == count, "the pause holds on every leader")
             expect(call(third, "/sinks/hook/resume")[0] == 200, "resume")
             wait_until_exported(third, "hook", 1)

@@ -90,3 +90,36 @@ impl<const POWER: usize> Visitor<'_> for SizeVisitor<POWER> {
         text.parse().map_err(E::custom)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sizes_have_units() {
+        for (text, bytes) in [
+            ("2147483648", 2 << 30),
+            (" 2G", 2 << 30),
+            ("2Gi", 2 << 30),
+            ("512 MiB", 512 << 20),
+            ("300m", 300 << 20),
+            ("64KB", 64 << 10),
+            ("1t", 1 << 40),
+            ("+7B", 7),
+        ] {
+            assert_eq!(text.parse::<ByteCount>(), Ok(Size(bytes)), "{text}");
+        }
+        for text in ["", "G", "-1", "1.5G", "2 gallons", "2iB", "99999999999T"] {
+            assert!(text.parse::<ByteCount>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_plain_number_has_the_unit_of_its_setting() {
+        assert_eq!("16".parse::<KibCount>(), Ok(Size(16)));
+        assert_eq!("16MiB".parse::<KibCount>(), Ok(Size(16 << 10)));
+        assert!("1500B".parse::<KibCount>().unwrap_err().contains("whole number of KiB"));
+        assert_eq!(MibCount::within::<0, 2048>("2G"), Ok(2048));
+        assert_eq!(MibCount::within::<0, 2047>("2G"), Err("expected 0 to 2047 MiB".to_owned()));
+    }
+}
