@@ -12,7 +12,7 @@ use tidemill_sinks::{Batch, Failure, Place};
 use tidemill_size::ByteCount;
 
 use crate::exporter::{Context, Exporter};
-use crate::limits::BATCH_BYTES_MAX;
+use crate::limits::EXPORT_BATCH_BYTES_MAX;
 use crate::masks;
 
 /// A record as `tidemill records` prints it, with the field `sequence`.
@@ -58,9 +58,9 @@ impl BatchSize {
     /// Validates the settings `batch-records` and `batch-bytes`.
     pub fn new(records: usize, bytes: ByteCount) -> Result<Self, String> {
         let bytes = usize::try_from(bytes.0).unwrap_or(usize::MAX);
-        if records == 0 || !(1..=BATCH_BYTES_MAX).contains(&bytes) {
+        if records == 0 || !(1..=EXPORT_BATCH_BYTES_MAX).contains(&bytes) {
             return Err(format!(
-                "batch-records must be at least 1, and batch-bytes between 1 and {BATCH_BYTES_MAX}"
+                "batch-records must be at least 1, and batch-bytes between 1 and {EXPORT_BATCH_BYTES_MAX}"
             ));
         }
         Ok(Self { records, bytes })

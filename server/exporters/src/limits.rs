@@ -15,7 +15,7 @@ pub const SECRET_BYTES_MAX: u64 = 64 << 10;
 /// The smallest value of `log-bytes`. The log is retained in whole segments.
 pub const LOG_BYTES_MIN: u64 = 2 * tidemill_core::limits::SEGMENT_BYTES_MAX as u64;
 /// The largest value of `batch-bytes`.
-pub const BATCH_BYTES_MAX: usize = 64 << 20;
+pub const EXPORT_BATCH_BYTES_MAX: usize = 64 << 20;
 /// The size of a partition's dead-letter file at which the sink stops, in bytes.
 pub const DEAD_LETTER_BYTES_MAX: u64 = 64 << 20;
 /// The maximum size of a target's response, in bytes.
