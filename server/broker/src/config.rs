@@ -9,8 +9,6 @@ mod nearest;
 mod peer_tls;
 mod placement;
 mod security;
-#[cfg(test)]
-mod size_tests;
 mod time_zone;
 
 use std::collections::BTreeMap;

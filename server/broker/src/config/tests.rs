@@ -185,3 +185,21 @@ fn the_rest_api_has_its_usual_address_unless_told_otherwise() {
     check("http-addr = '127.0.0.1:8080'", RestAddress::Nowhere);
     check("http-addr = '127.0.0.1:7'\nrest-addr = '127.0.0.1:7'", RestAddress::Nowhere);
 }
+
+#[test]
+fn every_size_setting_accepts_units_as_a_flag_and_in_the_file() {
+    let command = <Settings as clap::Args>::augment_args(clap::Command::new("start"));
+    let sizes = command.get_arguments().filter(|flag| {
+        flag.get_value_names().is_some_and(|names| ["BYTES", "KIB", "MIB"].contains(&names[0].as_str()))
+    });
+    let names: Vec<&str> = sizes.filter_map(|flag| flag.get_long()).collect();
+    assert!(names.len() >= 5, "{names:?}");
+    for name in names {
+        command.clone().try_get_matches_from(["start", &format!("--{name}=2GiB")]).expect(name);
+        for value in ["'2GiB'", "1024"] {
+            toml::from_str::<Settings>(&format!("{name} = {value}")).expect(name);
+        }
+        let error = toml::from_str::<Settings>(&format!("{name} = -1")).unwrap_err();
+        assert!(error.message().contains("a whole number of"), "{error}");
+    }
+}
