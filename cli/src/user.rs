@@ -34,7 +34,7 @@ enum Verb {
 
 #[derive(Args, Debug)]
 struct File {
-    /// Users file of the brokers. `user add` creates it if it does not exist
+    /// The brokers' users file. `user add` creates it if it does not exist
     #[arg(long, env = "TIDEMILL_USERS_FILE", value_name = "FILE")]
     users_file: PathBuf,
 }

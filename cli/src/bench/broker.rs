@@ -66,7 +66,7 @@ pub struct Target {
     /// HTTP address of that broker, for a breakdown of the latency by stage
     #[arg(long, value_name = "ADDRESS", requires = "address", value_parser = BrokerAddress::parse_http)]
     http_address: Option<BrokerAddress>,
-    /// Options of `tidemill start` for the temporary broker, such as "--partitions 4"
+    /// Options to pass to `tidemill start` for the temporary broker, such as "--partitions 4"
     #[arg(
         long,
         value_name = "FLAGS",

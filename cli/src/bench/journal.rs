@@ -29,7 +29,7 @@ pub struct Arguments {
     /// Record sizes in bytes [default: 256,4096; 1024 with --total]
     #[arg(long, value_delimiter = ',', value_name = "BYTES,...", value_parser = ByteCount::within::<0, { usize::MAX }>)]
     sizes: Option<Vec<usize>>,
-    /// Numbers of concurrent records to measure [default: 1,64,1024; 1024 with --total]
+    /// Concurrency levels to measure [default: 1,64,1024; 1024 with --total]
     #[arg(long, value_delimiter = ',', value_name = "COUNT,...")]
     in_flight: Option<Vec<usize>>,
     /// Number of rounds. The journal and the baseline are measured in alternating rounds

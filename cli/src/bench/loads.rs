@@ -51,7 +51,7 @@ pub struct Loads {
     /// which a request was due
     #[arg(long, value_delimiter = ',', default_value = "50,25%,50%,75%,90%", value_name = "RATE,...")]
     rates: Vec<Rate>,
-    /// Duration of each load level in seconds. Measuring the baseline adds half as much
+    /// Duration of each load level in seconds. Measuring the baseline adds 50% to this time
     #[arg(long, default_value_t = 5.0, value_name = "SECONDS")]
     pub seconds: f64,
 }

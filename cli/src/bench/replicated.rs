@@ -79,7 +79,7 @@ pub struct Arguments {
     /// Kind of command to send
     #[arg(long, value_enum, default_value = "append")]
     record: Record,
-    /// Numbers of concurrent records to measure
+    /// Concurrency levels to measure
     #[arg(long, value_delimiter = ',', default_value = "1,64,1024", value_name = "COUNT,...")]
     in_flight: Vec<usize>,
     /// Duration of each measurement in seconds

@@ -40,7 +40,7 @@ enum Verb {
     /// Remove a broker from a running cluster
     ///
     /// The broker's partitions move to the other brokers one at a time, whether or not it is running. Afterward it holds no
-    /// data and can be shut down. The command is refused if fewer brokers would remain than a partition has replicas.
+    /// data and can be shut down. The command is refused if fewer brokers would remain than the replication factor requires.
     RemoveNode(members::Arguments),
     /// Show the progress of a rolling upgrade, or finalize it
     ///
