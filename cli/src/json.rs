@@ -33,7 +33,7 @@ pub enum Format {
     LegacyJson,
 }
 
-/// What the final envelope will contain.
+/// The contents of the final envelope.
 enum Pending {
     Nothing,
     Data(Value),

@@ -62,7 +62,7 @@ pub struct Arguments {
     /// Arguments for the program
     #[arg(last = true, value_name = "ARGS", requires = "exec")]
     arguments: Vec<OsString>,
-    /// What to do with each job if there is no program
+    /// Action to take for each job if no program is given
     #[arg(long, value_enum, default_value = "complete")]
     action: Action,
     /// Variables for `--action complete` and `--action throw`: a JSON object, @FILE, or - for standard input

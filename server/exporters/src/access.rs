@@ -62,7 +62,7 @@ impl Access {
     }
 }
 
-/// Where a secret is stored: `{ file = "PATH" }` or `{ env = "NAME" }`.
+/// The location of a secret: `{ file = "PATH" }` or `{ env = "NAME" }`.
 #[derive(Clone, Debug)]
 pub enum SecretSource {
     /// A text file.

@@ -8,13 +8,13 @@ use serde_json::{Map, Value};
 use tidemill_sinks::OnLag;
 use tidemill_size::ByteCount;
 
-use crate::exporter::Target;
+use crate::exporter::{HISTORY, Target};
 use crate::filter::Filter;
 use crate::limits::{DEFINITION_BYTES_MAX, LOG_BYTES_MIN, NAME_LENGTH_MAX};
 use crate::targets;
 
 /// The names of the broker's own sinks.
-const RESERVED_NAMES: [&str; 2] = ["history", "backup-log"];
+const RESERVED_NAMES: [&str; 2] = [HISTORY, "backup-log"];
 
 /// The settings that all types of sinks have.
 #[derive(Deserialize)]

@@ -11,6 +11,9 @@ use crate::dead_letters::DeadLetters;
 use crate::definition::Start;
 use crate::filter::Filter;
 
+/// The name of the history's sink.
+pub const HISTORY: &str = "history";
+
 /// The field of a checkpoint's state in which a target that [reads the history](Target::reads_history) reports the position
 /// before which it has all finished instances. The checkpoint's own position also advances when the sink skips records.
 pub const EXPORTED_POSITION: &str = "exportedPosition";
@@ -34,7 +37,7 @@ pub trait Target: Send + Sync {
     }
 }
 
-/// What a target has stored of a partition's history.
+/// The part of a partition's history that a target has stored.
 pub struct Exported {
     /// The [`Context::stream_id`] of the last exporter.
     pub stream_id: i64,
@@ -74,7 +77,7 @@ pub trait Exporter: Send {
     fn flush(&mut self, place: Place) -> Result<Value, Failure>;
 }
 
-/// What an [`Exporter`] needs to know about its partition.
+/// The partition, settings and saved state that an [`Exporter`] starts with.
 pub struct Context {
     /// The partition.
     pub partition: u32,

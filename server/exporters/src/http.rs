@@ -3,8 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rustls::client::WantsClientCert;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
+use rustls::{ClientConfig, ConfigBuilder, RootCertStore};
 use serde_json::Value;
 use tidemill_sinks::Failure;
 use ureq::http::{HeaderMap, Request};
@@ -26,6 +28,16 @@ pub fn root_certificates(ca_file: Option<&Path>) -> Result<Vec<CertificateDer<'s
     let roots = CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>();
     let roots = roots.map_err(|error| failed(&error))?;
     if roots.is_empty() { Err(failed(&"it contains no PEM certificate")) } else { Ok(roots) }
+}
+
+/// Starts a TLS client configuration that trusts these certificates.
+pub fn tls_builder(
+    certificates: Vec<CertificateDer<'static>>,
+) -> Result<ConfigBuilder<ClientConfig, WantsClientCert>, Failure> {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(certificates);
+    let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    Ok(builder.with_safe_default_protocol_versions().map_err(Failure::of)?.with_root_certificates(roots))
 }
 
 /// The setting `url`, which is a secret itself if it contains a token.

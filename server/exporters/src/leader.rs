@@ -217,7 +217,7 @@ impl Sink for LeaderSink {
     }
 
     fn restart(&mut self) -> Result<(), Failure> {
-        // A leader that does not know yet that it was replaced may see a checkpoint beyond the end of its own log.
+        // A stale leader may see a checkpoint beyond the end of its own log.
         if self.checkpoint.term > self.term {
             return Err(leader_changed());
         }

@@ -17,7 +17,7 @@ use crate::limits::TOMBSTONE_COUNT_MAX;
 /// The version of the file's format.
 const FORMAT: u32 = 1;
 
-/// What operators have set for a sink through the API.
+/// A sink's definition and overrides, as set through the API.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Entry {
@@ -32,7 +32,7 @@ pub struct Entry {
     pub skips: bool,
 }
 
-/// How far a sink has exported a partition.
+/// The acknowledged position of a sink on one partition.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Checkpoint {

@@ -35,7 +35,7 @@ pub struct State {
     pub skipped_records: u64,
     /// The last thing that it has missed.
     pub last_gap: Option<Gap>,
-    /// What this replica did for the sink in the last turn.
+    /// This replica's role in the runner's last iteration.
     pub duty: Duty,
     /// Failed attempts since the start.
     pub error_count: u64,

@@ -47,7 +47,7 @@ struct Running {
     overrides: HashMap<String, Overrides>,
 }
 
-/// What an operator has set for a sink. It also applies to partitions that are added later.
+/// The pause and skip settings of a sink. They also apply to partitions that are added later.
 #[derive(Clone, Copy, Default)]
 struct Overrides {
     paused_until_ns: Option<u64>,

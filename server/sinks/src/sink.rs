@@ -142,7 +142,7 @@ impl<S: JournalSink> Sink for S {
     }
 }
 
-/// What a replica has to do for a sink.
+/// A replica's role for a sink.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Duty {
     /// Run the sink. It is reopened when the term changes. A sink that runs on every replica always has term 0.

@@ -15,7 +15,7 @@ use tidemill_core::time::Clock;
 use crate::access::Access;
 use crate::exporter::Target;
 
-/// What the broker provides to a target.
+/// The broker services that a target can use.
 pub struct Environment {
     pub access: Access,
     pub clock: Clock,

@@ -12,15 +12,15 @@ use bytes::Bytes;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::{ApiVersionsRequest, RequestHeader};
 use kafka_protocol::protocol::{Decodable, Encodable};
+use rustls::ClientConnection;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{ClientConfig, ClientConnection, RootCertStore};
 use tidemill_core::time::Clock;
 
 use super::messages::{Call, is_well_formed};
 use super::sasl::Login;
 use crate::access::Secret;
-use crate::http::root_certificates;
+use crate::http::{root_certificates, tls_builder};
 use crate::limits::{REQUEST_TIMEOUT, RESPONSE_BYTES_MAX};
 
 /// The timeout for connecting to an address, and again for the TLS and SASL handshakes together.
@@ -87,14 +87,8 @@ pub struct Tls {
 
 impl Tls {
     fn session(&self, host: &str) -> Result<ClientConnection, String> {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(
-            root_certificates(self.ca_file.as_deref()).map_err(|failure| failure.0)?,
-        );
-        let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .with_safe_default_protocol_versions()
-            .map_err(|error| error.to_string())?
-            .with_root_certificates(roots);
+        let builder =
+            root_certificates(self.ca_file.as_deref()).and_then(tls_builder).map_err(|failure| failure.0)?;
         let config = match &self.identity {
             None => builder.with_no_client_auth(),
             Some((chain_file, key_file)) => {

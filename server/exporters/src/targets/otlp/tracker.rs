@@ -13,7 +13,7 @@ use tidemill_record::{
 };
 use tidemill_sinks::Failure;
 
-use crate::exporter::Context;
+use crate::exporter::{Context, HISTORY};
 
 /// The memory of a cache entry, including the unused part of its B-tree node.
 const ENTRY_BYTES: usize = 128;
@@ -185,7 +185,7 @@ pub fn complete(elements: &mut [Ended], context: &Context) -> Result<(), Failure
     if let Some(history) = context.history.as_ref().filter(|_| !incomplete.is_empty()) {
         let partitions = [context.partition];
         let history = history.only(&partitions);
-        let is_behind = !context.sinks.catch_up("history", &partitions, HISTORY_WAIT).is_empty()
+        let is_behind = !context.sinks.catch_up(HISTORY, &partitions, HISTORY_WAIT).is_empty()
             || !history.copying().is_empty();
         for chunk in incomplete.chunks_mut(LOOKUP_COUNT_MAX) {
             let keys: Vec<_> =

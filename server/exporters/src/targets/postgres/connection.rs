@@ -3,7 +3,6 @@
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::pin::pin;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -20,7 +19,7 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 use super::Options;
 use crate::access::{Access, Secret, SecretSource};
 use crate::documents::WriteError;
-use crate::http::root_certificates;
+use crate::http::{root_certificates, tls_builder};
 use crate::limits::REQUEST_TIMEOUT;
 
 /// The longest identifier that PostgreSQL stores without truncating it.
@@ -103,14 +102,9 @@ impl Server {
     }
 
     fn tls(&self, config: &Config) -> Result<MakeRustlsConnect, Failure> {
-        let mut roots = rustls::RootCertStore::empty();
-        if config.get_ssl_mode() != SslMode::Disable {
-            roots.add_parsable_certificates(root_certificates(self.ca_file.as_deref())?);
-        }
-        let builder =
-            rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
-        let builder = builder.with_safe_default_protocol_versions().map_err(Failure::of)?;
-        Ok(MakeRustlsConnect::new(builder.with_root_certificates(roots).with_no_client_auth()))
+        let is_disabled = config.get_ssl_mode() == SslMode::Disable;
+        let roots = if is_disabled { Vec::new() } else { root_certificates(self.ca_file.as_deref())? };
+        Ok(MakeRustlsConnect::new(tls_builder(roots)?.with_no_client_auth()))
     }
 
     /// Opens a connection whose search path is the schema. `timeout` applies to each call, including this one.

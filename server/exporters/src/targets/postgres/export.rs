@@ -27,11 +27,9 @@ use super::schema::{DECISIONS, INSTANCES, SCHEMA};
 use super::store::{Position, Store, array};
 use crate::definition::Start;
 use crate::documents::WriteError;
-use crate::exporter::{Context, EXPORTED_POSITION, Exporter};
+use crate::exporter::{Context, EXPORTED_POSITION, Exporter, HISTORY};
 use crate::limits::REQUEST_TIMEOUT;
 
-/// The name of the history's sink.
-const HISTORY: &str = "history";
 /// A transaction is written when it has this many rows, or this many bytes of text.
 const TRANSACTION_ROWS: usize = 50_000;
 const TRANSACTION_BYTES: usize = 8 << 20;
@@ -40,7 +38,7 @@ const PENDING_COUNT_MAX: usize = 50_000;
 /// The time between two attempts to drop expired days.
 const RETENTION_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Where the export started. It is saved with the checkpoint, in case the database loses its position.
+/// The start of the export. It is saved with the checkpoint, in case the database loses its position.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Origin {
