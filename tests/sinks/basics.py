@@ -90,10 +90,11 @@ def configured():
         position = max(record["position"] for record in broker.records())
         add(broker, "now", Directory(directory / "now", **{"from": "now"}).settings())
         add(broker, "recent", recent.settings())
-        for _ in range(3):
+        # A kill usually comes before the checkpoint is saved. After a clean stop, the sink must continue from it.
+        for end in (broker.kill, broker.stop, broker.kill, broker.kill):
             create(broker)
             wait_until_exported(broker, "out", 1)
-            broker.kill()
+            end()
             with out.files()[-1].open("a") as file:
                 file.write('{"torn":')
             broker.start()
