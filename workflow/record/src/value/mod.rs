@@ -2,8 +2,8 @@
 //!
 //! All of them implement [`Value`]. Fields marked `hidden` are encoded and read from JSON, but exporters do not print
 //! them. Fields marked `newer` stand at the end and are those that Zeebe 8.6 does not have: they are encoded and printed only
-//! where one of them is set. A field marked `newest` was added in release 0.3 and comes last. It is encoded only if it is set
-//! itself, so that all other values keep the encoding of release 0.2.
+//! where one of them is set. Fields marked `newest` were added in release 0.3 and come last. They are encoded up to the
+//! last one that is set, so that all other values keep the encoding of release 0.2.
 
 mod batch_operation;
 mod clock;
@@ -102,6 +102,38 @@ pub fn take_or<'a, T: crate::Field<'a>>(input: &mut Input<'a>, default: T) -> Re
     if input.is_empty() { Ok(default) } else { T::take(input) }
 }
 
+/// Determines which of the fields marked `newer` or `newest` are encoded, while the fields are visited in order.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct OptionalFields {
+    /// The number of fields that remain, up to the last optional one that is set.
+    remaining: usize,
+    /// Whether any optional field is set.
+    pub is_any_set: bool,
+    /// Whether the current field or a later one is an optional field that is set.
+    pub is_before_end: bool,
+}
+
+impl OptionalFields {
+    /// `is_set` has an item for each field, which is true for optional fields that differ from their default.
+    #[inline]
+    pub fn new<const FIELD_COUNT: usize>(is_set: [bool; FIELD_COUNT]) -> Self {
+        let mut remaining = FIELD_COUNT;
+        while remaining > 0 && !is_set[remaining - 1] {
+            remaining -= 1;
+        }
+        Self { remaining, is_any_set: remaining > 0, is_before_end: false }
+    }
+
+    /// Advances to the next field.
+    #[inline]
+    pub fn next_field(&mut self) -> Self {
+        self.is_before_end = self.remaining > 0;
+        self.remaining = self.remaining.saturating_sub(1);
+        *self
+    }
+}
+
 /// Appends the value of a JSON member whose name was already printed. A key is also appended as a string if `form` says
 /// so.
 pub fn print_field<'a, T: crate::Field<'a>>(name: &str, field: &T, form: KeyForm, out: &mut String) {
@@ -131,10 +163,8 @@ macro_rules! record_value {
 
         impl<'a> $crate::value::Value<'a> for $name<'a> {
             fn put<O: $crate::Out>(&self, out: &mut O) {
-                let has_newer = [$($crate::record_value!(@set $mark self $field)),+].contains(&true);
-                // Most values have none.
-                let _ = has_newer;
-                $(if $crate::record_value!(@put $mark has_newer, $crate::record_value!(@set $mark self $field)) {
+                let mut optional = $crate::value::OptionalFields::new([$($crate::record_value!(@set $mark self $field)),+]);
+                $(if $crate::record_value!(@put $mark optional) {
                     $crate::Field::put(&self.$field, out);
                 })+
             }
@@ -166,18 +196,17 @@ macro_rules! record_value {
 
             fn put_json(json: &$crate::serde_json::Value, out: &mut Vec<u8>) -> Result<(), String> {
                 let object = json.as_object().ok_or("the value should be an object")?;
-                let has_newer = [$($crate::record_value!(@named $mark object $json)),+].contains(&true);
-                let _ = has_newer;
-                $(match object.get($json) {
-                    None | Some($crate::serde_json::Value::Null) => {
-                        if $crate::record_value!(@put $mark has_newer, false) {
+                let mut optional = $crate::value::OptionalFields::new([$($crate::record_value!(@named $mark object $json)),+]);
+                $(if $crate::record_value!(@put $mark optional) {
+                    match object.get($json) {
+                        None | Some($crate::serde_json::Value::Null) => {
                             let default: $type = $default;
                             $crate::Field::put(&default, out);
                         }
+                        Some(json) => if !<$type as $crate::Field<'a>>::put_json(json, out) {
+                            return Err(format!("'{}' should be {}", $json, <$type as $crate::Field<'a>>::EXPECTED));
+                        },
                     }
-                    Some(json) => if !<$type as $crate::Field<'a>>::put_json(json, out) {
-                        return Err(format!("'{}' should be {}", $json, <$type as $crate::Field<'a>>::EXPECTED));
-                    },
                 })+
                 Ok(())
             }
@@ -199,9 +228,9 @@ macro_rules! record_value {
     (@named newer $object:ident $json:literal) => { $object.get($json).is_some_and(|json| !json.is_null()) };
     (@named newest $object:ident $json:literal) => { $crate::record_value!(@named newer $object $json) };
     (@named $mark:ident $object:ident $json:literal) => { false };
-    (@put newer $has_newer:ident, $is_set:expr) => { $has_newer };
-    (@put newest $has_newer:ident, $is_set:expr) => { $is_set };
-    (@put $mark:ident $has_newer:ident, $is_set:expr) => { true };
+    (@put newer $optional:ident) => { $optional.next_field().is_any_set };
+    (@put newest $optional:ident) => { $optional.next_field().is_before_end };
+    (@put $mark:ident $optional:ident) => {{ $optional.next_field(); true }};
     (@level newest) => { $crate::Level::RELEASE_0_3 };
     (@level $mark:ident) => { $crate::Level::RELEASE_0_2 };
 }
@@ -262,6 +291,28 @@ mod tests {
         assert_eq!(&again, bytes, "{json}");
         for length in 0..bytes.len() {
             let _ = V::take(&bytes[..length]);
+        }
+    }
+
+    #[test]
+    fn newest_fields_are_encoded_up_to_the_last_one_that_is_set() {
+        record_value! {
+            Sample {
+                shown name: &'a str = "", "name";
+                newer tag: &'a str = "", "tag";
+                newest first: &'a str = "", "first";
+                newest second: &'a str = "", "second";
+            }
+        }
+        let plain = Sample { name: "n", ..Sample::default() };
+        for (value, expected) in [
+            (plain, &b"\x01n"[..]),
+            (Sample { tag: "t", ..plain }, b"\x01n\x01t"),
+            (Sample { first: "f", ..plain }, b"\x01n\x00\x01f"),
+            (Sample { second: "s", ..plain }, b"\x01n\x00\x00\x01s"),
+        ] {
+            assert_eq!(crate::frame::encoded(&value), expected);
+            check(value, &mut Vec::new());
         }
     }
 
