@@ -45,6 +45,7 @@ export async function people() {
 
   await step("a wrong password is refused, the right one stays in a cookie that no script reads", async () => {
     await open(url);
+    await button("Sign in").waitFor();
     await shoot("login");
     await accessible("login");
     await logIn("cleo", "a guess");
