@@ -1,7 +1,9 @@
 //! The tables of instances, of deployed resources and of the audit log.
 //!
 //! Keys and times are integers, times in epoch milliseconds. 0 and empty text mean "none". Enumerations have the numbers
-//! of records. New columns go last, because archived blocks identify columns by their position.
+//! of records. New columns and indexes go last, because files identify them by their position. Existing files gain them
+//! when they are opened, and older rows have 0 or empty text in a new column. A column of a table of instances also needs
+//! an entry in the schema of the PostgreSQL sink.
 
 use crate::row::{Row, Text};
 use crate::rows;

@@ -1,5 +1,6 @@
 //! The tables in PostgreSQL, and how their columns correspond to those of the history.
 
+use std::collections::HashSet;
 use std::fmt::Write;
 use std::sync::LazyLock;
 
@@ -11,7 +12,7 @@ use tidemill_sinks::Failure;
 use super::cells::Format::{self, *};
 use super::connection::{Connection, Error};
 
-/// The version of the tables. A change to them, or to the columns of the history, needs a migration.
+/// The version of the tables. Any change to them needs a migration, except for a new column, which [`install`] adds.
 pub const VERSION: i32 = 1;
 
 /// Serializes changes to the schema until the end of the transaction. The number is arbitrary.
@@ -194,7 +195,7 @@ impl Table {
     }
 }
 
-/// Creates the tables unless they exist, and checks their version. It must be called in a transaction.
+/// Creates the tables unless they exist, checks their version, and adds missing columns. It must be called in a transaction.
 pub fn install(connection: &Connection, schema: &str) -> Result<(), Error> {
     let encoding: String = connection.value("SELECT current_setting('server_encoding')")?;
     if encoding != "UTF8" {
@@ -222,12 +223,32 @@ pub fn install(connection: &Connection, schema: &str) -> Result<(), Error> {
         ))?;
     }
     match connection.value::<i32>("SELECT version FROM schema_info")? {
-        VERSION => Ok(()),
+        VERSION => add_columns(connection, schema),
         version => {
             Err(Failure(format!("the schema {schema} has version {version}, which is from a later release"))
                 .into())
         }
     }
+}
+
+/// `ALTER TABLE` waits for running queries, so it is used only if a column is missing. It does not rewrite the table.
+fn add_columns(connection: &Connection, schema: &str) -> Result<(), Error> {
+    let mut existing = HashSet::<(String, String)>::new();
+    for row in connection.query(&format!(
+        "SELECT relname::text, attname::text FROM pg_attribute JOIN pg_class c ON c.oid = attrelid
+         JOIN pg_namespace n ON n.oid = relnamespace WHERE nspname = '{schema}' AND relkind = 'p'"
+    ))? {
+        existing.insert((row.try_get(0)?, row.try_get(1)?));
+    }
+    for table in SCHEMA.iter() {
+        for (name, format) in table.all_columns() {
+            if !existing.contains(&(table.name.to_owned(), name.to_owned())) {
+                let (table, kind, default) = (table.name, format.sql_type(), format.sql_default());
+                connection.execute(&format!("ALTER TABLE {table} ADD COLUMN {name} {kind} DEFAULT {default}"))?;
+            }
+        }
+    }
+    Ok(())
 }
 
 fn exists(connection: &Connection, schema: &str, table: &str) -> Result<bool, Error> {
