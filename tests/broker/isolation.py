@@ -430,12 +430,13 @@ class World:
             "ResolveIncident": [{"incidentKey": key} for key in keys["incidents"]],
             "SetVariables": [{"elementInstanceKey": key, "variables": '{"a": 1}'} for key in instances],
             "ThrowError": [{"jobKey": key, "errorCode": "none"} for key in jobs],
+            "UpdateJobPriority": [{"jobKey": key, "priority": 1} for key in jobs],
             "UpdateJobRetries": [{"jobKey": key, "retries": 1} for key in jobs],
             "UpdateJobTimeout": [{"jobKey": key, "timeout": 1000} for key in jobs],
         }
         name = path.rsplit("/", 1)[1]
         # These have no parameters, or are not implemented.
-        if name in ("Topology", "Check", "List", "EvaluateConditional"):
+        if name in ("Topology", "Check", "List", "EvaluateConditional", "AssignProcessInstanceBusinessId"):
             return [protocol.TopologyRequest()]
         expect(name in samples, f"{name} needs a sample request")
         return [getattr(protocol, f"{name}Request")(**fields) for fields in samples[name]]

@@ -134,7 +134,14 @@ async fn only_authorized_commands_reach_a_partition() {
     let key = compose_key(1, 7);
 
     let rpcs = all_rpcs(&world, &login("ann"), key).await;
-    let reads = ["Topology", "ActivateJobs", "StreamActivatedJobs", "EvaluateConditional"];
+    let reads = [
+        "Topology",
+        "ActivateJobs",
+        "StreamActivatedJobs",
+        "EvaluateConditional",
+        "UpdateJobPriority",
+        "AssignProcessInstanceBusinessId",
+    ];
     let operations = tidemill_grpc::operations();
     let names = operations
         .iter()

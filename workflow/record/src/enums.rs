@@ -117,6 +117,11 @@ named_enum! {
 }
 
 named_enum! {
+    /// What the result of a job is meant for.
+    JobResultType { UserTask = 0 "USER_TASK", AdHocSubProcess = 1 "AD_HOC_SUB_PROCESS" }
+}
+
+named_enum! {
     /// The listener event that a job handles.
     JobListenerEventType {
         Unspecified = 0 "UNSPECIFIED", Start = 1 "START", End = 2 "END", Creating = 3 "CREATING",

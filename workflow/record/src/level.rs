@@ -19,6 +19,12 @@ pub fn level_of_value(value_type: ValueType, body: &[u8]) -> Level {
     if value_type == ValueType::BatchOperationCreation && Value::take(body).is_ok_and(is_deletion) {
         return Level::RELEASE_0_3;
     }
+    // Release 0.2 has the field, but ignores it in a completion.
+    if value_type == ValueType::Job
+        && value::JobValue::take(body).is_ok_and(|job| !job.business_id.is_empty())
+    {
+        return Level::RELEASE_0_3;
+    }
     of_fields.max(value_type.level())
 }
 

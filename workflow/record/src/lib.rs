@@ -38,7 +38,7 @@ mod value_type;
 pub use codec::{Field, Input, Malformed, Out, SliceOut};
 pub use enums::{
     BatchOperationItemState, BatchOperationType, BpmnElementType, BpmnEventType, ErrorType,
-    HistoryDeletionType, JobKind, JobListenerEventType, RecordType, RejectionType,
+    HistoryDeletionType, JobKind, JobListenerEventType, JobResultType, RecordType, RejectionType,
     VariableDocumentUpdateSemantic,
 };
 pub use header::{FLAG_PROCESSED, HEADER_BYTES, RawRecord, RecordHeader, RecordView, put_record, records};

@@ -41,6 +41,9 @@ fn open_stream(
     request: StreamActivatedJobsRequest,
     Call { context, shared }: Call,
 ) -> Result<JobStream, ApiError> {
+    if request.with_lease {
+        return Err(tidemill_dispatch::error::unimplemented("The field 'withLease' of StreamActivatedJobs"));
+    }
     JobStream::open(requests::stream_jobs(request), &context, put_job, shared.open_streams.clone())
 }
 

@@ -31,6 +31,7 @@ fn declarations() -> Vec<Rpc> {
         command("ThrowError", ById(ProcessWork), requests::throw_error, empty),
         command("UpdateJobRetries", ById(ProcessWork), requests::update_job_retries, empty),
         command("UpdateJobTimeout", ById(ProcessWork), requests::update_job_timeout, empty),
+        Rpc::unary(&gateway("UpdateJobPriority"), ById(ProcessWork), update_job_priority),
 
         command("CreateProcessInstance", ById(ProcessStart), requests::create, responses::created),
         Rpc::unary(&gateway("CreateProcessInstanceWithResult"), ById(ProcessStart), create_with_result).long_lived(),
@@ -40,6 +41,8 @@ fn declarations() -> Vec<Rpc> {
             .audit(AuditKind::new(ProcessInstance, Migrate)),
         command("ModifyProcessInstance", ById(ProcessChange), requests::modify, empty)
             .audit(AuditKind::new(ProcessInstance, Modify)),
+        Rpc::unary(&gateway("AssignProcessInstanceBusinessId"), ById(ProcessChange), assign_business_id)
+            .audit(AuditKind::new(ProcessInstance, Update)),
         command("ResolveIncident", ById(ProcessChange), requests::resolve_incident, empty)
             .audit(AuditKind::new(Incident, Resolve)),
         command("SetVariables", ById(ProcessChange), requests::set_variables, responses::variables_set)
@@ -91,12 +94,20 @@ fn command<Q: Message + Default + 'static, C: Command, A: Message + 'static>(
     })
 }
 
+async fn update_job_priority(_: UpdateJobPriorityRequest, _: Call) -> Reply<()> {
+    Err(unimplemented("The RPC UpdateJobPriority"))
+}
+
 async fn create_with_result(
     request: CreateProcessInstanceWithResultRequest,
     Call { context, .. }: Call,
 ) -> Reply<CreateProcessInstanceWithResultResponse> {
     responses::result(&hints::await_result(requests::create_with_result(request)?, &context).await?)
         .map(Response::new)
+}
+
+async fn assign_business_id(_: AssignProcessInstanceBusinessIdRequest, _: Call) -> Reply<()> {
+    Err(unimplemented("The RPC AssignProcessInstanceBusinessId"))
 }
 
 async fn publish_message(

@@ -255,12 +255,9 @@ fn invalid_requests_are_named() {
             .message
             .contains("ActivateJobs with tenant identifier 'abc'")
     );
-    let complete = |denied: bool| {
-        requests::complete_job(message!(proto::CompleteJobRequest {
-            result: message!(proto::JobResult { denied: denied })
-        }))
-    };
-    assert!(error(complete(true)).code == ErrorCode::Unimplemented && complete(false).is_ok());
+    let result = message!(proto::JobResult { denied: true, r#type: "adHocSubProcess".to_owned() });
+    let misfit = requests::complete_job(message!(proto::CompleteJobRequest { result: result }));
+    assert!(misfit.is_ok() && error(misfit).code == ErrorCode::InvalidArgument);
     assert_eq!(
         error(requests::set_variables(message!(proto::SetVariablesRequest { variables: "3" }))).message,
         "Property 'variables' is invalid: Expected document to be a root level object, but was 'INTEGER'"

@@ -1,7 +1,7 @@
 //! JOB COMPLETE: completes the job and its element instance. After the job of an execution listener the element
 //! instance continues its transition.
 
-use tidemill_record::value::JobValue;
+use tidemill_record::value::{EncodedJobResult, JobCompletion, JobValue, Value};
 use tidemill_record::{JobIntent, JobKind, RejectionType, ValueType};
 
 use super::{decoded, job};
@@ -12,7 +12,7 @@ use crate::instance::Instance;
 use crate::state::JobState;
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
-    let variables = decoded(context, JobValue::take_variables(body))?;
+    let JobCompletion { variables, business_id, result, .. } = decoded(context, JobCompletion::take(body))?;
     let key = context.header.key;
     let Some((job_state, place)) = context.state.job_place(key) else {
         return job::reject_missing(context, "complete", body);
@@ -24,9 +24,21 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     }
     let (element_instance_key, kind) = (place.element_instance_key, place.job_kind);
     let index_entry = IndexEntry::new(job_state, &place);
+    if !result.is_none() {
+        check_result(context, kind, result, body)?;
+    }
+    if !business_id.is_empty() {
+        let reason = "Assigning a business id in the completion of a job is not supported";
+        return context.reject(RejectionType::InvalidArgument, reason, body);
+    }
     let stored = context.state.encoded_job(key).expect("it was found before");
     let written = context.log.encoded_event(key, ValueType::Job, JobIntent::Completed, |out| {
-        JobValue::put_with_variables(stored, variables, out).expect("rows contain valid values");
+        if result.is_none() {
+            JobValue::put_with_variables(stored, variables, out).expect("rows contain valid values");
+        } else {
+            JobValue { variables, result, ..JobValue::take(stored).expect("rows contain valid values") }
+                .put(out);
+        }
     });
     if context.can_apply(ValueType::Job, JobIntent::Completed, 1) {
         applier::remove_known_job(context.state, key, index_entry, element_instance_key);
@@ -43,4 +55,27 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         transitions::request_completion(context, &instance);
     }
     Ok(())
+}
+
+/// Rejects a result whose effects are meant for another kind of job.
+#[cold]
+fn check_result(
+    context: &mut Context<'_, '_, '_>,
+    kind: JobKind,
+    result: EncodedJobResult<'_>,
+    body: &[u8],
+) -> Outcome {
+    let result = result.decode();
+    let meant_for = if result.affects_user_task() && kind != JobKind::TaskListener {
+        "a task listener"
+    } else if result.affects_ad_hoc_sub_process() && kind != JobKind::AdHocSubProcess {
+        "an ad-hoc sub-process"
+    } else {
+        return Ok(());
+    };
+    let (key, kind) = (context.header.key, kind.name());
+    let reason = format!(
+        "Expected to complete job with key '{key}' with the result of {meant_for}, but its kind is '{kind}'"
+    );
+    context.reject(RejectionType::InvalidArgument, &reason, body)
 }

@@ -17,6 +17,7 @@ mod escalation;
 mod form;
 mod incident;
 mod job;
+mod job_result;
 mod message;
 mod process_instance;
 mod process_instance_migration;
@@ -46,7 +47,8 @@ pub use distribution::{CommandDistributionValue, DeploymentDistributionValue, Er
 pub use escalation::EscalationValue;
 pub use form::{FormMetadata, FormValue};
 pub use incident::IncidentValue;
-pub use job::{JobBatchValue, JobPlace, JobValue};
+pub use job::{JobBatchValue, JobCompletion, JobPlace, JobValue};
+pub use job_result::{EncodedJobResult, JobResultActivateElement, JobResultCorrections, JobResultValue};
 pub use message::{
     MessageBatchValue, MessageCorrelationValue, MessageStartEventSubscriptionValue, MessageSubscriptionValue,
     MessageValue, ProcessMessageSubscriptionValue,

@@ -1,10 +1,11 @@
 //! Commands for jobs.
 
 use tidemill_core::limits::ACTIVATE_JOB_COUNT_MAX;
-use tidemill_record::value::{JobBatchValue, JobValue};
+use tidemill_record::value::{EncodedJobResult, JobBatchValue, JobValue};
 use tidemill_record::{DEFAULT_TENANT, Document, JobBatchIntent, JobIntent, ValueType};
 
-use super::{Command, Header, Lane, Scratch, Subject, check_name, push_all, put_value};
+use super::process_instances::check_business_id;
+use super::{Command, Header, JobResult, Lane, Scratch, Subject, check_name, push_all, put_value};
 use crate::error::{ApiError, invalid};
 use crate::route::Route;
 use crate::tenant::{Tenants, check_tenants};
@@ -73,16 +74,37 @@ impl ActivateJobs {
     }
 }
 
+/// A job command that has only a lease token, which may be empty.
+fn with_token(lease_token: &str) -> Result<JobValue<'_>, ApiError> {
+    check_name("jobLeaseToken", lease_token)?;
+    Ok(JobValue { lease_token, ..Default::default() })
+}
+
 #[derive(Clone, Debug, Default)]
 pub struct CompleteJob {
     pub job_key: i64,
     pub variables: String,
+    pub result: Option<Box<JobResult>>,
+    pub lease_token: String,
+    /// The id to assign to the job's process instance.
+    pub business_id: String,
 }
 
 impl Command for CompleteJob {
     fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
         read_document(&self.variables, &mut scratch.document)?;
-        let value = JobValue { variables: Document(&scratch.document), ..Default::default() };
+        check_business_id(&self.business_id)?;
+        let mut buffer = Vec::new();
+        let result = match &self.result {
+            Some(result) => result.encode(&mut buffer)?,
+            None => EncodedJobResult::NONE,
+        };
+        let value = JobValue {
+            variables: Document(&scratch.document),
+            business_id: &self.business_id,
+            result,
+            ..with_token(&self.lease_token)?
+        };
         put_value(&value, &mut scratch.value);
         Ok(Header::for_key(ValueType::Job, JobIntent::Complete, self.job_key, Lane::Reserved))
     }
@@ -99,6 +121,7 @@ pub struct FailJob {
     pub error_message: String,
     pub retry_back_off: i64,
     pub variables: String,
+    pub lease_token: String,
 }
 
 impl Command for FailJob {
@@ -109,7 +132,7 @@ impl Command for FailJob {
             retry_backoff: self.retry_back_off,
             error_message: &self.error_message,
             variables: Document(&scratch.document),
-            ..Default::default()
+            ..with_token(&self.lease_token)?
         };
         put_value(&value, &mut scratch.value);
         Ok(Header::for_key(ValueType::Job, JobIntent::Fail, self.job_key, Lane::Reserved))
@@ -126,6 +149,7 @@ pub struct ThrowError {
     pub error_code: String,
     pub error_message: String,
     pub variables: String,
+    pub lease_token: String,
 }
 
 impl Command for ThrowError {
@@ -136,7 +160,7 @@ impl Command for ThrowError {
             error_code: &self.error_code,
             error_message: &self.error_message,
             variables: Document(&scratch.document),
-            ..Default::default()
+            ..with_token(&self.lease_token)?
         };
         put_value(&value, &mut scratch.value);
         Ok(Header::for_key(ValueType::Job, JobIntent::ThrowError, self.job_key, Lane::Reserved))
@@ -152,11 +176,12 @@ pub struct UpdateJobRetries {
     pub job_key: i64,
     pub retries: i32,
     pub operation_reference: Option<u64>,
+    pub lease_token: String,
 }
 
 impl Command for UpdateJobRetries {
     fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
-        put_value(&JobValue { retries: self.retries, ..Default::default() }, &mut scratch.value);
+        put_value(&JobValue { retries: self.retries, ..with_token(&self.lease_token)? }, &mut scratch.value);
         let header = Header::for_key(ValueType::Job, JobIntent::UpdateRetries, self.job_key, Lane::Normal);
         Ok(header.with_reference(self.operation_reference))
     }
@@ -171,11 +196,12 @@ pub struct UpdateJobTimeout {
     pub job_key: i64,
     pub timeout: i64,
     pub operation_reference: Option<u64>,
+    pub lease_token: String,
 }
 
 impl Command for UpdateJobTimeout {
     fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
-        put_value(&JobValue { timeout: self.timeout, ..Default::default() }, &mut scratch.value);
+        put_value(&JobValue { timeout: self.timeout, ..with_token(&self.lease_token)? }, &mut scratch.value);
         let header = Header::for_key(ValueType::Job, JobIntent::UpdateTimeout, self.job_key, Lane::Normal);
         Ok(header.with_reference(self.operation_reference))
     }

@@ -5,6 +5,7 @@
 
 mod admin;
 mod batch_operations;
+mod job_result;
 mod jobs;
 mod messages;
 mod modification;
@@ -14,6 +15,7 @@ mod user_tasks;
 
 pub use admin::*;
 pub use batch_operations::*;
+pub use job_result::*;
 pub use jobs::*;
 pub use messages::*;
 pub use modification::*;

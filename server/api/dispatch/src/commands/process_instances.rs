@@ -122,6 +122,10 @@ fn check_labels(tags: &[String], business_id: &str) -> Result<(), ApiError> {
             "The value for tags has {count} entries but must have at most {TAG_COUNT_MAX}."
         )));
     }
+    check_business_id(business_id)
+}
+
+pub(super) fn check_business_id(business_id: &str) -> Result<(), ApiError> {
     let length = business_id.chars().count();
     if length > BUSINESS_ID_CHARACTERS_MAX {
         return Err(invalid(format!(

@@ -9,7 +9,7 @@ use tidemill_auth::declare::*;
 use tidemill_dispatch::JobPoll;
 use tidemill_dispatch::call;
 use tidemill_dispatch::commands::{
-    ActivateJobs, CompleteJob, FailJob, ThrowError, UpdateJobRetries, UpdateJobTimeout,
+    self, ActivateJobs, CompleteJob, FailJob, ThrowError, UpdateJobRetries, UpdateJobTimeout, UserTaskChanges,
 };
 use tidemill_dispatch::variables::{document_text, job_headers_text};
 use tidemill_record::value::JobValue;
@@ -192,12 +192,11 @@ async fn activate(
 struct CompletionRequest {
     #[serde(default)]
     variables: Variables,
-    #[serde(rename = "result")]
-    _result: Option<JobResult>,
-    #[serde(default, rename = "jobLeaseToken", alias = "leaseToken")]
-    _job_lease_token: NotOffered,
-    #[serde(default, rename = "businessId")]
-    _business_id: NotOffered,
+    result: Option<JobResult>,
+    #[serde(alias = "leaseToken")]
+    job_lease_token: Option<String>,
+    /// Assigns this id to the process instance of the job.
+    business_id: Option<String>,
 }
 
 words! {
@@ -205,24 +204,75 @@ words! {
     JobResultType { UserTask = "userTask", AdHocSubProcess = "adHocSubProcess" }
 }
 
-/// The result of a task listener or an ad-hoc sub-process. Neither is supported, so it must be empty.
+/// The result of a task listener or an ad-hoc sub-process. For other jobs it must have no effect.
 #[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct JobResult {
-    #[serde(rename = "type")]
-    _type: Option<JobResultType>,
-    #[serde(default, rename = "denied")]
-    _denied: NotOffered,
-    #[serde(default, rename = "deniedReason")]
-    _denied_reason: NotOffered,
-    #[serde(default, rename = "corrections")]
-    _corrections: NotOffered,
-    #[serde(default, rename = "activateElements")]
-    _activate_elements: NotOffered,
-    #[serde(default, rename = "isCompletionConditionFulfilled")]
-    _is_completion_condition_fulfilled: NotOffered,
-    #[serde(default, rename = "isCancelRemainingInstances")]
-    _is_cancel_remaining_instances: NotOffered,
+    r#type: Option<JobResultType>,
+    denied: Option<bool>,
+    denied_reason: Option<String>,
+    corrections: Option<JobResultCorrections>,
+    activate_elements: Option<Vec<JobResultActivateElement>>,
+    is_completion_condition_fulfilled: Option<bool>,
+    is_cancel_remaining_instances: Option<bool>,
+}
+
+/// Corrections of a user task. `null` leaves a value unchanged; an empty string or list clears it.
+#[derive(Default, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct JobResultCorrections {
+    assignee: Option<String>,
+    due_date: Option<String>,
+    follow_up_date: Option<String>,
+    candidate_users: Option<Vec<String>>,
+    candidate_groups: Option<Vec<String>>,
+    #[schema(minimum = 0, maximum = 100)]
+    priority: Option<i32>,
+}
+
+/// An element to activate in an ad-hoc sub-process, with its local variables.
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct JobResultActivateElement {
+    #[schema(required = true)]
+    element_id: Option<String>,
+    #[serde(default)]
+    variables: Variables,
+}
+
+impl From<JobResult> for commands::JobResult {
+    fn from(result: JobResult) -> Self {
+        let JobResultCorrections {
+            assignee,
+            due_date,
+            follow_up_date,
+            candidate_users,
+            candidate_groups,
+            priority,
+        } = result.corrections.unwrap_or_default();
+        let elements = result.activate_elements.into_iter().flatten();
+        Self {
+            result_type: result.r#type.map(|result_type| match result_type {
+                JobResultType::UserTask => tidemill_record::JobResultType::UserTask,
+                JobResultType::AdHocSubProcess => tidemill_record::JobResultType::AdHocSubProcess,
+            }),
+            denied: result.denied.unwrap_or_default(),
+            denied_reason: result.denied_reason.unwrap_or_default(),
+            corrected_assignee: assignee,
+            corrections: UserTaskChanges {
+                candidate_groups,
+                candidate_users,
+                due_date,
+                follow_up_date,
+                priority,
+            },
+            activate_elements: elements
+                .map(|it| (it.element_id.unwrap_or_default(), it.variables.0))
+                .collect(),
+            is_completion_condition_fulfilled: result.is_completion_condition_fulfilled.unwrap_or_default(),
+            is_cancel_remaining_instances: result.is_cancel_remaining_instances.unwrap_or_default(),
+        }
+    }
 }
 
 async fn complete(
@@ -230,8 +280,14 @@ async fn complete(
     Context(context): Context,
     Optional(request): Optional<CompletionRequest>,
 ) -> ApiResult<Done> {
-    let variables = request.variables.0;
-    call(CompleteJob { job_key, variables }, &context).await?;
+    let message = CompleteJob {
+        job_key,
+        variables: request.variables.0,
+        result: request.result.map(|result| Box::new(result.into())),
+        lease_token: request.job_lease_token.unwrap_or_default(),
+        business_id: request.business_id.unwrap_or_default(),
+    };
+    call(message, &context).await?;
     Ok(Done)
 }
 
@@ -244,8 +300,8 @@ struct FailureRequest {
     retry_back_off: Option<i64>,
     #[serde(default)]
     variables: Variables,
-    #[serde(default, rename = "jobLeaseToken", alias = "leaseToken")]
-    _job_lease_token: NotOffered,
+    #[serde(alias = "leaseToken")]
+    job_lease_token: Option<String>,
 }
 
 async fn fail(
@@ -259,6 +315,7 @@ async fn fail(
         error_message: request.error_message.unwrap_or_default(),
         retry_back_off: request.retry_back_off.unwrap_or_default(),
         variables: request.variables.0,
+        lease_token: request.job_lease_token.unwrap_or_default(),
     };
     call(message, &context).await?;
     Ok(Done)
@@ -273,8 +330,8 @@ struct ErrorRequest {
     error_message: Option<String>,
     #[serde(default)]
     variables: Variables,
-    #[serde(default, rename = "jobLeaseToken", alias = "leaseToken")]
-    _job_lease_token: NotOffered,
+    #[serde(alias = "leaseToken")]
+    job_lease_token: Option<String>,
 }
 
 async fn throw_error(
@@ -288,6 +345,7 @@ async fn throw_error(
         error_code: checks.text("errorCode", request.error_code),
         error_message: request.error_message.unwrap_or_default(),
         variables: request.variables.0,
+        lease_token: request.job_lease_token.unwrap_or_default(),
     };
     checks.finish()?;
     call(message, &context).await?;
@@ -301,8 +359,8 @@ struct UpdateRequest {
     #[schema(required = true)]
     changeset: Option<JobChangeset>,
     operation_reference: Option<u64>,
-    #[serde(default, rename = "jobLeaseToken", alias = "leaseToken")]
-    _job_lease_token: NotOffered,
+    #[serde(alias = "leaseToken")]
+    job_lease_token: Option<String>,
 }
 
 #[derive(Default, Deserialize, ToSchema)]
@@ -320,7 +378,8 @@ async fn update(
     Context(context): Context,
     Body(request): Body<UpdateRequest>,
 ) -> ApiResult<Done> {
-    let operation_reference = request.operation_reference;
+    let (operation_reference, lease_token) =
+        (request.operation_reference, request.job_lease_token.unwrap_or_default());
     let mut checks = Checks::default();
     let JobChangeset { retries, timeout, .. } = checks.required("changeset", request.changeset);
     checks.finish()?;
@@ -334,11 +393,12 @@ async fn update(
     }
     checks.finish()?;
     if let Some(timeout) = timeout {
-        let message = UpdateJobTimeout { job_key, timeout, operation_reference };
+        let message =
+            UpdateJobTimeout { job_key, timeout, operation_reference, lease_token: lease_token.clone() };
         call(message, &context).await?;
     }
     if let Some(retries) = retries {
-        let message = UpdateJobRetries { job_key, retries, operation_reference };
+        let message = UpdateJobRetries { job_key, retries, operation_reference, lease_token };
         call(message, &context).await?;
     }
     Ok(Done)

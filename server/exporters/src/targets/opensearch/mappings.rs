@@ -37,15 +37,31 @@ const HEADER: Fields = &[
     (Stored, "authorizations"),
 ];
 
+const JOB_RESULT_CORRECTIONS: Fields = &[
+    (Keyword, "assignee dueDate followUpDate"),
+    (Text, "candidateGroupsList candidateUsersList"),
+    (Integer, "priority"),
+];
+
+const JOB_RESULT: Fields = &[
+    (Keyword, "type correctedAttributes"),
+    (Text, "deniedReason"),
+    (Boolean, "denied isCompletionConditionFulfilled isCancelRemainingInstances"),
+    (Object(JOB_RESULT_CORRECTIONS), "corrections"),
+    (Object(&[(Keyword, "elementId"), (Stored, "variables")]), "activateElements"),
+];
+
 /// The fields of a job. Zeebe maps the deadline differently in jobs and in batches of jobs.
 #[rustfmt::skip]
-const fn job(deadline: Kind) -> [(Kind, &'static str); 6] {
+const fn job(deadline: Kind) -> [(Kind, &'static str); 8] {
     [
         (Keyword, "type bpmnProcessId worker tenantId jobKind jobListenerEventType tags businessId traceparent"),
         (Text, "elementId errorMessage errorCode changedAttributes"),
         (Long, "elementInstanceKey processInstanceKey processDefinitionKey retries retryBackoff recurringTime timeout"),
-        (Integer, "processDefinitionVersion"),
+        (Integer, "processDefinitionVersion priority"),
         (Stored, "customHeaders variables"),
+        (Keyword, "jobLeaseToken"),
+        (Object(JOB_RESULT), "result"),
         (deadline, "deadline"),
     ]
 }
@@ -360,6 +376,7 @@ mod tests {
         // These fields are printed without the macro.
         let field = |name: &str, rust_type: &str| (name.to_owned(), rust_type.to_owned());
         definitions.insert("TerminateInstruction".to_owned(), vec![field("elementInstanceKey", "i64")]);
+        definitions.insert("EncodedJobResult".to_owned(), definitions["JobResultValue"].clone());
         let distribution = definitions.get_mut("CommandDistributionValue").unwrap();
         distribution.extend([field("intent", "&'a str"), field("commandValue", "Document<'a>")]);
         definitions
