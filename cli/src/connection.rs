@@ -243,6 +243,17 @@ impl Connection {
         json_of(self.send(&address, request.header("content-type", "application/json"), body, None)?)
     }
 
+    /// Sends a request to the topic, with a JSON document unless `body` is empty. Returns the JSON response; null for none.
+    pub fn request_json(&self, method: Method, path: &str, body: String) -> Result<Value, CliError> {
+        let address = self.http_address(discovery::PROBE_TIMEOUT)?;
+        let request = self.with_topic(request(method, &address, path));
+        let response = match body.is_empty() {
+            true => self.send(&address, request, (), None)?,
+            false => self.send(&address, request.header("content-type", "application/json"), body, None)?,
+        };
+        if response.status() == 204 { Ok(Value::Null) } else { json_of(response) }
+    }
+
     /// Sends a JSON document in a POST request that does not depend on the topic and has no result.
     pub fn post_command(&self, path: &str, body: &Value) -> Result<(), CliError> {
         let address = self.http_address(discovery::PROBE_TIMEOUT)?;

@@ -7,6 +7,7 @@ mod bench;
 mod bulk;
 mod cancel;
 mod cluster;
+mod cluster_variable;
 mod complete;
 mod completions;
 mod connection;
@@ -107,6 +108,10 @@ enum Verb {
     /// The signal reaches every process instance that is waiting for it, and starts every process that has a matching signal
     /// start event.
     Signal(signal::Arguments),
+    /// Set, show and delete cluster variables
+    ///
+    /// Expressions read a cluster variable as `camunda.vars.env.NAME`. Running instances see a change immediately.
+    ClusterVariable(cluster_variable::Arguments),
     /// List deployed processes and their active instances
     Processes(processes::Arguments),
     /// Show the elements, variables and incidents of a process instance
@@ -231,6 +236,7 @@ fn main() -> ExitCode {
         Verb::Init(arguments) => init::run(&arguments),
         Verb::Status(arguments) => status::run(&arguments),
         Verb::Cluster(arguments) => cluster::run(&arguments),
+        Verb::ClusterVariable(arguments) => cluster_variable::run(&arguments),
         Verb::Topic(arguments) => topic::run(&arguments),
         Verb::Login(arguments) => login::run(&arguments),
         Verb::Logout(arguments) => login::logout(&arguments),

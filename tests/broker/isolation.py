@@ -100,6 +100,7 @@ UNOWNED = "ad-hoc-activities backupRuntime backups clients console documents glo
 WITHOUT_DATA = re.compile(
     r"/|/console/.*|(/actuator)?/health.*|/operations|/stages|/sinks|/backups|/query/digest"
     r"|/actuator/(partitions|loggers|backup|clock).*|/v2/jobs/statistics/(global|time-series)"
+    r"|/v2/cluster-variables/global/.*"
     r"|/v2/(status|license|openapi.json|topology|authentication/.*|system/configuration|resources/{key}.*)"
 )
 suite = Suite("isolation")
@@ -271,6 +272,9 @@ class World:
             request = protocol.DeployResourceRequest(resources=files, tenantId=tenant)
             is_deployed, text = self.rpc("root", "DeployResource", request)
             expect(is_deployed, text)
+        self.rest("cluster-variables/global", {"name": "1", "value": "shared"})
+        for tenant in ("acme", TENANT):
+            self.rest(f"cluster-variables/tenants/{tenant}", {"name": "1", "value": f"{tenant}-value"})
         instances = {name: self.create(name) for name in self.OWNERS}
         for name, tenant in self.OWNERS.items():
             self.work_on(name, tenant, instances[name])
@@ -357,11 +361,15 @@ class World:
                 {"expression": f"={name}_name", "scopeKey": key}
                 for name in (TENANT, PROCESS)
                 for key in self.keys["instance"]
-            ],
+            ]
+            + [{"expression": "=camunda.vars", "tenantId": tenant} for _, tenant in owners],
             r"v2/process-instances": [{"processDefinitionId": name, "tenantId": tenant} for name, tenant in owners]
             + [{"processDefinitionKey": key} for key in self.keys["process-definitions"]],
             r"}/modification": [{"activateInstructions": [{"elementId": "a"}]}],
             r"}/migration": [plan],
+            r"}/business-id-assignment": [{"businessId": "late"}],
+            r"cluster-variables/(global|tenants/{tenantId})": [{"name": "new", "value": 1}],
+            r"cluster-variables/.*{name}": [{"value": 1}],
             r"instances/modification": [active | {"moveInstructions": moves}],
             r"instances/migration": [active | {"migrationPlan": plan}],
             r"instances/deletion": [{"filter": {"processInstanceKey": "1"}}],
@@ -435,8 +443,11 @@ class World:
             "UpdateJobTimeout": [{"jobKey": key, "timeout": 1000} for key in jobs],
         }
         name = path.rsplit("/", 1)[1]
+        if name == "AssignProcessInstanceBusinessId":
+            # The client's protocol predates the RPC. Its request has the same two fields as this message.
+            return [protocol.SetVariablesRequest(elementInstanceKey=key, variables="late") for key in instances]
         # These have no parameters, or are not implemented.
-        if name in ("Topology", "Check", "List", "EvaluateConditional", "AssignProcessInstanceBusinessId"):
+        if name in ("Topology", "Check", "List", "EvaluateConditional"):
             return [protocol.TopologyRequest()]
         expect(name in samples, f"{name} needs a sample request")
         return [getattr(protocol, f"{name}Request")(**fields) for fields in samples[name]]

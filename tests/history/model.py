@@ -38,6 +38,7 @@ class Model:
     def __init__(self):
         self.rows = {entity: {} for entity in ENTITIES}
         self.creations, self.element_names, self.batches, self.flows = {}, {}, {}, {}
+        self.business_ids = {}
 
     def take(self, record):
         handler = getattr(self, "on_" + record["valueType"].lower(), None)
@@ -60,6 +61,10 @@ class Model:
 
     def on_process_instance_creation(self, _, __, ___, value):
         self.creations[value["processInstanceKey"]] = value
+
+    def on_process_instance_business_id(self, _, key, intent, value):
+        if intent == "ASSIGNED":
+            self.business_ids[value["processInstanceKey"]] = value["businessId"], key if value["late"] else 0
 
     def on_process_instance(self, record, key, intent, value):
         instance, definition = value["processInstanceKey"], value["processDefinitionKey"]
@@ -204,7 +209,9 @@ class Model:
         if entity not in ("variables", "decision-instances"):
             row["processDefinitionId"] = definition["processDefinitionId"]
         if entity not in ("variables", "element-instances", "incidents"):
-            row["businessId"] = creation.get("businessId") or None
+            business_id, since = self.business_ids.get(row["_instance"], (creation.get("businessId") or None, 0))
+            created = row.get("decisionEvaluationKey") or row.get("subscriptionKey") or row["_key"]
+            row["businessId"] = business_id if entity == "process-instances" or created > since else None
         if entity in ("process-instances", "user-tasks"):
             row["tags"] = creation.get("tags", [])
         if entity in ("process-instances", "message-subscriptions"):

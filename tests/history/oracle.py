@@ -214,6 +214,7 @@ class Run:
             (80, self.create),
             (120, self.work),
             (20, self.resolve),
+            (8, lambda: command(f"process-instances/{running()}/business-id-assignment", {"businessId": "order-1"})),
             (25, lambda: command(f"user-tasks/{pick('user-tasks', 'CREATED')['_key']}/completion", {"variables": self.variables()})),
             (8, lambda: command(f"user-tasks/{pick('user-tasks', 'CREATED')['_key']}/assignment", {"assignee": "bob"})),
             (25, lambda: publish(processes.MESSAGE)),

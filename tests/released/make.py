@@ -89,6 +89,7 @@ def record(directory, version):
         broker.run("topic", "create", TOPICS[1], "--partitions", "1")
         if has_deletions:
             delete_data(broker)
+            broker.run("cluster-variable", "set", "shop", '{"limit": 5}')
             expected["sink"] = "created"
             broker.request("/sinks/created", {"type": "file", "path": "out", "intents": ["PROCESS_INSTANCE_CREATION.CREATED"], "min-free-bytes": 0})
         for topic in TOPICS:

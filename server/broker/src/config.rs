@@ -129,6 +129,10 @@ pub struct Settings {
     /// Process variable whose value is the key for `--placement by-key`
     #[arg(long, env = "TIDEMILL_PLACEMENT_VARIABLE", value_name = "NAME", help_heading = RESOURCES)]
     pub placement_variable: Option<String>,
+    /// Reject a process instance whose business ID an active instance of the same process has. Use the same value on all
+    /// brokers [default: false]
+    #[arg(long, env = "TIDEMILL_UNIQUE_BUSINESS_IDS", num_args = 0..=1, default_missing_value = "true", help_heading = RESOURCES)]
+    pub unique_business_ids: Option<bool>,
     /// I/O backend for the disk and the network [default: auto]
     #[arg(long, env = "TIDEMILL_IO", value_enum, help_heading = STORAGE)]
     pub io: Option<IoChoice>,

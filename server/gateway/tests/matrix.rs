@@ -42,6 +42,8 @@ async fn all_rpcs(world: &World, login: &str, key: i64) -> BTreeMap<&'static str
     let file = Resource { name: "order.bpmn".into(), content: b"<x/>".to_vec() };
     let old_file = ProcessRequestObject { name: "order.bpmn".into(), definition: b"<x/>".to_vec() };
     rpcs! { world, login:
+        "AssignProcessInstanceBusinessId"
+            AssignProcessInstanceBusinessIdRequest { process_instance_key: key, business_id: process() };
         "BroadcastSignal" BroadcastSignalRequest { signal_name: process(), ..Default::default() };
         "CancelProcessInstance" CancelProcessInstanceRequest { process_instance_key: key, ..Default::default() };
         "CompleteJob" CompleteJobRequest { job_key: key, variables: variables(), ..Default::default() };
@@ -134,14 +136,8 @@ async fn only_authorized_commands_reach_a_partition() {
     let key = compose_key(1, 7);
 
     let rpcs = all_rpcs(&world, &login("ann"), key).await;
-    let reads = [
-        "Topology",
-        "ActivateJobs",
-        "StreamActivatedJobs",
-        "EvaluateConditional",
-        "UpdateJobPriority",
-        "AssignProcessInstanceBusinessId",
-    ];
+    let reads =
+        ["Topology", "ActivateJobs", "StreamActivatedJobs", "EvaluateConditional", "UpdateJobPriority"];
     let operations = tidemill_grpc::operations();
     let names = operations
         .iter()

@@ -31,6 +31,8 @@ rows! {
         /// JSON list.
         tags: Text,
         business_id: Text,
+        /// The key of the event that assigned the business id to the running instance. Older entities do not have the id.
+        business_id_key: i64,
     }
     /// An element instance.
     Element "element" of instance ["instance", "element_id, state"] {

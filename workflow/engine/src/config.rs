@@ -28,6 +28,8 @@ pub struct EngineConfig {
     /// Whether the cluster was restored from a backup. A new partition then does not start with the first key, because
     /// the original cluster may have had a partition with its number after the backup.
     pub is_restored: bool,
+    /// Whether two active root instances of a process must not have the same business id.
+    pub has_unique_business_ids: bool,
     /// For tests: processing panics for a command whose value contains these bytes.
     pub failing_on: Option<&'static [u8]>,
     /// For tests: commands that another partition repeats are executed twice.
@@ -53,6 +55,7 @@ impl EngineConfig {
             zone: Zone::UTC,
             level: AgreedLevel::default(),
             is_restored: false,
+            has_unique_business_ids: false,
             failing_on: None,
             #[cfg(feature = "sabotage")]
             repeats: false,

@@ -345,6 +345,8 @@ impl Context<'_, '_, '_> {
             ValueType::Clock if command.intent == ClockIntent::Reset as i32 => ClockIntent::Resetted.into(),
             ValueType::HistoryDeletion => HistoryDeletionIntent::Deleted.into(),
             ValueType::Clock => ClockIntent::Pinned.into(),
+            // Each event has the number after that of its command.
+            ValueType::ClusterVariable => Intent(command.intent as u8 + 1),
             _ => DeploymentIntent::Created.into(),
         };
         let frame = AnswerFrame {

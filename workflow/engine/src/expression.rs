@@ -1,5 +1,6 @@
 //! Evaluation of expressions in process definitions. Variables are looked up by name through the scopes and not copied.
 
+pub mod camunda;
 pub mod mappings;
 pub mod multi_instance;
 mod scope_variables;
@@ -16,6 +17,7 @@ use tidemill_model::PropertyText;
 use tidemill_model::graph::TimerKind;
 use tidemill_model::timer::{Interval, Timer};
 use tidemill_record::ErrorType;
+use tidemill_record::limits::BUSINESS_ID_CHARS_MAX;
 
 pub use scope_variables::ScopeVariables;
 
@@ -75,7 +77,13 @@ fn evaluate<T>(
     expected: &[ResultType],
     read: impl FnOnce(&Value<'_>) -> Option<T>,
 ) -> Result<T, Failure> {
-    evaluate_over(context, property, |state| ScopeVariables::new(state, scope_key), expected, read)
+    evaluate_over(
+        context,
+        property,
+        |state| ScopeVariables::new(state, scope_key).read_by(property),
+        expected,
+        read,
+    )
 }
 
 /// Like [`evaluate`], with any variables.
@@ -153,6 +161,37 @@ pub fn text<'p>(
         Some(text) => Ok(Cow::Borrowed(text)),
         None => string(context, property, scope_key).map(Cow::Owned),
     }
+}
+
+/// Evaluates the business id of a called instance. An empty string and a deliberate null both mean none.
+pub fn business_id(
+    context: &mut Context<'_, '_, '_>,
+    property: &Property,
+    scope_key: i64,
+) -> Result<String, Failure> {
+    if let Some(text) = property.static_text() {
+        return Ok(text.to_owned());
+    }
+    let id =
+        evaluate(
+            context,
+            property,
+            scope_key,
+            &[ResultType::String, ResultType::Null],
+            |value| match value {
+                Value::Null => Some(None),
+                _ => value.as_str().map(|text| Some(text.to_owned())),
+            },
+        )?;
+    let but = match id {
+        None if context.evaluator.warnings().is_empty() => return Ok(String::new()),
+        None => "was null".to_owned(),
+        Some(id) if id.chars().count() <= BUSINESS_ID_CHARS_MAX => return Ok(id),
+        Some(_) => format!("it has more than {BUSINESS_ID_CHARS_MAX} characters"),
+    };
+    let message =
+        format!("Expected result of the expression '{}' to be a business id, but {but}.", property.source());
+    Err(Failure::new(ErrorType::ExtractValueError, with_warnings(&message, context.evaluator.warnings())))
 }
 
 /// The result of a timer expression.

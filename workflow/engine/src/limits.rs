@@ -102,6 +102,18 @@ pub const RESEND_INTERVAL_MS: i64 = 10_000;
 /// The maximal number of expired messages that a partition retains for subscriptions that are correlating another
 /// message.
 pub const RETAINED_MESSAGES_MAX: usize = 20_000;
+/// The maximal number of process instances that messages of a partition will start when their business ids are free.
+pub const PENDING_STARTS_MAX: usize = 20_000;
+
+/// The maximal number of global cluster variables, and of those of a tenant.
+pub const CLUSTER_VARIABLES_MAX: usize = 1_000;
+
+/// The maximal total size of their names, values and metadata as JSON, bytes.
+pub const CLUSTER_VARIABLE_BYTES_MAX: usize = 1_000_000;
+
+/// The number of unacknowledged distributions at which a partition refuses to change cluster variables.
+pub const CLUSTER_VARIABLE_DISTRIBUTIONS_MAX: usize = 1_000;
+
 /// The maximal number of instances that retained messages start when no subscription is left for them.
 pub const STARTED_BY_RETAINED_MAX: usize = 100;
 /// Signals of other partitions that a partition remembers, to broadcast each one once.
@@ -161,6 +173,10 @@ pub const TOPIC_NAME_BYTES_MAX: usize = 64;
 pub const TENANT_ID_CHARS_MAX: usize = 31;
 
 const _: () = assert!(RECORDS_IN_BATCH_SOFT < RECORDS_IN_BATCH_MAX);
+// The `camunda` context has each variable of both scopes twice.
+const _: () = assert!(4 * (CLUSTER_VARIABLE_BYTES_MAX + 8 * CLUSTER_VARIABLES_MAX) < ANSWER_BYTES_MAX);
+const _: () =
+    assert!(tidemill_model::limits::BUSINESS_ID_CHARS_MAX == tidemill_record::limits::BUSINESS_ID_CHARS_MAX);
 const _: () = assert!(JOB_FIELDS_BYTES * JOBS_IN_ACTIVATION_MAX < MESSAGE_BYTES);
 const _: () = assert!(DUE_IN_SWEEP_MAX <= COMMANDS_IN_BATCH);
 const _: () = assert!(EXPIRED_IN_SWEEP_MAX * 4 < RECORDS_IN_BATCH_MAX);

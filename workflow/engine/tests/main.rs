@@ -4,6 +4,8 @@ mod allocations;
 mod basics;
 mod batch_operations;
 mod bindings;
+mod business_ids;
+mod camunda_context;
 mod clock;
 mod cluster;
 mod cold_rows;

@@ -31,3 +31,6 @@ pub const TIMER_TEXT_BYTES_MAX: usize = 1_024;
 const _: () = assert!(SCOPE_DEPTH_MAX <= XML_DEPTH_MAX);
 const _: () = assert!(RESOURCE_BYTES_MAX < u32::MAX as usize, "node offsets are u32");
 const _: () = assert!(PROCESS_ELEMENTS_MAX < u32::MAX as usize, "element indexes are u32");
+
+/// The maximal length of a static business id, in characters.
+pub const BUSINESS_ID_CHARS_MAX: usize = 256;

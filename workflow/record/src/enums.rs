@@ -130,6 +130,11 @@ named_enum! {
 }
 
 named_enum! {
+    /// Who can read a cluster variable.
+    ClusterVariableScope { Global = 0 "GLOBAL", Tenant = 1 "TENANT" }
+}
+
+named_enum! {
     /// What a batch operation does with each item.
     BatchOperationType {
         CancelProcessInstance = 0 "CANCEL_PROCESS_INSTANCE", ResolveIncident = 1 "RESOLVE_INCIDENT",

@@ -201,6 +201,16 @@ intents! {
         Change = 0 "CHANGE", Changed = 1 "CHANGED", Move = 2 "MOVE", Moving = 3 "MOVING", Arrive = 4 "ARRIVE",
         Arrived = 5 "ARRIVED", Recover = 6 "RECOVER", Recovered = 7 "RECOVERED",
     }
+    BusinessIdIntent of ProcessInstanceBusinessId {
+        Assign = 0 "ASSIGN", Assigned = 1 "ASSIGNED",
+        Requested = 100 "REQUESTED", Claim = 101 "CLAIM", Queued = 102 "QUEUED", Granted = 103 "GRANTED",
+        Release = 104 "RELEASE", Released = 105 "RELEASED", Start = 106 "START", Block = 107 "BLOCK",
+        Blocked = 108 "BLOCKED", Withdrawn = 109 "WITHDRAWN",
+    }
+    ClusterVariableIntent of ClusterVariable {
+        Create = 0 "CREATE", Created = 1 "CREATED", Update = 2 "UPDATE", Updated = 3 "UPDATED", Delete = 4 "DELETE",
+        Deleted = 5 "DELETED", Copy = 100 "COPY", Copied = 101 "COPIED",
+    }
     ClockIntent of Clock {
         Pin = 0 "PIN", Pinned = 1 "PINNED", Reset = 2 "RESET", Resetted = 3 "RESETTED",
     }

@@ -37,8 +37,8 @@ mod value_type;
 
 pub use codec::{Field, Input, Malformed, Out, SliceOut};
 pub use enums::{
-    BatchOperationItemState, BatchOperationType, BpmnElementType, BpmnEventType, ErrorType,
-    HistoryDeletionType, JobKind, JobListenerEventType, JobResultType, RecordType, RejectionType,
+    BatchOperationItemState, BatchOperationType, BpmnElementType, BpmnEventType, ClusterVariableScope,
+    ErrorType, HistoryDeletionType, JobKind, JobListenerEventType, JobResultType, RecordType, RejectionType,
     VariableDocumentUpdateSemantic,
 };
 pub use header::{FLAG_PROCESSED, HEADER_BYTES, RawRecord, RecordHeader, RecordView, put_record, records};

@@ -63,6 +63,14 @@ macro_rules! with_value {
                 type $view<'v> = value::MessageValue<'v>;
                 $use
             }
+            ValueType::ProcessInstanceBusinessId => {
+                type $view<'v> = value::BusinessIdValue<'v>;
+                $use
+            }
+            ValueType::ClusterVariable => {
+                type $view<'v> = value::ClusterVariableValue<'v>;
+                $use
+            }
             ValueType::Clock => {
                 type $view<'v> = value::ClockValue<'v>;
                 $use

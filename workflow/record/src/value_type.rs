@@ -70,6 +70,8 @@ pub enum ValueType {
     Expression = 66,
     JobMetricsBatch = 67,
     GlobalListener = 68,
+    /// Camunda 8.10 has this name. The number is not part of its protocol.
+    ProcessInstanceBusinessId = 235,
     /// Not part of Zeebe's protocol: the deletion of all process data, between tests.
     Purge = 248,
     /// Not part of Zeebe's protocol: one item of a long list changed.
@@ -145,6 +147,7 @@ const TABLE: &[(ValueType, &str)] = &[
     (ValueType::Expression, "EXPRESSION"),
     (ValueType::JobMetricsBatch, "JOB_METRICS_BATCH"),
     (ValueType::GlobalListener, "GLOBAL_LISTENER"),
+    (ValueType::ProcessInstanceBusinessId, "PROCESS_INSTANCE_BUSINESS_ID"),
     (ValueType::Purge, "PURGE"),
     (ValueType::VariableItem, "VARIABLE_ITEM"),
     (ValueType::Topic, "TOPIC"),
@@ -173,6 +176,7 @@ impl ValueType {
     /// The level whose releases know records of this type. Earlier ones have neither processors nor appliers for them.
     pub fn level(self) -> Level {
         match self {
+            Self::ClusterVariable | Self::ProcessInstanceBusinessId => Level::RELEASE_0_3,
             Self::BatchOperationCreation
             | Self::BatchOperationChunk
             | Self::BatchOperationExecution

@@ -21,6 +21,7 @@ macro_rules! same_fields {
 }
 
 same_fields! {
+    assign_business_id: AssignProcessInstanceBusinessIdRequest => AssignBusinessId { process_instance_key, business_id }
     broadcast_signal: BroadcastSignalRequest => BroadcastSignal { signal_name, variables, tenant_id }
     cancel: CancelProcessInstanceRequest => CancelProcessInstance { process_instance_key, operation_reference }
     evaluate_decision: EvaluateDecisionRequest => EvaluateDecision { decision_key, decision_id, variables, tenant_id }
@@ -54,10 +55,8 @@ pub fn publish_message(request: PublishMessageRequest) -> Converted<PublishMessa
         tenant_id,
         business_id,
     } = request;
-    if business_id.is_some_and(|id| !id.is_empty()) {
-        return Err(unimplemented("The field 'businessId' of PublishMessage"));
-    }
-    Ok(PublishMessage { name, correlation_key, time_to_live, message_id, variables, tenant_id })
+    let business_id = business_id.unwrap_or_default();
+    Ok(PublishMessage { name, correlation_key, time_to_live, message_id, business_id, variables, tenant_id })
 }
 
 pub fn activate_jobs(request: ActivateJobsRequest) -> Converted<ActivateJobs> {

@@ -41,7 +41,7 @@ fn declarations() -> Vec<Rpc> {
             .audit(AuditKind::new(ProcessInstance, Migrate)),
         command("ModifyProcessInstance", ById(ProcessChange), requests::modify, empty)
             .audit(AuditKind::new(ProcessInstance, Modify)),
-        Rpc::unary(&gateway("AssignProcessInstanceBusinessId"), ById(ProcessChange), assign_business_id)
+        command("AssignProcessInstanceBusinessId", ById(ProcessChange), requests::assign_business_id, empty)
             .audit(AuditKind::new(ProcessInstance, Update)),
         command("ResolveIncident", ById(ProcessChange), requests::resolve_incident, empty)
             .audit(AuditKind::new(Incident, Resolve)),
@@ -104,10 +104,6 @@ async fn create_with_result(
 ) -> Reply<CreateProcessInstanceWithResultResponse> {
     responses::result(&hints::await_result(requests::create_with_result(request)?, &context).await?)
         .map(Response::new)
-}
-
-async fn assign_business_id(_: AssignProcessInstanceBusinessIdRequest, _: Call) -> Reply<()> {
-    Err(unimplemented("The RPC AssignProcessInstanceBusinessId"))
 }
 
 async fn publish_message(

@@ -119,6 +119,7 @@ pub(super) fn settings(plan: &Plan, place: usize, partition: u32) -> PartitionSe
             zone: plan.config.time_zone.zone,
             level: plan.view.level().clone(),
             is_restored: identity.is_restored(),
+            has_unique_business_ids: plan.config.placement.has_unique_business_ids,
             ..EngineConfig::in_topic(partition, first, count)
         },
         directory: plan.directory.partition_path(partition),

@@ -129,8 +129,9 @@ async function operator() {
     await drop(drawn);
     await page().locator("dialog").getByRole("button", { name: "Deploy files" }).click();
     await told("Deployed:");
-    for (const name of ["Overview", "Incidents", "Processes", "Jobs", "Tasks", "Decisions", "Messages", "Batch operations", "Live records", "Audit log", "Cluster"]) {
-      await visit(await page().getByRole("navigation").getByRole("link", { name }).getAttribute("href"), name);
+    for (const name of ["Overview", "Incidents", "Processes", "Jobs", "Tasks", "Decisions", "Messages", "Cluster variables",
+      "Batch operations", "Live records", "Audit log", "Cluster"]) {
+      await visit(await page().getByRole("navigation").getByRole("link", { name, exact: true }).getAttribute("href"), name);
       assert.equal(await page().locator(".trouble").count(), 0, name);
       await shoot(name.toLowerCase());
     }

@@ -1,10 +1,10 @@
 //! Process instances.
 
 use tidemill_record::value::{
-    BatchOperationChunkValue, ProcessInstanceCreationValue, ProcessInstanceModificationValue,
-    ProcessInstanceValue, Value,
+    BatchOperationChunkValue, BusinessIdValue, ProcessInstanceCreationValue,
+    ProcessInstanceModificationValue, ProcessInstanceValue, Value,
 };
-use tidemill_record::{ProcessInstanceIntent as Intent, RecordHeader, RecordView};
+use tidemill_record::{BusinessIdIntent, ProcessInstanceIntent as Intent, RecordHeader, RecordView};
 
 use super::{Projected, Projector, json_list, some};
 use crate::draft::{Ended, Stored};
@@ -104,6 +104,18 @@ impl Projector {
             let instance =
                 self.ensure_instance(value.process_instance_key, value.process_definition_key, stored)?;
             (instance.tags, instance.business_id) = (json_list(value.tags.iter()), value.business_id.into());
+        }
+        Ok(())
+    }
+
+    /// Stores a business id. The instance may not have started yet.
+    pub(super) fn business_id(&mut self, record: &RecordView<'_>, stored: &Stored<'_>) -> Projected {
+        if record.header.intent == BusinessIdIntent::Assigned.into() {
+            let value = BusinessIdValue::take(record.body)?;
+            let instance =
+                self.ensure_instance(value.process_instance_key, value.process_definition_key, stored)?;
+            instance.business_id = value.business_id.into();
+            instance.business_id_key = if value.is_late { record.header.key } else { 0 };
         }
         Ok(())
     }

@@ -109,6 +109,7 @@ impl Projector {
         match record.header.value_type {
             ValueType::ProcessInstance => self.element(record, stored),
             ValueType::ProcessInstanceCreation => self.creation(record, stored),
+            ValueType::ProcessInstanceBusinessId => self.business_id(record, stored),
             ValueType::ProcessInstanceModification => self.modification(record, stored),
             ValueType::BatchOperationChunk => self.batch_items(record, stored),
             ValueType::Variable => self.variable(record, stored),

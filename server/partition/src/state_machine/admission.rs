@@ -155,6 +155,7 @@ fn lacks_memory(value_type: ValueType, bytes: usize, pressure: &Pressure) -> boo
         ValueType::Message
         | ValueType::MessageCorrelation
         | ValueType::Signal
+        | ValueType::ClusterVariable
         | ValueType::VariableDocument => pressure.state_bytes_max.saturating_add(pressure.state_bytes_beyond),
         // Its items may be the cancellations that free memory.
         ValueType::BatchOperationChunk => return false,

@@ -51,8 +51,22 @@ const ROOT: Field =
     key("rootProcessInstanceKey", "ifnull((SELECT root FROM instance i WHERE i.key = t.instance), 0)")
         .unfilterable()
         .unsortable();
-const BUSINESS_ID: Field =
-    text("businessId", "ifnull((SELECT business_id FROM instance i WHERE i.key = t.instance), '')");
+/// The business id of the instance, unless it was assigned after the entity with the key in this column was created.
+macro_rules! business_id {
+    ($column:literal) => {
+        crate::schema::text(
+            "businessId",
+            concat!(
+                "ifnull((SELECT business_id FROM instance i WHERE i.key = t.instance AND i.business_id_key < ",
+                $column,
+                "), '')"
+            ),
+        )
+    };
+}
+use business_id;
+
+const BUSINESS_ID: Field = business_id!("t.key");
 
 /// States of instances and elements.
 const STATES: &[(i64, &str)] = &[(0, "ACTIVE"), (1, "COMPLETED"), (2, "TERMINATED")];

@@ -27,6 +27,9 @@ pub fn remove_element(state: &mut State, instance: &Instance<'_>, end: ElementEn
     if scope_key < 0 {
         count_instance(state, instance.definition.key, -1);
         message_start::instance_ended(state, key);
+        if !state.business_ids.is_empty() {
+            super::business_id::unindex(state, &instance.definition.process.id, key);
+        }
         if !state.labels.is_empty() {
             state.labels.remove(&mut state.undo, &key);
         }

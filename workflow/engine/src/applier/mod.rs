@@ -5,8 +5,10 @@
 
 mod banned;
 mod batch_operation;
+mod business_id;
 mod clock;
 mod cluster_changed;
+mod cluster_variable;
 mod compensation_subscription;
 mod decision_created;
 mod decision_deleted;
@@ -236,6 +238,8 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
         (ValueType::HistoryDeletion, 1) if intent == HistoryDeletionIntent::Deleted.into() => Some(none),
         (ValueType::Signal, 2) if intent == SignalIntent::Broadcasted.into() => Some(signal::apply_received),
         (ValueType::Purge, 1) if intent == PurgeIntent::Purged.into() => Some(purged::apply),
+        (ValueType::ProcessInstanceBusinessId, 1) => business_id::applier(intent),
+        (ValueType::ClusterVariable, 1) => cluster_variable::applier(intent),
         (ValueType::Clock, 1) => clock::applier(ClockIntent::from_intent(intent)?),
         (ValueType::Signal, 1) if intent == SignalIntent::Broadcasted.into() => Some(none),
         (ValueType::Escalation, 1) => Some(none),

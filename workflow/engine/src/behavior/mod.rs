@@ -1,6 +1,8 @@
 //! Behavior that several elements and commands share.
 
 pub mod activities;
+pub mod business_id_claims;
+pub mod business_ids;
 pub mod calls;
 pub mod catchers;
 pub mod compensation_migration;

@@ -52,7 +52,8 @@ pub fn push(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'_>)
     let names = stream.fetch_variables.as_list();
     let scratch = &mut context.buffers.collection;
     context.state.collect_variables(job.element_instance_key, names, false, scratch, &mut variables);
-    let LabelsRow { tags, business_id, traceparent } = context.state.labels_of(job.process_instance_key);
+    let LabelsRow { tags, business_id, traceparent, .. } =
+        context.state.labels_of_job(job.process_instance_key, job_key);
     let deadline = context.log.timestamp.saturating_add(stream.timeout);
     // Only the client gets the variables; the record does not contain them, as in Zeebe.
     let (worker, without_variables) = (&*stream.worker, Document::EMPTY);

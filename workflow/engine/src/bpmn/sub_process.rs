@@ -1,7 +1,7 @@
 //! Embedded and event sub-processes. The termination of scopes is also used for processes and multi-instance bodies.
 
 use crate::behavior::{
-    compensations, deletions, incidents, results, scopes, start_events, transitions, waiting,
+    business_ids, compensations, deletions, incidents, results, scopes, start_events, transitions, waiting,
 };
 use crate::bpmn;
 use crate::context::Context;
@@ -43,7 +43,9 @@ pub fn end_process(
 ) {
     results::cancel(context, instance);
     let started_by = start_events::started_by(context, instance.key);
+    let business_id = business_ids::held_by(context, instance.key);
     end(context, instance);
     deletions::instance_ended(context, instance.definition.key);
+    business_ids::release(context, business_id);
     start_events::instance_ended(context, started_by);
 }

@@ -30,6 +30,8 @@ pub struct ElementProgram {
     pub script: Option<Property>,
     /// Id of the called decision.
     pub decision: Option<Property>,
+    /// Version tag of the called decision, if it is an expression.
+    pub decision_version_tag: Option<Property>,
     /// Condition of a sequence flow.
     pub condition: Option<Property>,
     /// The timer.
@@ -40,6 +42,8 @@ pub struct ElementProgram {
     pub escalation: Option<Property>,
     /// Id of the called process.
     pub called_process: Option<Property>,
+    /// Business id of the called process instance.
+    pub called_business_id: Option<Property>,
     /// The expressions of a multi-instance body.
     pub multi_instance: Option<Box<MultiInstanceProgram>>,
     /// Name of a signal.
@@ -83,6 +87,11 @@ impl ElementProgram {
             end_listeners: listeners(&element.end_listeners),
             user_task: user_task.map(UserTaskProgram::new),
             script: element.script.as_ref().map(|script| Property::new(&script.expression)),
+            decision_version_tag: element
+                .called_decision
+                .as_ref()
+                .and_then(|called| called.version_tag.as_ref())
+                .map(Property::new),
             decision: element.called_decision.as_ref().map(|called| Property::new(&called.decision_id)),
             condition: element.flow.as_ref().and_then(|flow| flow.condition.as_ref()).map(Property::new),
             timer: element.timer.as_ref().map(|timer| Property::new(&timer.text)),
@@ -91,6 +100,11 @@ impl ElementProgram {
                 .escalation
                 .as_ref()
                 .and_then(|thrown| thrown.code.as_ref())
+                .map(Property::new),
+            called_business_id: element
+                .called_element
+                .as_ref()
+                .and_then(|called| called.business_id.as_ref())
                 .map(Property::new),
             called_process: element.called_element.as_ref().map(|called| Property::new(&called.process_id)),
             multi_instance: element
@@ -124,11 +138,13 @@ impl ElementProgram {
         self.condition
             .iter()
             .chain(&self.decision)
+            .chain(&self.decision_version_tag)
             .chain(&self.script)
             .chain(self.user_task.iter().flat_map(UserTaskProgram::properties))
             .chain(&self.timer)
             .chain(&self.signal)
             .chain(&self.called_process)
+            .chain(&self.called_business_id)
             .chain(self.multi_instance.iter().flat_map(|program| program.properties()))
             .chain(jobs)
             .chain(message)

@@ -20,6 +20,17 @@ pub enum Content {
     Form(Form),
 }
 
+impl Content {
+    /// Whether a call has a business id or a computed version tag, which releases before 0.3 ignore.
+    pub fn has_call_expressions(&self) -> bool {
+        let Self::Processes(definitions) = self else { return false };
+        definitions.executable_processes().flat_map(|process| process.elements.iter()).any(|element| {
+            element.called_element.as_ref().is_some_and(|called| called.business_id.is_some())
+                || element.called_decision.as_ref().is_some_and(|called| called.version_tag.is_some())
+        })
+    }
+}
+
 /// A resource and its content.
 pub type ReadResource<'r> = (DeploymentResource<'r>, Content);
 

@@ -3,6 +3,7 @@
 //! A panic while reading ends only the query. The state is unchanged, because queries do not write.
 
 mod batch_operations;
+mod cluster_variables;
 mod entries;
 mod existence;
 mod incidents;
@@ -83,6 +84,8 @@ impl Engine {
     ///   running      whether instances of the process definition `key` run on this partition
     ///   awaited      the instance whose result the request `key` waits for
     ///   variables    what the element instance `key` sees, by name
+    ///   camunda      the `camunda` context of the element instance `key`, or of none; `texts`: the expression that reads it
+    ///   cluster-variables  the variables of a scope; `texts`: `GLOBAL` or `TENANT`, a name or ""
     ///   clock        what the clock shows: {"pinned":MS}, {"offset":MS} or {}
     ///   purge        the key of the last purge, or 0
     /// ```
@@ -121,6 +124,8 @@ impl Engine {
             "running" => self.query_running(key),
             "awaited" => self.query_awaited_instance(key),
             "variables" => self.query_variables(key),
+            "camunda" => self.query_camunda_context(key, text()),
+            "cluster-variables" => self.query_cluster_variables(text(), text()),
             "clock" => QueryResult::complete(match self.state.shown_time() {
                 ShownTime::Machine => "{}".to_owned(),
                 ShownTime::Ahead(offset_ms) => format!("{{\"offset\":{offset_ms}}}"),

@@ -50,7 +50,10 @@ fn evaluate_collection(
 ) -> Result<InputCollection, Failure> {
     let names = RefCell::default();
     let mut collection = InputCollection { body_key, ..InputCollection::default() };
-    let variables = |state| RecordingVariables { names: &names, scope: ScopeVariables::new(state, body_key) };
+    let variables = |state| RecordingVariables {
+        names: &names,
+        scope: ScopeVariables::new(state, body_key).read_by(property),
+    };
     evaluate_over(context, property, variables, &[ResultType::Array], |value| match value {
         Value::List(items) => {
             for item in items.items().iter() {
@@ -96,7 +99,10 @@ pub fn condition(
     evaluate_over(
         context,
         property,
-        |state| CountersAndVariables { counters, scope: ScopeVariables::new(state, scope_key) },
+        |state| CountersAndVariables {
+            counters,
+            scope: ScopeVariables::new(state, scope_key).read_by(property),
+        },
         &[ResultType::Boolean],
         |value| value.as_bool(),
     )

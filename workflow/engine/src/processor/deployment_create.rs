@@ -28,6 +28,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return create_distributed(context, &value, body);
     }
     let read = read_all(&value);
+    if read.resources.iter().any(|(_, content)| content.has_call_expressions()) {
+        context.require(Level::RELEASE_0_3);
+    }
     let keys = *context.keys;
     let deployment_key = context.next_key();
     let planned = plan(context, read.resources);

@@ -4,7 +4,7 @@ use tidemill_record::value::{
     IncidentValue, JobValue, MessageSubscriptionValue, ProcessInstanceBatchValue, ProcessInstanceValue,
     ProcessMessageSubscriptionValue, TimerValue, Value, VariableDocumentValue,
 };
-use tidemill_record::{RecordView, ValueType};
+use tidemill_record::{BusinessIdIntent, RecordView, ValueType};
 
 use crate::context::CommandHeader;
 use crate::state::State;
@@ -33,6 +33,9 @@ pub fn instance_of_parts(state: &State, header: &CommandHeader, body: &[u8]) -> 
         ValueType::Job => {
             let stored = state.job(header.key).map(|row| row.job.process_instance_key);
             stored.or_else(|| Some(JobValue::take(body).ok()?.process_instance_key))
+        }
+        ValueType::ProcessInstanceBusinessId if header.intent == BusinessIdIntent::Assign.into() => {
+            by_element(header.key)
         }
         ValueType::UserTask => state.user_task(header.key).map(|task| task.process_instance_key),
         ValueType::Timer => Some(TimerValue::take(body).ok()?.process_instance_key),

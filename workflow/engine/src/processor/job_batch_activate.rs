@@ -99,7 +99,8 @@ fn collect(
             &mut variables,
         );
         let (count, byte_count) = (jobs.len(), jobs.byte_count());
-        let LabelsRow { tags, business_id, traceparent } = context.state.labels_of(job.process_instance_key);
+        let LabelsRow { tags, business_id, traceparent, .. } =
+            context.state.labels_of_job(job.process_instance_key, key);
         let activated = JobValue {
             deadline,
             worker: value.worker,

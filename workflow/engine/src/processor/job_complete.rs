@@ -6,7 +6,7 @@ use tidemill_record::{JobIntent, JobKind, RejectionType, ValueType};
 
 use super::{decoded, job};
 use crate::applier::{self, IndexEntry};
-use crate::behavior::{events, transitions};
+use crate::behavior::{business_ids, events, transitions};
 use crate::context::{Context, Outcome};
 use crate::instance::Instance;
 use crate::state::JobState;
@@ -28,8 +28,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         check_result(context, kind, result, body)?;
     }
     if !business_id.is_empty() {
-        let reason = "Assigning a business id in the completion of a job is not supported";
-        return context.reject(RejectionType::InvalidArgument, reason, body);
+        let process_instance_key =
+            context.state.job(key).expect("it was found before").job.process_instance_key;
+        business_ids::assign_late(context, process_instance_key, business_id, body)?;
     }
     let stored = context.state.encoded_job(key).expect("it was found before");
     let written = context.log.encoded_event(key, ValueType::Job, JobIntent::Completed, |out| {

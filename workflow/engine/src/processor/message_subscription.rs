@@ -136,7 +136,8 @@ pub fn reject(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let (_, bytes) = find_correlating(context, &value, "reject", body)?;
     let uncorrelated = MessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
     // As in Zeebe, the event has the value of the command.
-    messages::end_uncorrelated(context, &uncorrelated, (-1, Intent::Rejected), &value);
+    let shown = MessageSubscriptionValue { business_id: uncorrelated.business_id, ..value };
+    messages::end_uncorrelated(context, &uncorrelated, (-1, Intent::Rejected), &shown);
     context.buffers.give(bytes);
     Ok(())
 }

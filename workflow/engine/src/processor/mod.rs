@@ -1,11 +1,13 @@
 //! The processors of commands. They read the state and write events and follow-up commands.
 
 mod batch_operation;
+mod business_id;
 mod clock_set;
 mod cluster_arrive;
 mod cluster_change;
 mod cluster_move;
 mod cluster_recover;
+mod cluster_variable;
 mod command_distribution_acknowledge;
 mod decision_evaluate;
 mod deployment_create;
@@ -232,6 +234,8 @@ fn processor(context: &Context<'_, '_, '_>) -> Option<Processor> {
         ValueType::HistoryDeletion if intent == HistoryDeletionIntent::Delete.into() => {
             Some(history_delete::process)
         }
+        ValueType::ProcessInstanceBusinessId => business_id::processor(intent),
+        ValueType::ClusterVariable => cluster_variable::processor(intent),
         ValueType::Purge if intent == PurgeIntent::Purge.into() => Some(purge::process),
         ValueType::Topic if intent == TopicIntent::Create.into() => Some(topic_create::process),
         ValueType::Clock if [ClockIntent::Pin.into(), ClockIntent::Reset.into()].contains(&intent) => {

@@ -8,9 +8,9 @@ use tidemill_record::{ListBuffer, ProcessInstanceCreationIntent, RejectionType, 
 
 use super::{decode, start_instructions};
 use crate::awaiting_clients::AwaitingClient;
-use crate::behavior::transitions;
 use crate::behavior::variables;
 use crate::behavior::variables::Owner;
+use crate::behavior::{business_ids, transitions};
 use crate::context::{Context, Outcome, Rejected};
 use crate::definition::Definition;
 use crate::instance::{Caller, Instance};
@@ -37,7 +37,8 @@ pub fn create_with_awaiting_result(context: &mut Context<'_, '_, '_>, body: &[u8
         value.fetch_variables.iter().for_each(|name| fetch_variables.push(&name));
         let mut labels = Vec::new();
         if !value.tags.is_empty() || !value.business_id.is_empty() {
-            LabelsRow { tags: value.tags, business_id: value.business_id, traceparent: "" }.put(&mut labels);
+            LabelsRow { tags: value.tags, business_id: value.business_id, ..LabelsRow::default() }
+                .put(&mut labels);
         }
         context
             .awaiting
@@ -53,7 +54,14 @@ fn create_instance(
     let value: ProcessInstanceCreationValue<'_> = decode(context, body)?;
     let definition = find_definition(context, &value, body)?;
     check(context, &definition, &value, body)?;
+    business_ids::check_unique(context, &definition.process.id, value.business_id, body)?;
     let process_instance_key = context.next_key();
+    if !value.business_id.is_empty() {
+        business_ids::assign_at_start(
+            context,
+            &business_ids::assignment(&definition, process_instance_key, value.business_id),
+        );
+    }
     let owner = Owner { definition: &definition, process_instance_key };
     variables::merge_local(context, &owner, process_instance_key, value.variables.0);
     let instance = Instance {

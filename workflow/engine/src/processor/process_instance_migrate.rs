@@ -13,7 +13,7 @@ use tidemill_record::{
 use super::decode;
 use crate::backlog::root_of;
 use crate::behavior::migration::{self, Plan};
-use crate::behavior::{compensation_migration, waiting_tokens};
+use crate::behavior::{business_ids, compensation_migration, waiting_tokens};
 use crate::context::{Context, Outcome, Rejected};
 use crate::definition::Definition;
 use crate::instance::Instance;
@@ -53,6 +53,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     // Multi-instance bodies may have other input collections in the new definition.
     context.input_collections.clear();
     let mut waiting = VecDeque::from([key]);
+    let business_id = business_ids::held_by(context, key);
     while let Some(element_key) = waiting.pop_front().filter(|_| !context.log.overflowed()) {
         migrate(context, &plan, element_key).map_err(|error| roll_back(key, &error))?;
         let mut from = i64::MIN;
@@ -65,6 +66,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         }
     }
     compensation_migration::migrate_all(context, &plan, key).map_err(|error| roll_back(key, &error))?;
+    business_ids::release(context, business_id);
     let intent = ProcessInstanceMigrationIntent::Migrated;
     let written = context.event(key, ValueType::ProcessInstanceMigration, intent, &value);
     context.respond(written);

@@ -3,8 +3,10 @@
 //! Keys contain 128-bit hashes of texts. Collisions within a partition are practically impossible.
 
 mod batch_operations;
+mod business_ids;
 mod catalog;
 mod changes;
+mod cluster_variables;
 mod compensations;
 mod counters;
 mod decisions;
@@ -22,8 +24,10 @@ mod user_tasks;
 mod variables;
 
 pub use batch_operations::BatchItem;
+pub use business_ids::{PendingStartRow, business_id_hash};
 pub use catalog::FIRST_ROSTER;
 pub use changes::StateSavepoint;
+pub use cluster_variables::{ClusterVariableRow, cluster_variable_key};
 pub use counters::{Counter, ShownTime};
 pub use jobs::timer_owner;
 pub use messages::{retention_slot, texts_hash};
@@ -188,6 +192,20 @@ tables! {
         82 => message_correlations: Table<i64> = Table::new;
         /// Tags and business ids of the process instances that have some.
         83 => labels: Table<i64> = Table::spilling;
+        /// Active root instances that have a business id, by the hash of process id and business id.
+        135 => business_ids: Ordered<(u128, i64)> = Ordered::new;
+        /// Instances that a message will start if it gets its business id, by message key and hash of the process id.
+        136 => pending_starts: Table<(i64, u128)> = Table::ordered;
+        /// The instance keys that business ids are reserved for, by the hash of process id and business id.
+        137 => granted_claims: Table<u128> = Table::new;
+        /// Claims that wait for a business id, by that hash and instance key: `BusinessIdValue`.
+        138 => queued_claims: Table<(u128, i64)> = Table::ordered;
+        /// Cluster variables by scope and hash of the name.
+        139 => cluster_variables: Table<(u8, u128)> = Table::ordered;
+        /// The keys of their last changes, including deletions, while an older change may still arrive.
+        140 => cluster_variable_changes: Table<(u8, u128)> = Table::ordered;
+        /// For each scope, the key below which all changes have arrived.
+        141 => cluster_variable_watermarks: Table<u8> = Table::new;
         /// Batch operations: `BatchOperationCreationValue`.
         90 => batch_operations: Table<i64> = Table::ordered;
         /// Their last changes, with their states.

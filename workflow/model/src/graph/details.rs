@@ -128,6 +128,8 @@ pub enum Binding {
 pub struct CalledElement {
     /// Process id.
     pub process_id: PropertyText,
+    /// The business id of the called instance; `None` to inherit that of the caller.
+    pub business_id: Option<PropertyText>,
     /// Version to call.
     pub binding: Binding,
     /// Whether all variables of the child instance are propagated to the parent, by default true.
@@ -141,6 +143,8 @@ pub struct CalledElement {
 pub struct CalledDecision {
     /// Decision id.
     pub decision_id: PropertyText,
+    /// The version tag of the binding, if it is an expression.
+    pub version_tag: Option<PropertyText>,
     /// Variable of the result.
     pub result_variable: Arc<str>,
     /// Version to evaluate.

@@ -6,8 +6,10 @@
 //! last one that is set, so that all other values keep the encoding of release 0.2.
 
 mod batch_operation;
+mod business_id;
 mod clock;
 mod cluster;
+mod cluster_variable;
 mod compensation;
 mod decision;
 mod decision_evaluation;
@@ -34,8 +36,10 @@ pub use batch_operation::{
     BatchOperationChunkValue, BatchOperationCreationValue, BatchOperationExecutionValue,
     BatchOperationLifecycleValue,
 };
+pub use business_id::BusinessIdValue;
 pub use clock::ClockValue;
 pub use cluster::ClusterValue;
+pub use cluster_variable::ClusterVariableValue;
 pub use compensation::CompensationSubscriptionValue;
 pub use decision::{DecisionRequirementsMetadata, DecisionRequirementsValue, DecisionValue};
 pub use decision_evaluation::{

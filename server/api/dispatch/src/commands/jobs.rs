@@ -4,8 +4,9 @@ use tidemill_core::limits::ACTIVATE_JOB_COUNT_MAX;
 use tidemill_record::value::{EncodedJobResult, JobBatchValue, JobValue};
 use tidemill_record::{DEFAULT_TENANT, Document, JobBatchIntent, JobIntent, ValueType};
 
-use super::process_instances::check_business_id;
-use super::{Command, Header, JobResult, Lane, Scratch, Subject, check_name, push_all, put_value};
+use super::{
+    Command, Header, JobResult, Lane, Scratch, Subject, check_business_id, check_name, push_all, put_value,
+};
 use crate::error::{ApiError, invalid};
 use crate::route::Route;
 use crate::tenant::{Tenants, check_tenants};

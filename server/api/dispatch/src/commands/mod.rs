@@ -5,6 +5,7 @@
 
 mod admin;
 mod batch_operations;
+mod cluster_variables;
 mod job_result;
 mod jobs;
 mod messages;
@@ -15,6 +16,7 @@ mod user_tasks;
 
 pub use admin::*;
 pub use batch_operations::*;
+pub use cluster_variables::*;
 pub use job_result::*;
 pub use jobs::*;
 pub use messages::*;
@@ -24,6 +26,7 @@ pub use resources::*;
 pub use user_tasks::*;
 
 use tidemill_core::limits::NAME_BYTES_MAX;
+use tidemill_record::limits::BUSINESS_ID_CHARS_MAX;
 use tidemill_record::value::Value;
 use tidemill_record::{Intent, ListBuffer, TraceContext, ValueType};
 
@@ -187,6 +190,17 @@ pub enum Lane {
     Normal,
     /// Finishes work instead of adding some, and has reserved capacity.
     Reserved,
+}
+
+/// Checks the length of a business id.
+fn check_business_id(business_id: &str) -> Result<(), ApiError> {
+    let length = business_id.chars().count();
+    if length <= BUSINESS_ID_CHARS_MAX {
+        return Ok(());
+    }
+    Err(invalid(format!(
+        "The value for businessId has {length} characters but must have at most {BUSINESS_ID_CHARS_MAX}."
+    )))
 }
 
 /// Bounds a name or id that a client chose.

@@ -1,24 +1,23 @@
 //! Commands for process instances, their variables and their incidents.
 
 use tidemill_record::value::{
-    IncidentValue, ProcessInstanceCreationValue, ProcessInstanceValue, StartInstruction,
+    BusinessIdValue, IncidentValue, ProcessInstanceCreationValue, ProcessInstanceValue, StartInstruction,
     VariableDocumentValue,
 };
 use tidemill_record::{
-    Document, IncidentIntent, ListBuffer, ProcessInstanceCreationIntent, ProcessInstanceIntent, ValueType,
-    VariableDocumentIntent, VariableDocumentUpdateSemantic,
+    BusinessIdIntent, Document, IncidentIntent, ListBuffer, ProcessInstanceCreationIntent,
+    ProcessInstanceIntent, ValueType, VariableDocumentIntent, VariableDocumentUpdateSemantic,
 };
 
-use super::{Command, Header, Lane, Scratch, Subject, check_name, push_all, put_value};
+use super::{Command, Header, Lane, Scratch, Subject, check_business_id, check_name, push_all, put_value};
 use crate::error::{ApiError, excerpt, invalid};
-use crate::route::Route;
+use crate::route::{Route, correlation_hash};
 use crate::tenant::{Tenants, check_tenant};
 use crate::variables::read_document;
 
 // These limits are Camunda's.
 const TAG_COUNT_MAX: usize = 10;
 const TAG_CHARACTERS_MAX: usize = 100;
-const BUSINESS_ID_CHARACTERS_MAX: usize = 256;
 
 #[derive(Clone, Debug, Default)]
 pub struct AwaitResult {
@@ -77,7 +76,11 @@ impl Command for CreateProcessInstance {
             ..Default::default()
         };
         put_value(&value, &mut scratch.value);
-        let header = Header::without_key(ValueType::ProcessInstanceCreation, intent, Route::Anywhere);
+        let route = match self.business_id.as_str() {
+            "" => Route::Anywhere,
+            id => Route::BusinessId(correlation_hash(id)),
+        };
+        let header = Header::without_key(ValueType::ProcessInstanceCreation, intent, route);
         Ok(header.with_reference(self.operation_reference))
     }
 
@@ -125,14 +128,30 @@ fn check_labels(tags: &[String], business_id: &str) -> Result<(), ApiError> {
     check_business_id(business_id)
 }
 
-pub(super) fn check_business_id(business_id: &str) -> Result<(), ApiError> {
-    let length = business_id.chars().count();
-    if length > BUSINESS_ID_CHARACTERS_MAX {
-        return Err(invalid(format!(
-            "The value for businessId has {length} characters but must have at most {BUSINESS_ID_CHARACTERS_MAX}."
-        )));
+#[derive(Clone, Debug, Default)]
+pub struct AssignBusinessId {
+    pub process_instance_key: i64,
+    pub business_id: String,
+}
+
+impl Command for AssignBusinessId {
+    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
+        let (process_instance_key, business_id) = (self.process_instance_key, self.business_id.as_str());
+        if business_id.is_empty() {
+            return Err(invalid("No businessId provided."));
+        }
+        check_business_id(business_id)?;
+        put_value(
+            &BusinessIdValue { process_instance_key, business_id, ..Default::default() },
+            &mut scratch.value,
+        );
+        let value_type = ValueType::ProcessInstanceBusinessId;
+        Ok(Header::for_key(value_type, BusinessIdIntent::Assign, process_instance_key, Lane::Normal))
     }
-    Ok(())
+
+    fn subject(&self) -> Option<Subject<'_>> {
+        Subject::key(self.process_instance_key)
+    }
 }
 
 #[derive(Clone, Debug, Default)]

@@ -40,10 +40,15 @@ impl PendingRequests {
         // Instrumented clients send a trace context with every request, so an unfinished upgrade must not refuse it.
         self.scratch.trace =
             context.options.trace.filter(|_| self.config.topics.level() >= Level::RELEASE_0_3);
-        let header = command.encode(&mut self.scratch)?;
+        let mut header = command.encode(&mut self.scratch)?;
+        if let Route::BusinessId(hash) = header.route
+            && self.config.placement.has_unique_business_ids
+        {
+            header.route = Route::Correlation(hash);
+        }
         self.check_level(&header)?;
         let timeout_ms = command.timeout_ms().unwrap_or(self.config.request_timeout_ms);
-        attempt.is_pinned |= header.route != Route::Anywhere;
+        attempt.is_pinned |= !matches!(header.route, Route::Anywhere | Route::BusinessId(_));
         attempt.candidate_count = self.topic(topic).partitions.len();
         loop {
             let partition_id = self.target(&header, topic, &context.options, attempt)?;
@@ -81,6 +86,11 @@ impl PendingRequests {
         Ok(())
     }
 
+    /// The formats that all brokers of the cluster can read.
+    pub(crate) fn agreed_level(&self) -> Level {
+        self.config.topics.level()
+    }
+
     /// Resets the scratch buffers for a topic.
     fn clear_scratch(&mut self, topic: usize) {
         self.scratch.clear();
@@ -112,14 +122,16 @@ impl PendingRequests {
             Route::Correlation(hash) => {
                 i64::from(first - 1 + partition_of_hash(hash, known.topic.partition_count))
             }
-            Route::Anywhere if count == 0 => i64::from(first),
-            Route::Anywhere => {
+            Route::Anywhere | Route::BusinessId(_) if count == 0 => i64::from(first),
+            Route::Anywhere | Route::BusinessId(_) => {
                 let start = match attempt.start {
                     Some(start) => start,
                     None => {
                         let is_creation = header.value_type == ValueType::ProcessInstanceCreation;
                         let key = options.placement_key.as_deref();
-                        let (start, is_only) = self.start_index(topic, is_creation, key);
+                        let preferred =
+                            if let Route::BusinessId(hash) = header.route { Some(hash) } else { None };
+                        let (start, is_only) = self.start_index(topic, is_creation, (key, preferred));
                         attempt.is_pinned = is_only;
                         start
                     }

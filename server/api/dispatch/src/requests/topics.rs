@@ -32,6 +32,8 @@ pub struct PlacementSettings {
     pub policy: Policy,
     /// For placement by key: the variable to use if the client sends no key.
     pub variable: Option<String>,
+    /// Whether business ids are unique. An instance with an id then goes only to the partition of its hash.
+    pub has_unique_business_ids: bool,
 }
 
 #[derive(Debug)]
@@ -257,7 +259,7 @@ impl PendingRequests {
         &mut self,
         topic: usize,
         is_creation: bool,
-        key: Option<&str>,
+        (key, business_id_hash): (Option<&str>, Option<i32>),
     ) -> (usize, bool) {
         let known = &mut self.topics.list[topic];
         let policy = known.topic.placement.unwrap_or(self.config.placement.policy);
@@ -282,6 +284,9 @@ impl PendingRequests {
                 }
             }
         }
-        (known.placement.next(known.partitions.len()), false)
+        // If uniqueness is turned on later, the partition of the id already knows the instance.
+        let count = known.partitions.len();
+        let of_id = business_id_hash.map(|hash| (hash % count as i32).unsigned_abs() as usize);
+        (of_id.unwrap_or_else(|| known.placement.next(count)), false)
     }
 }

@@ -7,7 +7,8 @@ use tidemill_auth::Principal;
 use tidemill_auth::declare::*;
 use tidemill_cluster::{Policy, Topic};
 use tidemill_core::ids::PartitionId;
-use tidemill_dispatch::commands::CreateTopic;
+use tidemill_core::level::Level;
+use tidemill_dispatch::commands::{CopyClusterVariables, CreateTopic};
 use tidemill_dispatch::error::{excerpt, foreign_tenant, unreadable};
 use tidemill_dispatch::{CallOptions, ErrorCode, RequestContext, call, query, thread_local, topics};
 
@@ -94,6 +95,10 @@ async fn create(Caller(principal): Caller, params: QueryParams) -> HttpResult {
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+    }
+    // The catalog has sent them already, but before the partitions existed, and it repeats that only after some seconds.
+    if topics::agreed_level() >= Level::RELEASE_0_3 {
+        call(CopyClusterVariables(topic.first_partition), &context).await?;
     }
     Ok(HttpResponse::json(&describe(&topic)))
 }

@@ -2,6 +2,7 @@
 
 mod batch_operations;
 mod clock;
+mod cluster_variables;
 mod decisions;
 mod deployments;
 mod expressions;
@@ -27,6 +28,7 @@ pub(crate) use not_implemented::no_route;
 pub(crate) fn routes(routes: &mut Routes) {
     batch_operations::routes(routes);
     clock::routes(routes);
+    cluster_variables::routes(routes);
     decisions::routes(routes);
     deployments::routes(routes);
     expressions::routes(routes);

@@ -10,7 +10,7 @@ use crate::problem::Problem;
 /// These already have a permission, so that callers who lack it get 403.
 #[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
-    use EntityType::{Job, ProcessInstance, Resource, Variable};
+    use EntityType::{Job, ProcessInstance, Resource};
     let (audit, batch) = (|entity, operation| Some(AuditKind::new(entity, operation)), |kind| Some(AuditKind::batch(kind)));
     for (route, requirement, audit) in [
         ("GET /v2/system/usage-metrics", Full(SystemRead), None),
@@ -18,7 +18,6 @@ pub(super) fn routes(routes: &mut Routes) {
         ("POST /v2/resources/search", Full(ProcessRead), None),
         ("POST /v2/process-instances/{key}/suspension", Full(ProcessChange), audit(ProcessInstance, Suspend)),
         ("POST /v2/process-instances/{key}/resumption", Full(ProcessChange), audit(ProcessInstance, Resume)),
-        ("POST /v2/process-instances/{key}/business-id-assignment", Full(ProcessChange), audit(ProcessInstance, Update)),
         ("POST /v2/process-instances/suspension", Full(ProcessChange), batch(BatchType::SuspendProcessInstance)),
         ("POST /v2/process-instances/resumption", Full(ProcessChange), batch(BatchType::ResumeProcessInstance)),
         ("POST /v2/element-instances/wait-states/search", ById(ProcessRead), None),
@@ -30,15 +29,6 @@ pub(super) fn routes(routes: &mut Routes) {
         ("GET /v2/documents/{key}", Full(ProcessRead), None),
         ("DELETE /v2/documents/{key}", Full(ProcessChange), audit(Resource, Delete)),
         ("POST /v2/documents/{key}/links", Full(ProcessRead), None),
-        ("POST /v2/cluster-variables/search", Full(ProcessRead), None),
-        ("POST /v2/cluster-variables/global", Full(ProcessDeploy), audit(Variable, Create)),
-        ("GET /v2/cluster-variables/global/{name}", Full(ProcessRead), None),
-        ("PUT /v2/cluster-variables/global/{name}", Full(ProcessDeploy), audit(Variable, Update)),
-        ("DELETE /v2/cluster-variables/global/{name}", Full(ProcessDeploy), audit(Variable, Delete)),
-        ("POST /v2/cluster-variables/tenants/{tenant}", Full(ProcessDeploy), audit(Variable, Create)),
-        ("GET /v2/cluster-variables/tenants/{tenant}/{name}", Full(ProcessRead), None),
-        ("PUT /v2/cluster-variables/tenants/{tenant}/{name}", Full(ProcessDeploy), audit(Variable, Update)),
-        ("DELETE /v2/cluster-variables/tenants/{tenant}/{name}", Full(ProcessDeploy), audit(Variable, Delete)),
         ("POST /v2/global-task-listeners", Full(ProcessDeploy), audit(Resource, Create)),
         ("POST /v2/global-task-listeners/search", Full(ProcessRead), None),
         ("GET /v2/global-task-listeners/{id}", Full(ProcessRead), None),

@@ -6,8 +6,8 @@ use serde_json::value::RawValue;
 use tidemill_auth::declare::*;
 use tidemill_dispatch::call;
 use tidemill_dispatch::commands::{
-    Activation, AwaitResult, CancelProcessInstance, CreateProcessInstance, Elements, MigrateProcessInstance,
-    ModifyProcessInstance, Move, ResolveIncident, ScopeVariables, SetVariables,
+    Activation, AssignBusinessId, AwaitResult, CancelProcessInstance, CreateProcessInstance, Elements,
+    MigrateProcessInstance, ModifyProcessInstance, Move, ResolveIncident, ScopeVariables, SetVariables,
 };
 use tidemill_dispatch::variables::document_text;
 use tidemill_record::value::{ProcessInstanceCreationValue, ProcessInstanceResultValue};
@@ -33,6 +33,8 @@ pub(super) fn routes(routes: &mut Routes) {
         "Modify a process instance").audit(AuditKind::new(EntityType::ProcessInstance, Modify));
     routes.add("POST /v2/process-instances/{processInstanceKey}/migration", ById(ProcessChange), migrate,
         "Migrate a process instance").audit(AuditKind::new(EntityType::ProcessInstance, Migrate));
+    routes.add("POST /v2/process-instances/{processInstanceKey}/business-id-assignment", ById(ProcessChange), assign_business_id,
+        "Assign a business ID to a process instance").audit(AuditKind::new(EntityType::ProcessInstance, Update));
     routes.tag = "Element instance";
     routes.add("PUT /v2/element-instances/{elementInstanceKey}/variables", ById(ProcessChange), set_variables,
         "Set the variables of a scope").audit(AuditKind::new(EntityType::Variable, Update));
@@ -151,6 +153,22 @@ async fn cancel(
     let operation_reference = request.operation_reference;
     let message = CancelProcessInstance { process_instance_key: key, operation_reference };
     call(message, &context).await?;
+    Ok(Done)
+}
+
+/// The business ID for an instance that has none.
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct BusinessIdRequest {
+    business_id: String,
+}
+
+async fn assign_business_id(
+    KeyOf(key): KeyOf,
+    Context(context): Context,
+    Body(request): Body<BusinessIdRequest>,
+) -> ApiResult<Done> {
+    call(AssignBusinessId { process_instance_key: key, business_id: request.business_id }, &context).await?;
     Ok(Done)
 }
 

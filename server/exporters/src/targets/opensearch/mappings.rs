@@ -148,6 +148,7 @@ const VALUES: &[(ValueType, Fields)] = &[
     ]),
     (ValueType::Clock, &[(Long, "time offset added")]),
     (ValueType::Cluster, &[(Text, "brokers former"), (Long, "change"), (Integer, "partition firstPartition")]),
+    (ValueType::ClusterVariable, &[(Keyword, "name scope tenantId"), (Variable, "value"), (Stored, "metadata")]),
     (ValueType::CommandDistribution, &[
         (Keyword, "queueId valueType intent"),
         (Integer, "partitionId"),
@@ -201,14 +202,14 @@ const VALUES: &[(ValueType, Fields)] = &[
         (Object(&job(Date)), "jobs"),
     ]),
     (ValueType::Message, &[
-        (Keyword, "name messageId tenantId"),
+        (Keyword, "name messageId tenantId businessId"),
         (Text, "correlationKey"),
         (Long, "timeToLive deadline"),
         (Stored, "variables"),
     ]),
     (ValueType::MessageBatch, &[(Long, "messageKeys")]),
     (ValueType::MessageCorrelation, &[
-        (Keyword, "name tenantId"),
+        (Keyword, "name tenantId businessId"),
         (Text, "correlationKey"),
         (Long, "messageKey processInstanceKey requestId"),
         (Integer, "requestStreamId"),
@@ -221,7 +222,7 @@ const VALUES: &[(ValueType, Fields)] = &[
         (Stored, "variables"),
     ]),
     (ValueType::MessageSubscription, &[
-        (Keyword, "messageName bpmnProcessId tenantId"),
+        (Keyword, "messageName bpmnProcessId tenantId businessId messageBusinessId"),
         (Text, "correlationKey"),
         (Long, "processInstanceKey elementInstanceKey messageKey"),
         (Boolean, "interrupting"),
@@ -239,6 +240,13 @@ const VALUES: &[(ValueType, Fields)] = &[
         (Integer, "version"),
     ]),
     (ValueType::ProcessInstanceBatch, &[(Keyword, "tenantId"), (Long, "processInstanceKey batchElementInstanceKey index")]),
+    (ValueType::ProcessInstanceBusinessId, &[
+        (Keyword, "businessId bpmnProcessId messageName tenantId"),
+        (Text, "correlationKey"),
+        (Long, "processInstanceKey processDefinitionKey messageKey"),
+        (Boolean, "called late"),
+        (Stored, "variables"),
+    ]),
     (ValueType::ProcessInstanceCreation, &[
         (Keyword, "bpmnProcessId tenantId tags businessId traceparent"),
         (Long, "processDefinitionKey processInstanceKey"),
@@ -264,7 +272,7 @@ const VALUES: &[(ValueType, Fields)] = &[
         (Stored, "variables"),
     ]),
     (ValueType::ProcessMessageSubscription, &[
-        (Keyword, "messageName bpmnProcessId correlationKey tenantId"),
+        (Keyword, "messageName bpmnProcessId correlationKey tenantId businessId"),
         (Text, "elementId"),
         (Long, "processInstanceKey elementInstanceKey messageKey"),
         (Boolean, "interrupting"),

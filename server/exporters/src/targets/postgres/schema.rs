@@ -91,6 +91,7 @@ pub static SCHEMA: LazyLock<Vec<Table>> = LazyLock::new(|| vec![
             ("ended ended_at", RequiredTime), ("parent parent_process_instance_key", Key),
             ("parent_element parent_element_instance_key", Key), ("root root_process_instance_key", Key),
             ("business_id", Text), ("tags", Json), ("incidents", Hidden),
+            ("business_id_key", Hidden),
         ])
     },
     table("element", "element_instances", &[], &[
@@ -244,7 +245,8 @@ fn add_columns(connection: &Connection, schema: &str) -> Result<(), Error> {
         for (name, format) in table.all_columns() {
             if !existing.contains(&(table.name.to_owned(), name.to_owned())) {
                 let (table, kind, default) = (table.name, format.sql_type(), format.sql_default());
-                connection.execute(&format!("ALTER TABLE {table} ADD COLUMN {name} {kind} DEFAULT {default}"))?;
+                connection
+                    .execute(&format!("ALTER TABLE {table} ADD COLUMN {name} {kind} DEFAULT {default}"))?;
             }
         }
     }

@@ -5,15 +5,18 @@
 
 use std::sync::LazyLock;
 
-use tidemill_record::value::{ProcessInstanceCreationValue, ProcessInstanceValue, Value, VariableValue};
+use tidemill_record::value::{
+    BusinessIdValue, ProcessInstanceCreationValue, ProcessInstanceValue, Value, VariableValue,
+};
 use tidemill_record::{
-    DecisionIntent, DecisionRequirementsIntent, FormIntent, IncidentIntent, Intent, JobIntent,
-    MessageStartEventSubscriptionIntent, PackedValue, ProcessInstanceCreationIntent, ProcessInstanceIntent,
-    ProcessIntent, ProcessMessageSubscriptionIntent, RecordHeader, RecordType, RecordView, RejectionType,
-    UserTaskIntent, ValueType, VariableIntent, put_record,
+    BusinessIdIntent, DecisionIntent, DecisionRequirementsIntent, FormIntent, IncidentIntent, Intent,
+    JobIntent, MessageStartEventSubscriptionIntent, PackedValue, ProcessInstanceCreationIntent,
+    ProcessInstanceIntent, ProcessIntent, ProcessMessageSubscriptionIntent, RecordHeader, RecordType,
+    RecordView, RejectionType, UserTaskIntent, ValueType, VariableIntent, put_record,
 };
 
 use super::instance::ElementEntry;
+use crate::behavior::business_ids;
 use crate::definition::Definitions;
 use crate::engine::Engine;
 use crate::state::{
@@ -184,6 +187,15 @@ impl Engine {
             };
             let created = (ValueType::ProcessInstanceCreation, ProcessInstanceCreationIntent::Created.into());
             events.put_version(2, created, key, |out| value.put(out));
+            if labels.assignment_key > 0 {
+                let value = BusinessIdValue {
+                    is_late: true,
+                    ..business_ids::assignment(&definition, key, labels.business_id)
+                };
+                let (value_type, intent) =
+                    (ValueType::ProcessInstanceBusinessId, BusinessIdIntent::Assigned.into());
+                events.put(value_type, intent, labels.assignment_key, |out| value.put(out));
+            }
         }
         for variable in state.local_variables(key) {
             let value = VariableValue {

@@ -99,6 +99,8 @@ impl Builder<'_> {
         let flag = |name| self.model.attribute(node, name) != Some("false");
         Some(CalledElement {
             process_id: self.text(node, "processId")?,
+            // Earlier releases ignored the attribute, so deployed models may have an invalid one.
+            business_id: self.text(node, "businessId").filter(|id| id.business_id_error().is_none()),
             binding: self.binding(node),
             propagate_all_child_variables: flag("propagateAllChildVariables"),
             propagate_all_parent_variables: flag("propagateAllParentVariables"),
@@ -108,7 +110,14 @@ impl Builder<'_> {
     fn called_decision(&self, node: NodeId) -> Option<CalledDecision> {
         let decision_id = self.text(node, "decisionId")?;
         let result_variable = self.shared(node, "resultVariable");
-        Some(CalledDecision { decision_id, result_variable, binding: self.binding(node) })
+        let binding = self.binding(node);
+        let is_evaluated = |tag: &PropertyText| {
+            matches!(binding, Binding::VersionTag(_))
+                && tag.is_expression()
+                && tag.expression_error().is_none()
+        };
+        let version_tag = self.text(node, "versionTag").filter(is_evaluated);
+        Some(CalledDecision { decision_id, version_tag, result_variable, binding })
     }
 
     /// The extension is in the event definition or, for send tasks, in the task.

@@ -34,11 +34,19 @@ impl Checker<'_> {
             "calledElement" => {
                 self.required(node, &["processId"]);
                 self.mandatory(node, attribute("processId").unwrap_or_default());
+                if let Some(error) =
+                    attribute("businessId").and_then(|id| crate::PropertyText::new(id).business_id_error())
+                {
+                    self.report(node, error);
+                }
                 self.binding(node);
             }
             "calledDecision" => {
                 self.required(node, &["decisionId", "resultVariable"]);
                 self.mandatory(node, attribute("decisionId").unwrap_or_default());
+                if attribute("bindingType") == Some("versionTag") {
+                    self.optional(node, attribute("versionTag").unwrap_or_default());
+                }
                 self.binding(node);
             }
             "script" => {

@@ -28,7 +28,10 @@ impl Checker<'_> {
         let model = self.model;
         let Some(named) = model.referenced(definition, reference, kind) else { return };
         let Some(name) = model.filled(named, "name") else { return };
-        if let Err(found) = PropertyText::new(name).constant_string() {
+        let text = PropertyText::new(name);
+        if !text.reads_camunda_context()
+            && let Err(found) = text.constant_string()
+        {
             let message = format!(
                 "Expected constant expression of type String for {kind} name '{name}', but was {found}"
             );
@@ -47,7 +50,10 @@ impl Checker<'_> {
         for (name, kind, word) in forms {
             let Some(child) = model.bpmn(definition, name).next() else { continue };
             let text = PropertyText::new(model.text(child));
-            if text.expression_error().is_some() || (text.is_expression() && !evaluate) {
+            if text.expression_error().is_some()
+                || (text.is_expression() && !evaluate)
+                || text.reads_camunda_context()
+            {
                 continue;
             }
             if let Err(problem) = text.constant_timer(kind) {

@@ -1,0 +1,147 @@
+//! `tidemill cluster-variable`: manages the variables that expressions read from `camunda.vars`.
+
+use clap::{Args, Subcommand};
+use serde_json::{Value, json};
+use tonic::Code;
+use ureq::http::Method;
+
+use super::connection::{Connection, in_query};
+use super::{CliError, json, output};
+
+const ROUTE: &str = "/v2/cluster-variables";
+const PAGE_ITEMS: usize = 1_000;
+/// The length at which values in the table are cut, in characters.
+const SHOWN_CHARS_MAX: usize = 80;
+
+/// Command-line options.
+#[derive(Args, Debug)]
+pub struct Arguments {
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Subcommand, Debug)]
+enum Verb {
+    /// Create or update a cluster variable
+    Set(Set),
+    /// Print the value of a cluster variable
+    Get(Variable),
+    /// List the global variables and those of your tenants
+    List(List),
+    /// Delete a cluster variable
+    Delete(Variable),
+}
+
+#[derive(Args, Debug)]
+struct Variable {
+    /// Name of the variable
+    name: String,
+    /// Tenant that owns the variable, for example `<default>`. Without this option, the variable is global
+    #[arg(long, value_name = "TENANT")]
+    tenant: Option<String>,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+#[derive(Args, Debug)]
+struct Set {
+    #[command(flatten)]
+    variable: Variable,
+    /// The value as JSON. A string needs double quotes, as in '"text"'
+    #[arg(value_name = "JSON", allow_negative_numbers = true)]
+    value: String,
+}
+
+#[derive(Args, Debug)]
+struct List {
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// Runs the subcommand.
+pub fn run(arguments: &Arguments) -> Result<(), CliError> {
+    match &arguments.verb {
+        Verb::Set(set) => set.run(),
+        Verb::List(list) => list.run(),
+        Verb::Get(variable) => {
+            let found = variable.send(Method::GET, String::new())?;
+            output::result(found.clone(), found["value"].as_str().unwrap_or_default());
+            Ok(())
+        }
+        Verb::Delete(variable) => {
+            variable.send(Method::DELETE, String::new())?;
+            output::result(
+                json!({"name": variable.name}),
+                &format!("deleted cluster variable {}", variable.name),
+            );
+            Ok(())
+        }
+    }
+}
+
+impl Variable {
+    fn scope_path(&self) -> String {
+        let of_tenant = |tenant: &String| format!("{ROUTE}/tenants/{}", in_query(tenant));
+        self.tenant.as_ref().map_or_else(|| format!("{ROUTE}/global"), of_tenant)
+    }
+
+    fn send(&self, method: Method, body: String) -> Result<Value, CliError> {
+        self.connection.request_json(method, &format!("{}/{}", self.scope_path(), in_query(&self.name)), body)
+    }
+}
+
+impl Set {
+    /// The value is sent as it was typed, so that its numbers stay exact. An update keeps the metadata.
+    fn run(&self) -> Result<(), CliError> {
+        let Self { variable, value } = self;
+        if let Err(error) = serde_json::from_str::<Value>(value) {
+            let message = format!(
+                "the value is not valid JSON: {error}; a string needs double quotes, as in '\"text\"'"
+            );
+            return Err(CliError::Coded(Code::InvalidArgument, message));
+        }
+        let (stored, done) = match variable.send(Method::GET, String::new()) {
+            Ok(found) => {
+                let body = format!(r#"{{"value":{value},"metadata":{}}}"#, found["metadata"]);
+                (variable.send(Method::PUT, body)?, "updated")
+            }
+            Err(error) if error.code() == Code::NotFound => {
+                let body = format!(r#"{{"name":{},"value":{value}}}"#, json!(variable.name));
+                (variable.connection.post_text(&variable.scope_path(), body)?, "created")
+            }
+            Err(error) => return Err(error),
+        };
+        output::result(stored, &format!("{done} cluster variable {}", variable.name));
+        Ok(())
+    }
+}
+
+impl List {
+    fn run(&self) -> Result<(), CliError> {
+        let (mut variables, mut after) = (Vec::new(), Value::Null);
+        loop {
+            let body = json!({"sort": [{"field": "name"}], "page": {"limit": PAGE_ITEMS, "after": after}});
+            let page = self.connection.post_body(&format!("{ROUTE}/search?truncateValues=false"), &body)?;
+            let items = json::items(&page["items"]);
+            variables.extend_from_slice(items);
+            if items.len() < PAGE_ITEMS {
+                break;
+            }
+            after = page["page"]["endCursor"].clone();
+        }
+        if json::is_requested() {
+            json::print(variables.into());
+            return Ok(());
+        }
+        let row = |variable: &Value| {
+            let value = variable["value"].as_str().unwrap_or_default();
+            let cut =
+                value.char_indices().nth(SHOWN_CHARS_MAX).map(|(end, _)| format!("{}...", &value[..end]));
+            let mut cells = ["name", "scope", "tenantId"].map(|name| output::cell(&variable[name])).to_vec();
+            cells.push(cut.unwrap_or_else(|| value.to_owned()));
+            cells
+        };
+        output::table(&["NAME", "SCOPE", "TENANT", "VALUE"], &variables.iter().map(row).collect::<Vec<_>>());
+        Ok(())
+    }
+}

@@ -1,0 +1,120 @@
+// Lists cluster variables, with a dialog to add, change and delete them.
+
+import { useState } from "preact/hooks";
+
+import { address } from "../address";
+import { type Call, type Page, RawJson, ask, get, search } from "../api";
+import { tidemill } from "../command";
+import { JsonField, fault } from "../json";
+import { refresh, useData } from "../live";
+import { Act, CopyAs, Dialog, Empty, Field, Loaded, May, Message, More, Row, Table, Take, tell } from "../parts";
+import { limitOf, sortOf } from "../query";
+import { text } from "../text";
+
+const ROWS = 100;
+
+interface ClusterVariable {
+  name: string;
+  tenantId: string | null;
+  value: string;
+  metadata: { [name: string]: string | number };
+}
+
+const scopePath = (tenant: string | null) => `cluster-variables/${tenant ? `tenants/${encodeURIComponent(tenant)}` : "global"}`;
+const pathOf = ({ tenantId, name }: ClusterVariable) => `${scopePath(tenantId)}/${encodeURIComponent(name)}`;
+
+function Edit({ stored, onClose }: { stored: ClusterVariable | null; onClose: () => void }) {
+  const labels = text.clusterVariables;
+  const [name, setName] = useState(stored?.name ?? "");
+  const [tenant, setTenant] = useState(stored?.tenantId ?? "");
+  const [json, setJson] = useState(stored?.value ?? "{}");
+  const isValid = name !== "" && !fault(json, false);
+  const value = new RawJson(isValid ? json : "null");
+  const call: Call = stored
+    ? { method: "PUT", path: pathOf(stored), body: { value, metadata: stored.metadata } }
+    : { method: "POST", path: scopePath(tenant), body: { name, value } };
+  const command = tidemill("cluster-variable", "set", name, json, ...(tenant ? ["--tenant", tenant] : []));
+  const send = (request: Call, done: string) => async () => {
+    await ask(request);
+    onClose();
+    refresh();
+    tell(done);
+  };
+  return (
+    <Dialog title={stored ? labels.edit : labels.add} onClose={onClose}>
+      <Field label={labels.name}>
+        <input value={name} readOnly={stored !== null} onInput={(event) => setName(event.currentTarget.value)} />
+      </Field>
+      <Field label={labels.tenantField}>
+        <input value={tenant} readOnly={stored !== null} onInput={(event) => setTenant(event.currentTarget.value)} />
+      </Field>
+      <JsonField label={labels.value} value={json} onValue={setJson} />
+      <p class="actions end">
+        {isValid && <CopyAs command={command} calls={[call]} />}
+        {stored && <Act do={send({ method: "DELETE", path: pathOf(stored) }, labels.removed)}>{labels.remove}</Act>}
+        <button type="button" onClick={onClose}>
+          {text.common.cancel}
+        </button>
+        <Act kind="main" do={send(call, labels.saved)} disabled={!isValid}>
+          {text.common.save}
+        </Act>
+      </p>
+    </Dialog>
+  );
+}
+
+export function ClusterVariables() {
+  const labels = text.clusterVariables;
+  // Null while a new variable is being added.
+  const [edited, setEdited] = useState<ClusterVariable | null>();
+  const { rows, sort = "name" } = address.value.query;
+  const query = { sort: sortOf(sort), limit: limitOf(rows, ROWS) };
+  const data = useData<Page<ClusterVariable>>(() => search("cluster-variables", query), [query]);
+  const head = [{ label: labels.name, sort: "name" }, { label: labels.tenant, sort: "tenantId" }, labels.value, ""];
+  return (
+    <>
+      <header class="head">
+        <h1>{text.pages.variables}</h1>
+        <p class="actions">
+          <Take what="cluster-variables" search={query} />
+          <May do="process:deploy">
+            <button type="button" onClick={() => setEdited(null)}>
+              {labels.add}
+            </button>
+          </May>
+        </p>
+      </header>
+      <Loaded data={data}>
+        {({ items, page }) =>
+          items.length === 0 ? (
+            <Empty title={labels.empty} hint={labels.emptyHint} />
+          ) : (
+            <>
+              <Table head={head} sort={sort}>
+                {items.map((item) => (
+                  <Row key={pathOf(item)}>
+                    <td class="name">{item.name}</td>
+                    <td class="name">{item.tenantId ?? <span class="hint">{labels.global}</span>}</td>
+                    <td>
+                      <Message of={item.value} />
+                    </td>
+                    <td>
+                      <May do="process:deploy">
+                        {/* The list may have only the start of the value. */}
+                        <Act kind="quiet" do={async () => setEdited(await get<ClusterVariable>(pathOf(item)))}>
+                          {labels.edit}
+                        </Act>
+                      </May>
+                    </td>
+                  </Row>
+                ))}
+              </Table>
+              <More shown={items.length} page={page} />
+            </>
+          )
+        }
+      </Loaded>
+      {edited !== undefined && <Edit stored={edited} onClose={() => setEdited(undefined)} />}
+    </>
+  );
+}

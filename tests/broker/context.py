@@ -1,0 +1,182 @@
+#!/usr/bin/env python3
+"""Business IDs and cluster variables through REST, gRPC and the command line, with several partitions and topics.
+
+  context.py [WORD...]
+
+WORDs choose checks by title. The last check restarts the broker with unique business IDs.
+"""
+
+import json
+import sys
+import urllib.error
+import urllib.request
+
+from calls import Client, is_refused, protocol
+from checks import Suite, eventually, expect
+from common import PATIENCE_SECONDS, Broker
+
+suite = Suite("context")
+broker = Broker(partitions=3, flags=["--history", "full"])
+
+MODEL = """<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" id="d" targetNamespace="t"
+  xmlns:zeebe="http://camunda.org/schema/zeebe/1.0"><message id="m" name="{id}"/>
+  <process id="{id}" isExecutable="true"><startEvent id="start"/>
+  <startEvent id="received"><messageEventDefinition messageRef="m"/></startEvent>
+  <serviceTask id="a"><extensionElements><zeebe:taskDefinition type="{id}"/><zeebe:ioMapping>
+    <zeebe:input source="=camunda.vars.env.shop" target="shop"/></zeebe:ioMapping></extensionElements></serviceTask>
+  <serviceTask id="b"><extensionElements><zeebe:taskDefinition type="{id}"/></extensionElements></serviceTask>
+  <sequenceFlow id="f1" sourceRef="start" targetRef="a"/><sequenceFlow id="f2" sourceRef="received" targetRef="a"/>
+  <sequenceFlow id="f3" sourceRef="a" targetRef="b"/></process></definitions>"""
+
+
+def rest(path, body=None, method="POST", status=200):
+    data = None if body is None else json.dumps(body).encode()
+    request = urllib.request.Request(f"http://{broker.rest}/v2/{path}", data, {"content-type": "application/json"}, method=method)
+    try:
+        with urllib.request.urlopen(request, timeout=PATIENCE_SECONDS) as response:
+            found, text = response.status, response.read()
+    except urllib.error.HTTPError as error:
+        found, text = error.code, error.read()
+    expect(found == status, f"{method} {path}: {found} instead of {status}: {text[:300]}")
+    return json.loads(text or "null")
+
+
+def same(found, expected):
+    expect(found == expected, f"{str(found)[:300]} instead of {expected}")
+
+
+def deploy(process, tenant=""):
+    resource = protocol.Resource(name="p.bpmn", content=MODEL.format(id=process).encode())
+    with Client(broker.grpc) as client:
+        client.call("DeployResource", protocol.DeployResourceRequest(resources=[resource], tenantId=tenant))
+
+
+def create(process, status=200, **fields):
+    return rest("process-instances", {"processDefinitionId": process, **fields}, status=status).get("processInstanceKey")
+
+
+def take(process, tenant="<default>"):
+    body = {"type": process, "timeout": 600_000, "maxJobsToActivate": 1, "requestTimeout": -1, "tenantIds": [tenant]}
+    return eventually("a job", lambda: rest("jobs/activation", body)["jobs"])[0]
+
+
+def search(resource, field, **filters):
+    return sorted(item[field] for item in rest(f"{resource}/search", {"filter": filters})["items"])
+
+
+@suite.check("a global variable reaches every partition of every topic, and a tenant's variable overrides it")
+def scopes():
+    def shops(tenant):
+        for _ in range(3):
+            create("shop", tenantId=tenant)
+        return [take("shop", tenant)["variables"]["shop"] for _ in range(3)]
+
+    broker.run("cluster-variable", "set", "shop", '"Oslo"')
+    broker.run("topic", "create", "acme", "--tenant", "acme", "--partitions", "2")
+    same(rest("expression/evaluation", {"expression": "=camunda.vars.env.shop", "tenantId": "acme"})["result"], "Oslo")
+    for tenant in ("<default>", "acme"):
+        deploy("shop", tenant)
+    broker.run("cluster-variable", "set", "shop", '"Bern"')
+    same(shops("<default>") + shops("acme"), ["Bern"] * 6)
+    broker.run("cluster-variable", "set", "shop", '"Rome"', "--tenant", "acme")
+    same(shops("<default>") + shops("acme"), ["Bern"] * 3 + ["Rome"] * 3)
+    same(broker.run("cluster-variable", "get", "shop", "--tenant", "acme").stdout, '"Rome"\n')
+    expect("Rome" in broker.run("cluster-variable", "list").stdout, "the list has the tenant's variable")
+    broker.run("cluster-variable", "delete", "shop")
+    same(shops("<default>"), [None] * 3)
+    rest("cluster-variables/global/shop", method="GET", status=404)
+
+
+@suite.check("cluster variables are validated and can be searched")
+def validation():
+    route = "cluster-variables/global"
+    created = rest(route, {"name": "v-long", "value": "é" * 9000, "metadata": {"team": "billing", "rank": 2.5}})
+    same([created[name] for name in ("scope", "tenantId", "kind")], ["GLOBAL", None, "JSON"])
+    same(rest("cluster-variables/tenants/%3Cdefault%3E", {"name": "v-short", "value": [1]})["tenantId"], "<default>")
+    for status, body in [
+        (409, {"name": "v-long", "value": 1}),
+        (400, {"name": "a b", "value": 1}),
+        (400, {"name": "a"}),
+        (400, {"name": "a", "value": None}),
+        (400, {"name": "a", "value": 1, "metadata": {"list": []}}),
+        (400, {"name": "a", "value": "x" * 1_000_000}),
+        (501, {"name": "a", "value": 1, "kind": "SECRET_REFERENCE"}),
+    ]:
+        rest(route, body, status=status)
+    rest(f"{route}/missing", {"value": 1}, "PUT", 404)
+    rest("cluster-variables/tenants/nobody", {"name": "a", "value": 1}, status=400)
+    for filters, expected in [
+        ({"name": {"$like": "v-*"}}, ["v-long", "v-short"]),
+        ({"tenantId": "<default>", "scope": "TENANT", "value": "[1]"}, ["v-short"]),
+        ({"isTruncated": True}, ["v-long"]),
+        ({"metadata": {"team": {"$like": "bill*"}, "rank": {"$gt": 2}}}, ["v-long"]),
+        ({"metadata": {"rank": {"$lte": 2}}}, []),
+    ]:
+        same(search("cluster-variables", "name", **filters), expected)
+    for query, is_cut in [("", True), ("?truncateValues=false", False)]:
+        (item,) = rest(f"cluster-variables/search{query}", {"filter": {"name": "v-long"}})["items"]
+        same((item["isTruncated"], item["value"] != created["value"]), (is_cut, is_cut))
+
+
+@suite.check("an ID that is assigned later reaches only later jobs, also in the history")
+def late_assignment():
+    def by_rpc(job, business_id):
+        # The client's protocol predates the RPC. Its request has the same two fields as this message.
+        request = protocol.SetVariablesRequest(elementInstanceKey=int(job["processInstanceKey"]), variables=business_id)
+        with Client(broker.grpc) as client:
+            client.raw("AssignProcessInstanceBusinessId", request.SerializeToString())
+
+    def by_route(job, business_id):
+        rest(f"process-instances/{job['processInstanceKey']}/business-id-assignment", {"businessId": business_id}, status=204)
+
+    deploy("late")
+    for business_id, assign in [("by-route", by_route), ("by-rpc", by_rpc), ("by-job", None)]:
+        instance, job = create("late"), take("late")
+        if assign:
+            assign(job, business_id)
+        rest(f"jobs/{job['jobKey']}/completion", {} if assign else {"businessId": business_id}, status=204)
+        job = take("late")
+        same(job["businessId"], business_id)
+        same(rest("expression/evaluation", {"expression": "=camunda.processInstance", "scopeKey": instance})["result"],
+             {"key": int(instance), "businessId": business_id})
+        same(search("process-instances", "processInstanceKey", businessId=business_id), [instance])
+        same(search("jobs", "elementId", businessId=business_id), ["b"])
+        rest(f"process-instances/{instance}/business-id-assignment", {"businessId": "other"}, status=409)
+        rest(f"jobs/{job['jobKey']}/completion", {"businessId": "other"}, status=409)
+        rest(f"jobs/{job['jobKey']}/completion", {}, status=204)
+
+
+@suite.check("unique IDs hold for earlier instances, for gRPC and for messages on other partitions")
+def uniqueness():
+    deploy("unique")
+    instances = {business_id: create("unique", businessId=business_id) for business_id in "ABC"}
+    for _ in instances:
+        take("unique")
+    rest("cluster-variables/global", {"name": "durable", "value": 7})
+    broker.kill()
+    broker.flags.append("--unique-business-ids")
+    broker.start()
+    same(rest("cluster-variables/global/durable", method="GET")["value"], "7")
+    for business_id, instance in instances.items():
+        create("unique", 409, businessId=business_id)
+        rest("messages/correlation", {"name": "unique", "businessId": business_id}, status=404)
+        broker.run("publish", "unique", "--business-id", business_id, "--time-to-live", "600")
+        rest(f"process-instances/{instance}/cancellation", {}, status=204)
+        same(take("unique")["businessId"], business_id)
+        # Field 10 is the business ID, which the client's protocol predates.
+        request = protocol.CreateProcessInstanceRequest(bpmnProcessId="unique", version=-1).SerializeToString()
+        request += b"\x52\x01" + business_id.encode()
+        with Client(broker.grpc) as client:
+            is_refused("ALREADY_EXISTS", business_id, client.raw, "CreateProcessInstance", request)
+    message = {"name": "unique", "businessId": "D", "variables": {"large": "x" * 10_000}}
+    started = rest("messages/correlation", message)["processInstanceKey"]
+    same(search("process-instances", "processInstanceKey", businessId="D"), [started])
+
+
+def main():
+    with broker:
+        return suite.main()
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,222 @@
+//! CLUSTER_VARIABLE CREATE, UPDATE, DELETE and COPY.
+//!
+//! Partition 1 decides on changes of global variables and distributes them to all topics. The first partition of a topic
+//! does the same for the variables of its tenant. Distributed commands may arrive twice and in any order; a partition
+//! applies a change only if its key is above that of the variable's last change. COPY sends the global variables to a new
+//! topic.
+
+use std::ops::Range;
+
+use tidemill_record::value::{ClusterVariableValue, Value};
+use tidemill_record::{
+    ClusterVariableIntent, ClusterVariableScope as Scope, Intent, ListBuffer, RejectionType, ValueType,
+    partition_of_key,
+};
+
+use super::cluster_change::CATALOG_PARTITION;
+use super::{Processor, decode};
+use crate::behavior::distribute;
+use crate::context::{Context, Outcome};
+use crate::limits::{CLUSTER_VARIABLE_BYTES_MAX, CLUSTER_VARIABLE_DISTRIBUTIONS_MAX, CLUSTER_VARIABLES_MAX};
+use crate::log::WrittenRecord;
+use crate::state::ClusterVariableRow;
+
+const VALUE_TYPE: ValueType = ValueType::ClusterVariable;
+
+/// The processor for an intent.
+pub fn processor(intent: Intent) -> Option<Processor> {
+    match ClusterVariableIntent::from_intent(intent)? {
+        ClusterVariableIntent::Create | ClusterVariableIntent::Update | ClusterVariableIntent::Delete => {
+            Some(change)
+        }
+        ClusterVariableIntent::Copy => Some(copy),
+        _ => None,
+    }
+}
+
+fn is_distributed(context: &Context<'_, '_, '_>) -> bool {
+    context.header.key >= 0 && partition_of_key(context.header.key) != i64::from(context.config.partition_id)
+}
+
+fn change(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
+    let variable: ClusterVariableValue<'_> = decode(context, body)?;
+    let is_deletion = CommandKind::of(context).is_deletion;
+    if is_distributed(context) {
+        let key = context.header.key;
+        distribute::acknowledge(context, key);
+        if context.state.has_cluster_variable_change(&variable, key) {
+            let reason =
+                "Expected to change a cluster variable, but this change or a later one was already applied";
+            return context.reject(RejectionType::InvalidState, reason, body);
+        }
+        write(context, key, &variable, is_deletion);
+        return Ok(());
+    }
+    if let Err((rejection, but)) = check(context, &variable) {
+        let (verb, scope) = (CommandKind::of(context).verb, variable.scope.name());
+        let reason = format!(
+            "Expected to {verb} cluster variable '{}' in the scope {scope}, but {but}",
+            variable.name
+        );
+        return context.reject(rejection, &reason, body);
+    }
+    let key = context.next_key();
+    let acknowledged_below = context.state.distributions.keys().first_from(&i64::MIN).unwrap_or(key);
+    let variable = ClusterVariableValue { acknowledged_below, ..variable };
+    let written = write(context, key, &variable, is_deletion);
+    let first = context.config.first_partition as i32;
+    let last_topic = context.state.all_topics().last().filter(|_| variable.scope == Scope::Global);
+    let own_end = first + context.config.partition_count as i32;
+    let end = last_topic.map_or(own_end, |topic| topic.first_partition + topic.partition_count);
+    if distribute::send_until_acknowledged(
+        context,
+        key,
+        first..end,
+        (VALUE_TYPE, context.header.intent),
+        &variable,
+    ) {
+        context.await_distribution(key, written);
+    } else {
+        context.respond(written);
+    }
+    Ok(())
+}
+
+/// What the current command does to a variable.
+struct CommandKind {
+    verb: &'static str,
+    is_creation: bool,
+    is_deletion: bool,
+}
+
+impl CommandKind {
+    fn of(context: &Context<'_, '_, '_>) -> Self {
+        match ClusterVariableIntent::from_intent(context.header.intent) {
+            Some(ClusterVariableIntent::Create) => {
+                Self { verb: "create", is_creation: true, is_deletion: false }
+            }
+            Some(ClusterVariableIntent::Delete) => {
+                Self { verb: "delete", is_creation: false, is_deletion: true }
+            }
+            _ => Self { verb: "update", is_creation: false, is_deletion: false },
+        }
+    }
+}
+
+/// Writes the event that fits the state of this partition, which may have missed earlier changes.
+fn write(
+    context: &mut Context<'_, '_, '_>,
+    key: i64,
+    variable: &ClusterVariableValue<'_>,
+    is_deletion: bool,
+) -> WrittenRecord {
+    let intent = match context.state.cluster_variable(variable.scope, variable.name) {
+        _ if is_deletion => ClusterVariableIntent::Deleted,
+        Some(_) => ClusterVariableIntent::Updated,
+        None => ClusterVariableIntent::Created,
+    };
+    context.input_collections.clear();
+    context.event(key, VALUE_TYPE, intent, variable)
+}
+
+fn check(
+    context: &Context<'_, '_, '_>,
+    variable: &ClusterVariableValue<'_>,
+) -> Result<(), (RejectionType, String)> {
+    let (kind, state) = (CommandKind::of(context), &*context.state);
+    let source =
+        if variable.scope == Scope::Global { CATALOG_PARTITION } else { context.config.first_partition };
+    if context.config.partition_id != source {
+        return Err((
+            RejectionType::InvalidState,
+            format!("partition {source} is responsible for this scope"),
+        ));
+    }
+    if variable.name.is_empty() || !variable.value.is_well_formed() || !variable.metadata.is_well_formed() {
+        return Err((
+            RejectionType::InvalidArgument,
+            "its name is empty or its value is malformed".to_owned(),
+        ));
+    }
+    let existing = state.cluster_variable(variable.scope, variable.name);
+    match (existing.is_some(), kind.is_creation) {
+        (true, true) => return Err((RejectionType::AlreadyExists, "it already exists".to_owned())),
+        (false, false) => return Err((RejectionType::NotFound, "it does not exist".to_owned())),
+        _ => {}
+    }
+    if state.distributions.len() >= CLUSTER_VARIABLE_DISTRIBUTIONS_MAX {
+        let but = format!(
+            "{CLUSTER_VARIABLE_DISTRIBUTIONS_MAX} earlier commands have not reached all partitions yet"
+        );
+        return Err((RejectionType::InvalidState, but));
+    }
+    if kind.is_deletion {
+        return Ok(());
+    }
+    let sizes = state.cluster_variables_of(variable.scope).map(|row| row.json_bytes);
+    let (count, bytes) = sizes.fold((0, 0), |(count, bytes), size| (count + 1, bytes + size));
+    let bytes =
+        (bytes - existing.map_or(0, |row| row.json_bytes)) as usize + ClusterVariableRow::size_of(variable);
+    let but = if kind.is_creation && count >= CLUSTER_VARIABLES_MAX {
+        format!("the scope already has the maximum of {CLUSTER_VARIABLES_MAX} variables")
+    } else if bytes > CLUSTER_VARIABLE_BYTES_MAX {
+        format!(
+            "the variables of the scope would have {bytes} bytes, and the limit is {CLUSTER_VARIABLE_BYTES_MAX}"
+        )
+    } else {
+        return Ok(());
+    };
+    Err((RejectionType::InvalidArgument, but))
+}
+
+/// Processes COPY. The client gets its answer when all partitions of the topic have the global variables.
+fn copy(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
+    let value: ClusterVariableValue<'_> = decode(context, body)?;
+    if is_distributed(context) {
+        let key = context.header.key;
+        for variable in value.copies.iter().filter_map(|bytes| ClusterVariableValue::take(bytes).ok()) {
+            if !context.state.has_cluster_variable_change(&variable, key) {
+                write(context, key, &variable, false);
+            }
+        }
+        context.event(key, VALUE_TYPE, ClusterVariableIntent::Copied, &ClusterVariableValue::default());
+        distribute::acknowledge(context, key);
+        return Ok(());
+    }
+    let topic = context.state.all_topics().find(|topic| topic.first_partition == value.first_partition);
+    let Some(partitions) =
+        topic.map(|topic| topic.first_partition..topic.first_partition + topic.partition_count)
+    else {
+        let reason = "Expected to copy the global cluster variables to a topic, but no such topic was found";
+        return context.reject(RejectionType::NotFound, reason, body);
+    };
+    match copy_to(context, partitions) {
+        Some((key, written)) => context.await_distribution(key, written),
+        None => context.answer_with_command(body),
+    }
+    Ok(())
+}
+
+/// Sends the global variables to the partitions of a topic. Returns the event COPIED and its key, if there are any.
+pub(super) fn copy_to(
+    context: &mut Context<'_, '_, '_>,
+    partitions: Range<i32>,
+) -> Option<(i64, WrittenRecord)> {
+    let mut copies = ListBuffer::default();
+    context.state.cluster_variables_of(Scope::Global).for_each(|row| copies.push(&row.encoded));
+    if copies.is_empty() {
+        return None;
+    }
+    let key = context.next_key();
+    let value = ClusterVariableValue { first_partition: partitions.start, ..ClusterVariableValue::default() };
+    let written = context.event(key, VALUE_TYPE, ClusterVariableIntent::Copied, &value);
+    let command = ClusterVariableValue { copies: copies.as_list(), ..value };
+    distribute::send_until_acknowledged(
+        context,
+        key,
+        partitions,
+        (VALUE_TYPE, ClusterVariableIntent::Copy.into()),
+        &command,
+    );
+    Some((key, written))
+}
