@@ -261,6 +261,18 @@ impl Connection {
         self.send(&address, request, body.to_string(), None).map(drop)
     }
 
+    /// Sends a JSON document in a PUT request, and returns the JSON response.
+    pub fn put_body(&self, path: &str, body: &Value) -> Result<Value, CliError> {
+        let address = self.http_address(discovery::PROBE_TIMEOUT)?;
+        let request = self.with_topic(request(Method::PUT, &address, path));
+        json_of(self.send(
+            &address,
+            request.header("content-type", "application/json"),
+            body.to_string(),
+            None,
+        )?)
+    }
+
     /// Sends a DELETE request.
     pub fn delete(&self, path: &str) -> Result<(), CliError> {
         self.send_empty(Method::DELETE, path).map(drop)

@@ -19,7 +19,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
         "Repair and change processes",
         &["resolve", "retry", "set-variables", "modify", "migrate", "cancel", "delete", "batch"],
     ),
-    ("Operate a cluster", &["status", "cluster", "topic", "backup", "sinks", "log", "journal"]),
+    ("Operate a cluster", &["status", "cluster", "topic", "listeners", "backup", "sinks", "log", "journal"]),
     ("Manage access", &["login", "logout", "user", "role"]),
     ("Tools", &["feel", "dmn", "load", "bench", "sim", "completions"]),
 ];

@@ -148,6 +148,9 @@ fn wait_text(wait: &Value) -> String {
         "CALLED_PROCESS_INSTANCE" => {
             format!("instance {} of {}", text("processInstanceKey"), text("bpmnProcessId"))
         }
+        "USER_TASK" if !wait["state"].is_null() => {
+            format!("listeners of user task {} ({})", text("userTaskKey"), text("state").to_lowercase())
+        }
         "USER_TASK" => match text("assignee").as_str() {
             "" => format!("user task {} (unassigned)", text("userTaskKey")),
             assignee => format!("user task {} (assigned to {assignee})", text("userTaskKey")),

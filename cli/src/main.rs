@@ -27,6 +27,7 @@ mod init;
 mod instance;
 mod journal;
 mod json;
+mod listeners;
 mod load;
 mod log;
 mod login;
@@ -157,6 +158,8 @@ enum Verb {
     Cluster(cluster::Arguments),
     /// Create and list topics
     Topic(topic::Arguments),
+    /// Manage the task listeners that apply to all user tasks
+    Listeners(listeners::Arguments),
     /// Create, verify, restore and delete backups
     Backup(backup::Arguments),
     /// Export records to other systems and manage the history
@@ -238,6 +241,7 @@ fn main() -> ExitCode {
         Verb::Cluster(arguments) => cluster::run(&arguments),
         Verb::ClusterVariable(arguments) => cluster_variable::run(&arguments),
         Verb::Topic(arguments) => topic::run(&arguments),
+        Verb::Listeners(arguments) => listeners::run(&arguments),
         Verb::Login(arguments) => login::run(&arguments),
         Verb::Logout(arguments) => login::logout(&arguments),
         Verb::User(arguments) => user::run(&arguments),

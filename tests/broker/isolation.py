@@ -102,6 +102,7 @@ WITHOUT_DATA = re.compile(
     r"|/actuator/(partitions|loggers|backup|clock).*|/v2/jobs/statistics/(global|time-series)"
     r"|/v2/cluster-variables/global/.*"
     r"|/v2/(status|license|openapi.json|topology|authentication/.*|system/configuration|resources/{key}.*)"
+    r"|/v2/global-task-listeners/.*"
 )
 suite = Suite("isolation")
 
@@ -381,6 +382,7 @@ class World:
             r"jobs/{key}": [{"changeset": {"retries": 1}}],
             r"}/assignment": [{"assignee": "somebody", "allowOverride": False}],
             r"user-tasks/{key}": [{"changeset": {"priority": 1}}],
+            r"global-task-listeners(/{\w+})?": [{"id": "1", "type": "unused", "eventTypes": ["updating"]}],
             r"messages/.*": [{"name": "shared", "correlationKey": "key", "tenantId": tenant} for _, tenant in owners],
             r"signals/broadcast": [{"signalName": "shared", "tenantId": tenant} for _, tenant in owners],
             r"definitions/evaluation": [{"decisionDefinitionKey": key} for key in self.keys["decision-definitions"]],

@@ -1,6 +1,7 @@
 //! What an operator can set: by flag, by environment (`TIDEMILL_...`), by a TOML file, in that order of precedence.
 
 mod cluster;
+mod global_listeners;
 mod history;
 mod log_filter;
 mod may_lose;
@@ -29,6 +30,7 @@ use tidemill_partition::snapshot::CheckpointSettings;
 
 use crate::backup::StoreSettings;
 pub use cluster::ClusterConfig;
+pub use global_listeners::ListenerSettings;
 pub use history::{BYTES_MIN as HISTORY_BYTES_MIN, HistoryChoice, HistoryConfig};
 pub use log_filter::{LEVELS, LogFilter};
 pub use may_lose::FlushDelay;
@@ -360,6 +362,10 @@ pub struct Settings {
     #[arg(skip)]
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub sinks: BTreeMap<String, serde_json::Value>,
+    /// The `[global-task-listeners.ID]` tables. They exist only in the configuration file.
+    #[arg(skip)]
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub global_task_listeners: BTreeMap<String, ListenerSettings>,
     /// Format of log messages [default: text]
     #[arg(long, env = "TIDEMILL_LOG_FORMAT", value_enum)]
     pub log_format: Option<LogFormat>,
@@ -426,6 +432,8 @@ pub struct Config {
     pub sinks: BTreeMap<String, serde_json::Value>,
     /// The absolute paths that exporters from the API may use.
     pub sink_directories: Vec<PathBuf>,
+    /// The global task listeners of the file, encoded for the engine.
+    pub global_listeners: Vec<u8>,
     /// How log lines look.
     pub log_format: LogFormat,
     /// What is logged.
@@ -626,6 +634,9 @@ impl Settings {
             path: self.config.clone().unwrap_or_default(),
             message,
         })?;
+        let global_listeners = global_listeners::encode(&file.global_task_listeners).map_err(|message| {
+            ConfigError::Malformed { path: self.config.clone().unwrap_or_default(), message }
+        })?;
         let sink_directories =
             self.sink_dir.or(file.sink_dir).into_iter().flatten().filter(|path| path != Path::new(""));
         let gateway_threads = self.gateway_threads.or(file.gateway_threads);
@@ -655,6 +666,7 @@ impl Settings {
             sends_log,
             time_zone: TimeZone::resolve(self.time_zone.or(file.time_zone).as_deref())?,
             sinks: file.sinks,
+            global_listeners,
             sink_directories: sink_directories
                 .map(|path| std::path::absolute(&path).unwrap_or(path))
                 .collect(),

@@ -100,6 +100,9 @@ rows! {
         created: i64,
         updated: i64,
         ended: i64,
+        /// 1 if it is the job of a task listener that has denied its event.
+        denied: i64,
+        denied_reason: Text,
     }
     /// A user task.
     UserTask "user_task" of instance [

@@ -30,6 +30,9 @@ pub struct EngineConfig {
     pub is_restored: bool,
     /// Whether two active root instances of a process must not have the same business id.
     pub has_unique_business_ids: bool,
+    /// The global task listeners of the configuration file, as an encoded `GlobalListenerBatchValue`. Events contain the
+    /// listeners that they use, so replicas can have different ones.
+    pub global_listeners: Vec<u8>,
     /// For tests: processing panics for a command whose value contains these bytes.
     pub failing_on: Option<&'static [u8]>,
     /// For tests: commands that another partition repeats are executed twice.
@@ -56,6 +59,7 @@ impl EngineConfig {
             level: AgreedLevel::default(),
             is_restored: false,
             has_unique_business_ids: false,
+            global_listeners: Vec::new(),
             failing_on: None,
             #[cfg(feature = "sabotage")]
             repeats: false,

@@ -339,6 +339,7 @@ impl Context<'_, '_, '_> {
         let value_type = command.value_type;
         let intent: Intent = match value_type {
             ValueType::ResourceDeletion => ResourceDeletionIntent::Deleted.into(),
+            ValueType::GlobalListenerBatch => tidemill_record::GlobalListenerBatchIntent::Configured.into(),
             ValueType::Signal => SignalIntent::Broadcasted.into(),
             ValueType::BatchOperationCreation => BatchOperationCreationIntent::Created.into(),
             ValueType::BatchOperationLifecycleManagement => BatchOperationLifecycleIntent::Resumed.into(),

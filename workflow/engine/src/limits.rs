@@ -183,3 +183,6 @@ const _: () = assert!(EXPIRED_IN_SWEEP_MAX * 4 < RECORDS_IN_BATCH_MAX);
 const _: () = assert!(CHILDREN_IN_TERMINATE_BATCH < RECORDS_IN_BATCH_SOFT);
 const _: () = assert!(LISTED_MAX <= ELEMENTS_SEARCHED_MAX);
 const _: () = assert!(BATCH_BYTES_SOFT > MESSAGE_BYTES);
+
+/// The maximal number of global task listeners, from the API and from the configuration file each.
+pub const GLOBAL_LISTENERS_MAX: usize = 100;

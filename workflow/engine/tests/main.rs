@@ -38,6 +38,7 @@ mod release_0_1;
 mod signals;
 mod snapshots;
 mod table_allocations;
+mod task_listeners;
 mod time_zones;
 mod topics;
 mod trace_contexts;

@@ -21,6 +21,8 @@ pub const XML_NODE_BYTES: usize = 256;
 pub const XML_ATTRIBUTE_BYTES: usize = 96;
 /// The memory that a process element is charged, including its compiled form in the engine, bytes.
 pub const PROCESS_ELEMENT_BYTES: usize = 3_000;
+/// The maximal number of task listeners of a user task.
+pub const TASK_LISTENERS_MAX: usize = 100;
 /// The maximal number of processes in a resource.
 pub const PROCESSES_MAX: usize = 1_000;
 /// The maximal number of violations that are reported for a resource.

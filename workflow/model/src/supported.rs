@@ -61,7 +61,6 @@ type Extension = (&'static str, fn(&Element) -> bool);
 const NOT_EXECUTED: &[Extension] = &[
     ("linked resource", |e| !e.linked_resources.is_empty()),
     ("publishMessage", |e| e.publish_message.is_some()),
-    ("task listener", |e| e.user_task.as_ref().is_some_and(|task| !task.task_listeners.is_empty())),
 ];
 
 /// The elements of a process that the engine does not execute, in document order.

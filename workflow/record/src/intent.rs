@@ -180,6 +180,13 @@ intents! {
         Corrected = 18 "CORRECTED", AssignmentDenied = 19 "ASSIGNMENT_DENIED", Claiming = 20 "CLAIMING",
         UpdateDenied = 21 "UPDATE_DENIED", Create = 22 "CREATE", Cancel = 23 "CANCEL",
     }
+    GlobalListenerIntent of GlobalListener {
+        Create = 0 "CREATE", Created = 1 "CREATED", Update = 2 "UPDATE", Updated = 3 "UPDATED", Delete = 4 "DELETE",
+        Deleted = 5 "DELETED",
+    }
+    GlobalListenerBatchIntent of GlobalListenerBatch {
+        Configure = 0 "CONFIGURE", Configured = 1 "CONFIGURED",
+    }
     ProcessInstanceMigrationIntent of ProcessInstanceMigration {
         Migrate = 0 "MIGRATE", Migrated = 1 "MIGRATED",
     }

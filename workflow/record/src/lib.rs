@@ -31,6 +31,7 @@ mod list;
 pub mod message_pack;
 pub mod pattern;
 pub mod print;
+pub mod task_headers;
 mod trace_context;
 pub mod value;
 mod value_type;

@@ -171,6 +171,14 @@ macro_rules! with_value {
                 type $view<'v> = value::CompensationSubscriptionValue<'v>;
                 $use
             }
+            ValueType::GlobalListener => {
+                type $view<'v> = value::GlobalListenerValue<'v>;
+                $use
+            }
+            ValueType::GlobalListenerBatch => {
+                type $view<'v> = value::GlobalListenerBatchValue<'v>;
+                $use
+            }
             ValueType::UserTask => {
                 type $view<'v> = value::UserTaskValue<'v>;
                 $use

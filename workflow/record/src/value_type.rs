@@ -184,6 +184,7 @@ impl ValueType {
             | Self::Clock
             | Self::MessageCorrelation
             | Self::VariableItem => Level::RELEASE_0_2,
+            Self::GlobalListener | Self::GlobalListenerBatch => Level::RELEASE_0_3,
             Self::HistoryDeletion | Self::Purge => Level::RELEASE_0_3,
             _ => Level::RELEASE_0_1,
         }

@@ -3,6 +3,7 @@
 use futures_util::Stream;
 use futures_util::stream::poll_fn;
 use prost::Message;
+use tidemill_dispatch::listener_job::ListenerTask;
 use tidemill_dispatch::variables::{document_text, job_headers_text};
 use tidemill_dispatch::{ApiError, JobPoll, JobStream, hints};
 use tidemill_record::value::JobValue;
@@ -12,7 +13,8 @@ use tonic::{Response, Status};
 use crate::handler::{Call, FastResponse, Reply};
 use crate::metadata::UNKNOWN_NAME_METADATA;
 use crate::proto::gateway::{
-    ActivateJobsRequest, ActivateJobsResponse, ActivatedJob, StreamActivatedJobsRequest, activated_job,
+    ActivateJobsRequest, ActivateJobsResponse, ActivatedJob, StreamActivatedJobsRequest, UserTaskProperties,
+    activated_job,
 };
 use crate::requests;
 use crate::responses::non_empty;
@@ -89,6 +91,21 @@ fn listener_event_of(event: JobListenerEventType) -> activated_job::ListenerEven
     }
 }
 
+fn user_task(task: ListenerTask) -> UserTaskProperties {
+    UserTaskProperties {
+        action: task.action,
+        assignee: task.assignee,
+        candidate_groups: task.candidate_groups,
+        candidate_users: task.candidate_users,
+        changed_attributes: task.changed_attributes,
+        due_date: task.due_date,
+        follow_up_date: task.follow_up_date,
+        form_key: task.form_key,
+        priority: task.priority,
+        user_task_key: task.user_task_key,
+    }
+}
+
 fn activated_job(key: i64, job: &JobValue<'_>) -> ActivatedJob {
     ActivatedJob {
         key,
@@ -105,6 +122,7 @@ fn activated_job(key: i64, job: &JobValue<'_>) -> ActivatedJob {
         deadline: job.deadline,
         variables: document_text(job.variables.0),
         tenant_id: job.tenant_id.to_owned(),
+        user_task: ListenerTask::of(job).map(user_task),
         kind: kind_of(job.job_kind).into(),
         listener_event_type: listener_event_of(job.job_listener_event_type).into(),
         tags: job.tags.iter().map(str::to_owned).collect(),
@@ -129,6 +147,9 @@ fn put_job(key: i64, job: &JobValue<'_>, out: &mut Vec<u8>) {
     put_number(12, job.deadline, out);
     put_text(13, &document_text(job.variables.0), out);
     put_text(14, job.tenant_id, out);
+    if let Some(task) = ListenerTask::of(job) {
+        put_bytes(15, &user_task(task).encode_to_vec(), out);
+    }
     put_number(16, i32::from(kind_of(job.job_kind)).into(), out);
     put_number(17, i32::from(listener_event_of(job.job_listener_event_type)).into(), out);
     // Repeated fields encode empty elements too.

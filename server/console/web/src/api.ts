@@ -290,3 +290,6 @@ export interface Topology {
   replicationFactor: number;
   gatewayVersion: string;
 }
+
+/** The states of the user tasks in a task list. In all but the first, a task waits for its listeners. */
+export const OPEN_TASK_STATES = ["CREATED", "ASSIGNING", "UPDATING", "COMPLETING"];

@@ -35,6 +35,7 @@ impl Projector {
         let before = self.draft.jobs.get(header.key, stored)?;
         let (created, before_state) = before.map_or((header.timestamp, 0), |job| (job.created, job.state));
         let is_over = matches!(intent, Intent::Completed | Intent::Canceled | Intent::ErrorThrown);
+        let result = (!value.result.is_none()).then(|| value.result.decode()).filter(|result| result.denied);
         self.draft.jobs.put(Job {
             key: header.key,
             instance,
@@ -54,6 +55,8 @@ impl Projector {
             created,
             updated: header.timestamp,
             ended: if is_over { header.timestamp } else { 0 },
+            denied: i64::from(result.is_some()),
+            denied_reason: result.map_or("", |result| result.denied_reason).into(),
         });
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Jobs.
 
 use super::{BUSINESS_ID, PROCESS_ID, ROOT, TENANT};
-use crate::schema::{Entity, Field, choice, constant, date, flag, integer, json, key, text};
+use crate::schema::{Entity, Field, choice, date, flag, integer, json, key, text};
 
 pub(super) const ALL: &[&Entity] = &[&JOBS];
 
@@ -48,9 +48,10 @@ pub const JOBS: Entity = Entity {
         choice("listenerEventType", "t.listener_event", LISTENER_EVENTS),
         integer("retries", "t.retries"),
         flag("hasFailedWithRetriesLeft", "(t.state = 6 AND t.retries > 0)").of_running(),
-        flag("isDenied", "0").unreturned(),
-        constant("isDenied", "null"),
-        text("deniedReason", "''"),
+        flag("isDenied", "t.denied").unreturned(),
+        // Only the completed job of a task listener has a verdict.
+        json("isDenied", "iif(t.kind = 2 AND t.state = 2, iif(t.denied, 'true', 'false'), '')", "null"),
+        text("deniedReason", "t.denied_reason"),
         text("errorCode", "t.error_code"),
         text("errorMessage", "t.error_message"),
         json("customHeaders", "t.headers", "{}"),

@@ -1,4 +1,4 @@
-//! JOB CREATED: stores a job, which can be activated now. Jobs of execution listeners are counted.
+//! JOB CREATED: stores a job, which can be activated now. Jobs of listeners are counted.
 
 use tidemill_record::JobKind;
 use tidemill_record::value::JobValue;
@@ -20,7 +20,7 @@ pub fn add_job(state: &mut State, key: i64, job: &JobValue<'_>, encoded: &[u8]) 
 }
 
 fn set_in_element(state: &mut State, key: i64, job: &JobValue<'_>) {
-    if job.job_kind == JobKind::ExecutionListener {
+    if matches!(job.job_kind, JobKind::ExecutionListener | JobKind::TaskListener) {
         let NumberRow { number } = state.listener_indexes.row(&job.element_instance_key).unwrap_or_default();
         state.listener_indexes.put(
             &mut state.undo,

@@ -25,6 +25,7 @@ mod element_terminated;
 mod element_terminating;
 mod form_created;
 mod form_deleted;
+mod global_listeners;
 mod incident_created;
 mod incident_resolved;
 mod job;
@@ -58,6 +59,7 @@ mod sequence_flow_deleted;
 mod sequence_flow_taken;
 mod signal;
 mod signal_subscription;
+mod task_transition;
 mod timer_created;
 mod timer_removed;
 mod topic_created;
@@ -79,6 +81,7 @@ use tidemill_record::{
     ResourceDeletionIntent, SignalIntent, SignalSubscriptionIntent, TimerIntent, TopicIntent, UserTaskIntent,
     ValueType, VariableDocumentIntent, VariableIntent, VariableItemIntent,
 };
+use tidemill_record::{GlobalListenerBatchIntent, GlobalListenerIntent};
 
 use crate::definition::Definitions;
 use crate::instance::Instance;
@@ -137,6 +140,22 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
             Some(process_instance_modified::apply)
         }
         (ValueType::UserTask, 1) => user_task::applier(UserTaskIntent::from_intent(intent)?),
+        (ValueType::UserTask, 2) => task_transition::applier(UserTaskIntent::from_intent(intent)?),
+        (ValueType::VariableDocument, 2) => match VariableDocumentIntent::from_intent(intent)? {
+            VariableDocumentIntent::Updating => Some(task_transition::document_updating),
+            VariableDocumentIntent::UpdateDenied => Some(none),
+            VariableDocumentIntent::Update | VariableDocumentIntent::Updated => None,
+        },
+        // The batch that follows these events stores the change.
+        (ValueType::GlobalListener, 1) => match GlobalListenerIntent::from_intent(intent)? {
+            GlobalListenerIntent::Created | GlobalListenerIntent::Updated | GlobalListenerIntent::Deleted => {
+                Some(none)
+            }
+            _ => None,
+        },
+        (ValueType::GlobalListenerBatch, 1) if intent == GlobalListenerBatchIntent::Configured.into() => {
+            Some(global_listeners::apply)
+        }
         (ValueType::Variable, 1) => match VariableIntent::from_intent(intent)? {
             VariableIntent::Created | VariableIntent::Updated => Some(variable::apply),
             VariableIntent::Migrated => Some(none),
@@ -295,6 +314,7 @@ pub fn level_of((value_type, intent, record_version): (ValueType, Intent, u16)) 
     let is_newer = match (value_type, record_version) {
         (ValueType::ProcessInstanceCreation, 3) => return Level::RELEASE_0_3,
         (ValueType::ProcessInstance, version) => version > 1 || intent == Element::SequenceFlowDeleted.into(),
+        (ValueType::UserTask | ValueType::VariableDocument, 2) => return Level::RELEASE_0_3,
         (ValueType::CompensationSubscription, _) => intent == CompensationSubscriptionIntent::Migrated.into(),
         (
             ValueType::Message

@@ -7,7 +7,9 @@ use tidemill_core::level::Level;
 use tidemill_record::value::{IncidentValue, JobValue, Value, VariableValue};
 use tidemill_record::{IncidentIntent, JobIntent, PackedValue, ValueType, VariableIntent};
 
-use super::{signals, subscriptions, timers, transitions, user_tasks, waiting, waiting_tokens};
+use super::{
+    signals, subscriptions, timers, transitions, user_task_migration, user_tasks, waiting, waiting_tokens,
+};
 use crate::context::Context;
 use crate::definition::Definition;
 use crate::instance::Instance;
@@ -44,9 +46,12 @@ pub fn migrate(
     plan: &Plan<'_>,
     instance: &Instance<'_>,
 ) -> Result<(), String> {
+    let row = context.state.element(instance.key).expect("the caller checked that the instance exists");
+    let source = Instance::from_row(&plan.source, instance.key, &row);
     migrate_element(context, plan, instance)?;
     migrate_job(context, instance);
-    user_tasks::migrate_of(context, instance);
+    user_tasks::migrate_of(context, &source, instance);
+    user_task_migration::convert(context, &source, instance)?;
     let incident = context.state.element_incidents.row(&instance.key);
     if let Some(NumberRow { number }) = incident {
         migrate_incident(context, instance, number);

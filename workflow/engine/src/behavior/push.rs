@@ -5,6 +5,7 @@ use tidemill_record::value::{JobBatchValue, JobValue, Value};
 use tidemill_record::{Document, JobBatchIntent, ValueType};
 
 use super::job_size::{create_size_incident, is_too_large};
+use super::task_listener_jobs;
 use crate::applier;
 use crate::context::Context;
 use crate::state::{JobRow, JobState, LabelsRow};
@@ -52,6 +53,7 @@ pub fn push(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'_>)
     let names = stream.fetch_variables.as_list();
     let scratch = &mut context.buffers.collection;
     context.state.collect_variables(job.element_instance_key, names, false, scratch, &mut variables);
+    task_listener_jobs::add_request_variables(context.state, job, names, &mut variables);
     let LabelsRow { tags, business_id, traceparent, .. } =
         context.state.labels_of_job(job.process_instance_key, job_key);
     let deadline = context.log.timestamp.saturating_add(stream.timeout);

@@ -181,7 +181,7 @@ pub fn finish_termination(context: &mut Context<'_, '_, '_>, instance: &Instance
 
 /// A child of a scope was terminated. Terminates the scope if it is terminating and this was the last child. Completes
 /// it if it is active and has nothing left to do.
-fn path_terminated(context: &mut Context<'_, '_, '_>, scope_key: i64) {
+pub fn path_terminated(context: &mut Context<'_, '_, '_>, scope_key: i64) {
     let Some(scope) = context.state.element(scope_key) else { return };
     match scope.element_state() {
         ElementState::Terminating if scope.child_count == 0 => {

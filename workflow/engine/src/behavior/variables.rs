@@ -2,8 +2,8 @@
 
 use tidemill_model::{ElementIndex, ElementType, EventType};
 use tidemill_record::message_pack::{put_map_header, put_text};
-use tidemill_record::value::VariableValue;
-use tidemill_record::{List, PackedValue, ValueType, VariableIntent};
+use tidemill_record::value::{VariableDocumentValue, VariableValue};
+use tidemill_record::{List, PackedValue, ValueType, VariableDocumentUpdateSemantic, VariableIntent};
 
 use super::events;
 use crate::applier;
@@ -63,6 +63,21 @@ pub fn merge_local(context: &mut Context<'_, '_, '_>, owner: &Owner<'_>, scope_k
         true
     });
     *context.document_order = order;
+}
+
+/// Sets the variables of a client's update, starting in the scope of `instance`.
+pub fn update(
+    context: &mut Context<'_, '_, '_>,
+    instance: &Instance<'_>,
+    update: &VariableDocumentValue<'_>,
+) {
+    let (owner, document) = (instance.into(), update.variables.0);
+    match update.update_semantics {
+        VariableDocumentUpdateSemantic::Local => merge_local(context, &owner, instance.key, document),
+        VariableDocumentUpdateSemantic::Propagate => {
+            merge(context, &owner, Writer::Client, instance.key, document)
+        }
+    }
 }
 
 /// The origin of variables.

@@ -176,7 +176,9 @@ fn finish(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> StepRes
 pub fn terminate(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     transitions::terminating(context, instance);
     jobs::cancel_of(context, instance);
-    user_tasks::cancel_of(context, instance);
+    if user_tasks::cancel_with_listeners(context, instance) {
+        return;
+    }
     match instance.element.element_type {
         _ if instance.element.element_type.is_scope() => sub_process::terminate(context, instance),
         ElementType::CallActivity => call_activity::terminate(context, instance),

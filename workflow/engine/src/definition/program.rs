@@ -64,7 +64,8 @@ pub struct JobProgram {
 }
 
 impl JobProgram {
-    fn new(job_type: &PropertyText, retries: &PropertyText) -> Self {
+    /// Compiles the type and the retries.
+    pub fn new(job_type: &PropertyText, retries: &PropertyText) -> Self {
         let static_retries = static_number(retries);
         Self { job_type: Property::new(job_type), retries: Property::new(retries), static_retries }
     }

@@ -7,5 +7,5 @@ mod planned_form;
 mod read;
 
 pub use decisions::PlannedDecisions;
-pub use plan::{checksum, metadata, plan};
+pub use plan::{Planned, checksum, metadata, plan};
 pub use read::{ReadResource, read_all};

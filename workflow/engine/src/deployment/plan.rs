@@ -68,6 +68,17 @@ impl Planned<'_> {
         })
     }
 
+    /// Whether this is a process with task listeners.
+    pub fn has_task_listeners(&self) -> bool {
+        let Self::Process(planned) = self else { return false };
+        planned
+            .process
+            .elements
+            .iter()
+            .flat_map(|element| &element.user_task)
+            .any(|task| !task.task_listeners.is_empty())
+    }
+
     /// Replaces a duplicate by a new version.
     fn make_new_version(&mut self, context: &mut Context<'_, '_, '_>) {
         match self {

@@ -6,6 +6,7 @@ mod batch_operations;
 mod cluster_variables;
 mod entries;
 mod existence;
+mod global_listeners;
 mod incidents;
 mod instance;
 mod owner;
@@ -87,6 +88,7 @@ impl Engine {
     ///   camunda      the `camunda` context of the element instance `key`, or of none; `texts`: the expression that reads it
     ///   cluster-variables  the variables of a scope; `texts`: `GLOBAL` or `TENANT`, a name or ""
     ///   clock        what the clock shows: {"pinned":MS}, {"offset":MS} or {}
+    ///   listeners    the global task listeners
     ///   purge        the key of the last purge, or 0
     /// ```
     ///
@@ -123,6 +125,7 @@ impl Engine {
             "place" => self.query_place(key),
             "running" => self.query_running(key),
             "awaited" => self.query_awaited_instance(key),
+            "listeners" => self.query_global_listeners(),
             "variables" => self.query_variables(key),
             "camunda" => self.query_camunda_context(key, text()),
             "cluster-variables" => self.query_cluster_variables(text(), text()),

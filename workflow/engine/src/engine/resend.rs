@@ -100,6 +100,11 @@ impl Engine {
                 ValueType::ProcessInstanceBusinessId => {
                     resend_as::<BusinessIdValue<'_>>(effects, to, what, now_ms, command)
                 }
+                ValueType::GlobalListenerBatch => {
+                    resend_as::<tidemill_record::value::GlobalListenerBatchValue<'_>>(
+                        effects, to, what, now_ms, command,
+                    );
+                }
                 ValueType::Signal => resend_as::<SignalValue<'_>>(effects, to, what, now_ms, command),
                 ValueType::HistoryDeletion => {
                     resend_as::<HistoryDeletionValue<'_>>(effects, to, what, now_ms, command)

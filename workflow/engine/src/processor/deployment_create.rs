@@ -19,7 +19,7 @@ use super::decode;
 use crate::behavior::start_events::VersionChange;
 use crate::behavior::{distribute, start_events};
 use crate::context::{Context, Outcome, Rejected};
-use crate::deployment::{checksum, metadata, plan, read_all};
+use crate::deployment::{Planned, checksum, metadata, plan, read_all};
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: DeploymentValue<'_> = decode(context, body)?;
@@ -55,6 +55,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     }
     if !value.resources.iter().all(|resource| encoding::is_known_to_release_0_1(resource.resource)) {
         context.require(Level::RELEASE_0_2);
+    }
+    if planned.iter().any(Planned::has_task_listeners) {
+        context.require(Level::RELEASE_0_3);
     }
     let start = context.log.end();
     let changes = create_resources(context, &decided);

@@ -3,7 +3,7 @@
 use tidemill_record::value::IncidentValue;
 use tidemill_record::{ErrorType, RejectionType};
 
-use crate::behavior::{incidents, push};
+use crate::behavior::{incidents, push, task_listeners};
 use crate::bpmn;
 use crate::context::{Context, Outcome};
 use crate::instance::with_instance;
@@ -16,8 +16,10 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return context.reject(RejectionType::NotFound, &reason, body);
     };
     let (job_key, element_instance_key) = (incident.job_key, incident.element_instance_key);
-    let needs_retries =
-        matches!(incident.error_type, ErrorType::JobNoRetries | ErrorType::ExecutionListenerNoRetries);
+    let needs_retries = matches!(
+        incident.error_type,
+        ErrorType::JobNoRetries | ErrorType::ExecutionListenerNoRetries | ErrorType::TaskListenerNoRetries
+    );
     if job_key >= 0 && needs_retries && context.state.job(job_key).is_some_and(|row| row.job.retries < 1) {
         let reason = format!(
             "Expected to resolve incident with key '{key}', \
@@ -35,6 +37,11 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return Ok(());
     }
     let Some(row) = context.state.element(element_instance_key) else { return Ok(()) };
+    if row.job_key < 0 && context.state.task_transition(element_instance_key).is_some() {
+        // The listeners start again from the first one. Those for a cancellation also run in a scope that is ending.
+        with_instance(context, element_instance_key, task_listeners::proceed);
+        return Ok(());
+    }
     let scope = context.state.element(row.flow_scope_key);
     let is_ending = |scope: ElementRow| {
         let is_interrupted = scope.interrupted_by >= 0 && scope.interrupted_by != row.element_index;

@@ -6,6 +6,7 @@ use tidemill_record::{Document, JobBatchIntent, List, ListBuffer, RejectionType,
 
 use super::decode;
 use crate::behavior::job_size::{BatchSize, create_size_incident};
+use crate::behavior::task_listener_jobs;
 use crate::context::{Context, Outcome};
 use crate::limits::{JOBS_IN_ACTIVATION_MAX, JOBS_PASSED_OVER_MAX};
 use crate::state::LabelsRow;
@@ -98,6 +99,7 @@ fn collect(
             scratch,
             &mut variables,
         );
+        task_listener_jobs::add_request_variables(context.state, &job, value.variables, &mut variables);
         let (count, byte_count) = (jobs.len(), jobs.byte_count());
         let LabelsRow { tags, business_id, traceparent, .. } =
             context.state.labels_of_job(job.process_instance_key, key);

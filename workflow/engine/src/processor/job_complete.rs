@@ -4,7 +4,7 @@
 use tidemill_record::value::{EncodedJobResult, JobCompletion, JobValue, Value};
 use tidemill_record::{JobIntent, JobKind, RejectionType, ValueType};
 
-use super::{decoded, job};
+use super::{decoded, job, task_listener_result};
 use crate::applier::{self, IndexEntry};
 use crate::behavior::{business_ids, events, transitions};
 use crate::context::{Context, Outcome};
@@ -26,6 +26,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let index_entry = IndexEntry::new(job_state, &place);
     if !result.is_none() {
         check_result(context, kind, result, body)?;
+    }
+    if kind == JobKind::TaskListener {
+        task_listener_result::check(context, element_instance_key, variables, &result.decode(), body)?;
     }
     if !business_id.is_empty() {
         let process_instance_key =
@@ -49,6 +52,10 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let definition =
         context.definition(row.process_definition_key).expect("the definition of an instance exists");
     let instance = Instance::from_row(&definition, element_instance_key, &row);
+    if kind == JobKind::TaskListener {
+        task_listener_result::apply(context, &instance, &result.decode());
+        return Ok(());
+    }
     events::triggering(context, &(&instance).into(), instance.key, instance.element.index, variables.0);
     if kind == JobKind::ExecutionListener {
         transitions::request_listener_completion(context, &instance);

@@ -50,9 +50,11 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return Ok(());
     }
     let message = if error_message.is_empty() { "No more retries left." } else { error_message };
-    let is_listener = kind == JobKind::ExecutionListener;
-    let error_type =
-        if is_listener { ErrorType::ExecutionListenerNoRetries } else { ErrorType::JobNoRetries };
+    let error_type = match kind {
+        JobKind::ExecutionListener => ErrorType::ExecutionListenerNoRetries,
+        JobKind::TaskListener => ErrorType::TaskListenerNoRetries,
+        _ => ErrorType::JobNoRetries,
+    };
     let failure = Failure::new(error_type, message);
     incidents::create(context, &instance, &failure, key, &instance.element.id);
     Ok(())

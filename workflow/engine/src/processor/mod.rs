@@ -12,6 +12,7 @@ mod command_distribution_acknowledge;
 mod decision_evaluate;
 mod deployment_create;
 mod element;
+mod global_listener;
 mod history_delete;
 mod incident_resolve;
 mod instance_of;
@@ -42,6 +43,7 @@ mod purge;
 mod resource_delete;
 mod signal_broadcast;
 mod start_instructions;
+mod task_listener_result;
 mod timer_cancel;
 mod timer_trigger;
 mod topic_create;
@@ -61,6 +63,7 @@ use tidemill_record::{
     ProcessMessageSubscriptionIntent, PurgeIntent, RejectionType, ResourceDeletionIntent, SignalIntent,
     TimerIntent, TopicIntent, UserTaskIntent, ValueType, VariableDocumentIntent,
 };
+use tidemill_record::{GlobalListenerBatchIntent, GlobalListenerIntent};
 
 pub use batch_operation::remove as remove_batch_operation;
 pub use instance_of::{instance_of, instance_of_parts};
@@ -201,6 +204,15 @@ fn processor(context: &Context<'_, '_, '_>) -> Option<Processor> {
             UserTaskIntent::Update => Some(user_task_update::process),
             _ => None,
         },
+        ValueType::GlobalListener => match GlobalListenerIntent::from_intent(intent)? {
+            GlobalListenerIntent::Create => Some(global_listener::create),
+            GlobalListenerIntent::Update => Some(global_listener::update),
+            GlobalListenerIntent::Delete => Some(global_listener::delete),
+            _ => None,
+        },
+        ValueType::GlobalListenerBatch if intent == GlobalListenerBatchIntent::Configure.into() => {
+            Some(global_listener::configure)
+        }
         ValueType::JobBatch if intent == JobBatchIntent::Activate.into() => Some(job_batch_activate::process),
         ValueType::Deployment => match DeploymentIntent::from_intent(intent)? {
             DeploymentIntent::Create => Some(deployment_create::process),

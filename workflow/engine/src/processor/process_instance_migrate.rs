@@ -13,6 +13,7 @@ use tidemill_record::{
 use super::decode;
 use crate::backlog::root_of;
 use crate::behavior::migration::{self, Plan};
+use crate::behavior::user_task_migration::is_native;
 use crate::behavior::{business_ids, compensation_migration, waiting_tokens};
 use crate::context::{Context, Outcome, Rejected};
 use crate::definition::Definition;
@@ -199,15 +200,11 @@ fn target_of<'p>(plan: &'p Plan<'_>, element: &Element) -> Result<&'p Element, S
         ));
     }
     check_events(plan, element, target)?;
-    let is_native = |element: &Element| element.user_task.as_ref().is_some_and(|task| task.native);
-    if element.element_type == ElementType::UserTask && is_native(element) != is_native(target) {
-        let implementation = |element| if is_native(element) { "zeebe user task" } else { "job worker" };
+    if element.element_type == ElementType::UserTask && is_native(element) && !is_native(target) {
         return Err(format!(
-            "active user task with id '{id}' and implementation '{}' is mapped to an user task with id '{}' and \
-             different implementation '{}'. Elements must be mapped to elements of the same implementation.",
-            implementation(element),
-            target.id,
-            implementation(target)
+            "active user task with id '{id}' and implementation 'zeebe user task' is mapped to an user task with id '{}' and \
+             different implementation 'job worker'. Elements must be mapped to elements of the same implementation.",
+            target.id
         ));
     }
     Ok(target)

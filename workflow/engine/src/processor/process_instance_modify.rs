@@ -9,7 +9,7 @@ use tidemill_record::{List, ListBuffer, ProcessInstanceModificationIntent, Rejec
 
 use super::{decode, modify_checks, modify_moves};
 use crate::behavior::variables::Owner;
-use crate::behavior::{removal, transitions, variables, waiting};
+use crate::behavior::{removal, task_listeners, transitions, variables, waiting};
 use crate::context::{Context, Outcome, Rejected};
 use crate::definition::Definition;
 use crate::instance::Instance;
@@ -22,7 +22,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: ProcessInstanceModificationValue<'_> = decode(context, body)?;
     let key = value.process_instance_key;
     let row = context.state.element(key).filter(|row| row.process_instance_key == key);
-    let Some(row) = row.filter(|row| row.element_state() == ElementState::Activated) else {
+    let Some(row) =
+        row.filter(|row| row.element_state() == ElementState::Activated || skips_listeners(context, &value))
+    else {
         let reason =
             format!("Expected to modify process instance but no process instance found with key '{key}'");
         return context.reject(RejectionType::NotFound, &reason, body);
@@ -75,6 +77,18 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let written = context.event(key, ValueType::ProcessInstanceModification, intent, &modified);
     context.respond(written);
     Ok(())
+}
+
+/// Whether the command only terminates user tasks that wait for `canceling` listeners. This is allowed in an instance that is
+/// terminating, so that a listener that can never succeed does not block it forever.
+fn skips_listeners(context: &Context<'_, '_, '_>, value: &ProcessInstanceModificationValue<'_>) -> bool {
+    value.activate_instructions.is_empty()
+        && value.move_instructions.is_empty()
+        && !value.terminate_instructions.is_empty()
+        && value
+            .terminate_instructions
+            .iter()
+            .all(|instruction| task_listeners::is_canceling(context.state, instruction.0))
 }
 
 /// Checks that no scope of an activated element is terminated by the same command. The instance would have no active

@@ -38,6 +38,7 @@ pub use rows::{
 };
 pub use signals::signal_owner;
 pub use states::{BatchState, ElementState, JobState, SubscriptionState};
+pub use user_tasks::TaskTransitionRow;
 pub use variables::VariableCollector;
 
 use crate::table::{ChangedRows, Ordered, Table, tables};
@@ -222,6 +223,10 @@ tables! {
         96 => batch_failures: Table<(i64, i64)> = Table::ordered;
         /// Element instances that are watched for new incidents, by operation and index of the item.
         97 => batch_watched: Table<(i64, i64)> = Table::ordered;
+        /// Transitions of user tasks that wait for task listeners, by element instance.
+        115 => task_transitions: Table<i64> = Table::spilling;
+        /// The global listeners from the API, in a single row: `GlobalListenerBatchValue`.
+        116 => global_listeners: Table<u8> = Table::new;
         beside
         /// Element instances that the current entry has changed. Their rows in `elements` are old until it ends, so
         /// [`State::element`] and its neighbours are the way to them.

@@ -17,6 +17,7 @@ mod deployment;
 mod distribution;
 mod escalation;
 mod form;
+mod global_listener;
 mod incident;
 mod job;
 mod job_result;
@@ -50,6 +51,7 @@ pub use deployment::{DeploymentResource, DeploymentValue, ProcessMetadata, Proce
 pub use distribution::{CommandDistributionValue, DeploymentDistributionValue, ErrorValue};
 pub use escalation::EscalationValue;
 pub use form::{FormMetadata, FormValue};
+pub use global_listener::{GlobalListenerBatchValue, GlobalListenerValue};
 pub use incident::IncidentValue;
 pub use job::{JobBatchValue, JobCompletion, JobPlace, JobValue};
 pub use job_result::{EncodedJobResult, JobResultActivateElement, JobResultCorrections, JobResultValue};

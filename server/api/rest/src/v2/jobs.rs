@@ -11,6 +11,7 @@ use tidemill_dispatch::call;
 use tidemill_dispatch::commands::{
     self, ActivateJobs, CompleteJob, FailJob, ThrowError, UpdateJobRetries, UpdateJobTimeout, UserTaskChanges,
 };
+use tidemill_dispatch::listener_job::ListenerTask;
 use tidemill_dispatch::variables::{document_text, job_headers_text};
 use tidemill_record::value::JobValue;
 use utoipa::ToSchema;
@@ -134,6 +135,23 @@ struct UserTask {
     user_task_key: Option<Key>,
 }
 
+impl From<ListenerTask> for UserTask {
+    fn from(task: ListenerTask) -> Self {
+        Self {
+            action: task.action.unwrap_or_default(),
+            assignee: task.assignee,
+            candidate_groups: task.candidate_groups,
+            candidate_users: task.candidate_users,
+            changed_attributes: task.changed_attributes,
+            due_date: task.due_date,
+            follow_up_date: task.follow_up_date,
+            form_key: task.form_key.map(Key),
+            priority: task.priority,
+            user_task_key: task.user_task_key.map(Key),
+        }
+    }
+}
+
 fn activated((key, job): (i64, JobValue<'_>)) -> ApiResult<ActivatedJob> {
     Ok(ActivatedJob {
         r#type: job.job_type.to_owned(),
@@ -152,7 +170,7 @@ fn activated((key, job): (i64, JobValue<'_>)) -> ApiResult<ActivatedJob> {
         element_instance_key: Key(job.element_instance_key),
         kind: job.job_kind.name(),
         listener_event_type: job.job_listener_event_type.name(),
-        user_task: None,
+        user_task: ListenerTask::of(&job).map(UserTask::from),
         tags: job.tags.iter().map(str::to_owned).collect(),
         root_process_instance_key: None,
         physical_tenant_id: "default",

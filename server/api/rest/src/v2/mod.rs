@@ -6,6 +6,7 @@ mod cluster_variables;
 mod decisions;
 mod deployments;
 mod expressions;
+mod global_listeners;
 mod history_deletion;
 mod identity;
 mod jobs;
@@ -32,6 +33,7 @@ pub(crate) fn routes(routes: &mut Routes) {
     decisions::routes(routes);
     deployments::routes(routes);
     expressions::routes(routes);
+    global_listeners::routes(routes);
     history_deletion::routes(routes);
     identity::routes(routes);
     jobs::routes(routes);

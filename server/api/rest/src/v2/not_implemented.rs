@@ -29,11 +29,6 @@ pub(super) fn routes(routes: &mut Routes) {
         ("GET /v2/documents/{key}", Full(ProcessRead), None),
         ("DELETE /v2/documents/{key}", Full(ProcessChange), audit(Resource, Delete)),
         ("POST /v2/documents/{key}/links", Full(ProcessRead), None),
-        ("POST /v2/global-task-listeners", Full(ProcessDeploy), audit(Resource, Create)),
-        ("POST /v2/global-task-listeners/search", Full(ProcessRead), None),
-        ("GET /v2/global-task-listeners/{id}", Full(ProcessRead), None),
-        ("PUT /v2/global-task-listeners/{id}", Full(ProcessDeploy), audit(Resource, Update)),
-        ("DELETE /v2/global-task-listeners/{id}", Full(ProcessDeploy), audit(Resource, Delete)),
     ] {
         let handler = async |method: Method, uri: Uri| no_route(&method, &uri);
         routes.add_undocumented(route, requirement, handler, "Not implemented").operation.audit = audit;

@@ -569,6 +569,14 @@ export const german = ({ number, count }: Words): Text => ({
     complete: "Abschließen",
     completed: "Aufgabe abgeschlossen. Diese Liste enthält keine weiteren Aufgaben.",
     completedNext: (name: string) => `Aufgabe abgeschlossen. Als Nächstes: ${name}`,
+    transitions: {
+      CREATING: "Die Aufgabe wird gerade erstellt.",
+      ASSIGNING: "Die Aufgabe wird gerade zugewiesen.",
+      UPDATING: "Die Aufgabe wird gerade aktualisiert.",
+      COMPLETING: "Die Aufgabe wird gerade abgeschlossen.",
+      CANCELING: "Die Aufgabe wird gerade abgebrochen.",
+    } as Record<string, string | undefined>,
+    waitsForListeners: "Sie kann erst geändert werden, wenn ihre Listener fertig sind.",
     doneBy: (name: string) => (name ? `Abgeschlossen von ${name}` : "Abgeschlossen"),
     cancelled: "Abgebrochen",
     withheld: (names: string) =>

@@ -570,6 +570,14 @@ export const english = ({ number, count }: Words) => ({
     complete: "Complete",
     completed: "Task completed. There are no more tasks in this list.",
     completedNext: (name: string) => `Task completed. Next: ${name}`,
+    transitions: {
+      CREATING: "The task is being created.",
+      ASSIGNING: "The task is being assigned.",
+      UPDATING: "The task is being updated.",
+      COMPLETING: "The task is being completed.",
+      CANCELING: "The task is being canceled.",
+    } as Record<string, string | undefined>,
+    waitsForListeners: "It cannot be changed until its listeners have finished.",
     doneBy: (name: string) => (name ? `Completed by ${name}` : "Completed"),
     cancelled: "Canceled",
     withheld: (names: string) =>

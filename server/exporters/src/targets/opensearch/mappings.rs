@@ -185,6 +185,8 @@ const VALUES: &[(ValueType, Fields)] = &[
         (Long, "processInstanceKey"),
     ]),
     (ValueType::Form, FORM),
+    (ValueType::GlobalListener, &[(Keyword, "id type eventTypes"), (Integer, "retries priority"), (Boolean, "afterNonGlobal")]),
+    (ValueType::GlobalListenerBatch, &[(Long, "globalListenerBatchKey"), (Stored, "listeners")]),
     (ValueType::HistoryDeletion, &[(Keyword, "resourceType tenantId"), (Long, "resourceKey")]),
     (ValueType::Incident, &[
         (Keyword, "errorType bpmnProcessId elementId tenantId"),
@@ -297,10 +299,10 @@ const VALUES: &[(ValueType, Fields)] = &[
     ]),
     (ValueType::UserTask, &[
         (Keyword, "assignee dueDate followUpDate externalFormReference bpmnProcessId tenantId"),
-        (Text, "candidateGroupsList candidateUsersList changedAttributes action elementId"),
+        (Text, "candidateGroupsList candidateUsersList changedAttributes action elementId deniedReason"),
         (Long, "userTaskKey formKey creationTimestamp elementInstanceKey processInstanceKey processDefinitionKey"),
-        (Integer, "processDefinitionVersion priority"),
-        (Stored, "variables customHeaders"),
+        (Integer, "processDefinitionVersion priority listenerIndex"),
+        (Stored, "variables customHeaders globalListeners"),
     ]),
     (ValueType::Variable, &[
         (Keyword, "name bpmnProcessId tenantId"),

@@ -220,6 +220,10 @@ impl Engine {
         if let Some((task_key, task)) = task.and_then(|row| Some((row.number, state.user_task(row.number)?)))
         {
             events.put(ValueType::UserTask, UserTaskIntent::Created.into(), task_key, |out| task.put(out));
+            if let Some(transition) = state.task_transition(key) {
+                let started = (ValueType::UserTask, transition.started_by().into());
+                events.put_version(2, started, task_key, |out| task.put(out));
+            }
         }
         for incident in self.incidents_of(key, row.job_key) {
             let value = self.incident(incident);

@@ -100,6 +100,11 @@ impl Engine {
         let Some(task) = self.state.user_task(number) else { return };
         waits.add(|out| {
             begin_wait(USER_TASK, &[("assignee", task.assignee)], out);
+            if let Some(transition) = self.state.task_transition(entry.key) {
+                let state = tidemill_record::Intent::from(transition.started_by())
+                    .name(tidemill_record::ValueType::UserTask);
+                put(out, format_args!(",\"state\":\"{state}\""));
+            }
             for (name, people) in
                 [("candidateGroups", task.candidate_groups), ("candidateUsers", task.candidate_users)]
             {

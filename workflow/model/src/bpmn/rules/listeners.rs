@@ -1,6 +1,7 @@
 //! Rules for execution and task listeners.
 
 use super::Checker;
+use crate::limits::TASK_LISTENERS_MAX;
 use crate::xml::NodeId;
 use std::collections::HashMap;
 
@@ -98,6 +99,9 @@ impl Checker<'_> {
         let owner = model.node(node).parent.and_then(|extensions| model.node(extensions).parent);
         if owner.is_none_or(|task| model.extension(task, "userTask").is_none()) {
             self.report(node, "Task listeners are only allowed on Camunda user tasks.");
+        }
+        if model.node(node).children.len() > TASK_LISTENERS_MAX {
+            self.report(node, format!("A user task can have at most {TASK_LISTENERS_MAX} task listeners."));
         }
         self.listeners(node, TASK_EVENTS);
     }

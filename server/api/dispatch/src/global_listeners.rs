@@ -1,0 +1,174 @@
+//! Global task listeners. The cluster's first partition decides on changes, and the gateway copies the result to the other
+//! topics, because commands never pass from one topic to another.
+
+use serde::{Deserialize, Serialize};
+use tidemill_auth::Principal;
+use tidemill_cluster::Topic;
+use tidemill_record::frame::QueryFrame;
+use tidemill_record::value::{GlobalListenerBatchValue, GlobalListenerValue};
+use tidemill_record::{GlobalListenerBatchIntent, GlobalListenerIntent, ListBuffer, ValueType};
+
+use crate::commands::{Command, Header, Lane, Scratch, put_value};
+use crate::error::invalid;
+use crate::route::Route;
+use crate::{ApiError, CallOptions, ErrorCode, RequestContext, call, query, topics};
+
+/// The definition of a global listener.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+#[allow(missing_docs, reason = "fields have the names that Camunda's API documents")]
+pub struct GlobalListener {
+    pub id: String,
+    #[serde(rename = "type")]
+    pub job_type: String,
+    pub retries: i32,
+    pub event_types: Vec<String>,
+    pub after_non_global: bool,
+    pub priority: i32,
+}
+
+impl GlobalListener {
+    /// A listener with the default retries, position and priority.
+    pub fn new(id: String, job_type: String, event_types: Vec<String>) -> Self {
+        let GlobalListenerValue { retries, after_non_global, priority, .. } = GlobalListenerValue::default();
+        Self { id, job_type, retries, event_types, after_non_global, priority }
+    }
+
+    /// Validates the definition.
+    ///
+    /// # Errors
+    /// A description of the first invalid field.
+    pub fn validate(&self) -> Result<(), String> {
+        self.with_value(|value| value.validate())
+    }
+
+    fn with_value<T>(&self, act: impl FnOnce(&GlobalListenerValue<'_>) -> T) -> T {
+        let mut event_types = ListBuffer::default();
+        self.event_types.iter().for_each(|name| event_types.push(&name.as_str()));
+        act(&GlobalListenerValue {
+            id: &self.id,
+            job_type: &self.job_type,
+            retries: self.retries,
+            event_types: event_types.as_list(),
+            after_non_global: self.after_non_global,
+            priority: self.priority,
+        })
+    }
+}
+
+/// A list of listeners, and the key of the change that produced it.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub struct ListenerBatch {
+    /// 0 if the listeners were never changed.
+    #[serde(rename = "globalListenerBatchKey")]
+    pub change_key: i64,
+    /// The listeners.
+    pub listeners: Vec<GlobalListener>,
+}
+
+impl ListenerBatch {
+    /// Appends the encoded `GlobalListenerBatchValue` to an empty buffer.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        let mut listeners = ListBuffer::default();
+        self.listeners.iter().for_each(|listener| listener.with_value(|value| listeners.push(value)));
+        put_value(
+            &GlobalListenerBatchValue { change_key: self.change_key, listeners: listeners.as_list() },
+            out,
+        );
+    }
+}
+
+/// The listeners of a topic. A configured listener replaces a stored one with the same id.
+#[derive(Debug, Default, Deserialize)]
+pub struct Listeners {
+    /// From the configuration file.
+    pub configured: Vec<GlobalListener>,
+    /// From the API.
+    pub stored: ListenerBatch,
+}
+
+/// Reads the listeners from the first partition of a topic.
+///
+/// # Errors
+/// As for [`query`].
+pub async fn read(principal: &Principal, topic: &Topic) -> Result<Listeners, ApiError> {
+    let frame = QueryFrame { question: "listeners", ..QueryFrame::default() };
+    // A broker of an earlier release does not know the query, and has no listeners.
+    Ok(query(principal, topic.first(), frame).await?.parse()?.unwrap_or_default())
+}
+
+#[derive(Debug)]
+struct Change(GlobalListenerIntent, GlobalListener);
+
+impl Command for Change {
+    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
+        let Self(intent, listener) = self;
+        if *intent != GlobalListenerIntent::Delete {
+            listener.validate().map_err(|problem| invalid(format!("{problem}.")))?;
+        }
+        listener.with_value(|value| put_value(value, &mut scratch.value));
+        Ok(header(ValueType::GlobalListener, (*intent).into(), Route::Catalog))
+    }
+}
+
+#[derive(Debug)]
+struct Replace(u32, ListenerBatch);
+
+impl Command for Replace {
+    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
+        self.1.encode(&mut scratch.value);
+        Ok(header(
+            ValueType::GlobalListenerBatch,
+            GlobalListenerBatchIntent::Configure.into(),
+            Route::Partition(self.0),
+        ))
+    }
+}
+
+fn header(value_type: ValueType, intent: tidemill_record::Intent, route: Route) -> Header {
+    Header { value_type, intent, key: -1, operation_reference: -1, route, lane: Lane::Normal }
+}
+
+/// Creates, updates or deletes a listener in all topics. The caller must have checked the access to them.
+///
+/// # Errors
+/// The change is rejected, or a topic is unavailable. Repeating the request then brings all topics up to date.
+pub async fn change(
+    intent: GlobalListenerIntent,
+    listener: GlobalListener,
+    context: &RequestContext,
+) -> Result<(), ApiError> {
+    let outcome = call(Change(intent, listener), context).await.map(drop);
+    // The repetition of a request that failed halfway is rejected with one of these.
+    if outcome
+        .as_ref()
+        .err()
+        .is_none_or(|error| matches!(error.code, ErrorCode::AlreadyExists | ErrorCode::NotFound))
+    {
+        copy_to(topics::all().get(1..).unwrap_or_default()).await?;
+    }
+    outcome
+}
+
+/// Copies the listeners of the default topic to other topics, unless they have them already.
+///
+/// # Errors
+/// A topic is unavailable.
+pub async fn copy_to(others: &[Topic]) -> Result<(), ApiError> {
+    let all = topics::all();
+    let Some(default_topic) = all.first().filter(|_| !others.is_empty()) else { return Ok(()) };
+    // The listeners also apply to a topic whose creator has no access to the default one.
+    let context = RequestContext { principal: Principal::unrestricted(), options: CallOptions::default() };
+    let batch = read(&context.principal, default_topic).await?.stored;
+    if batch.change_key == 0 {
+        return Ok(());
+    }
+    let mut outcome = Ok(());
+    for topic in others {
+        match call(Replace(topic.first_partition, batch.clone()), &context).await {
+            Err(error) if error.code != ErrorCode::AlreadyExists => outcome = Err(error),
+            _ => {}
+        }
+    }
+    outcome
+}
