@@ -124,7 +124,8 @@ fn normalized(instance: &Value) -> Value {
     json!({
         "processInstanceKey": instance["processInstanceKey"], "processDefinitionKey": instance["processDefinitionKey"],
         "processDefinitionId": instance["bpmnProcessId"], "processDefinitionVersion": instance["version"],
-        "state": if instance["state"] == "SET_ASIDE" { "SET_ASIDE" } else { "ACTIVE" }, "startDate": null, "endDate": null,
+        "state": instance["state"].as_str().filter(|state| ["SET_ASIDE", "SUSPENDED"].contains(state)).unwrap_or("ACTIVE"),
+        "startDate": null, "endDate": null,
         "elements": items(&instance["elements"]).iter().map(element).collect::<Value>(),
         "variables": items(&instance["variables"]).iter().map(variable).collect::<Value>(),
         "incidents": items(&instance["incidents"]).iter().map(incidents::normalized).collect::<Value>(),

@@ -48,6 +48,7 @@ mod sim;
 mod sinks;
 mod start;
 mod status;
+mod suspend;
 mod topic;
 mod user;
 mod variables;
@@ -144,6 +145,12 @@ enum Verb {
     /// Migrate a process instance to another process version
     #[command(disable_version_flag = true)]
     Migrate(migrate::Arguments),
+    /// Suspend a process instance, or all instances that match a filter
+    ///
+    /// A suspended instance keeps its state, but does not advance until it is resumed.
+    Suspend(suspend::Arguments),
+    /// Resume a suspended process instance, or all instances that match a filter
+    Resume(suspend::Arguments),
     /// Cancel a process instance, or all instances that match a filter
     Cancel(cancel::Arguments),
     /// Delete a deployed resource or a finished process instance
@@ -256,6 +263,8 @@ fn main() -> ExitCode {
         Verb::Modify(arguments) => modify::run(&arguments),
         Verb::Migrate(arguments) => migrate::run(&arguments),
         Verb::Delete(arguments) => delete::run(&arguments),
+        Verb::Suspend(arguments) => suspend::suspend(&arguments),
+        Verb::Resume(arguments) => suspend::resume(&arguments),
         Verb::Cancel(arguments) => cancel::run(&arguments),
         Verb::Resolve(arguments) => resolve::run(&arguments),
         Verb::Retry(arguments) => retry::run(&arguments),

@@ -374,7 +374,7 @@ class World:
             r"instances/modification": [active | {"moveInstructions": moves}],
             r"instances/migration": [active | {"migrationPlan": plan}],
             r"instances/deletion": [{"filter": {"processInstanceKey": "1"}}],
-            r"instances/(cancellation|incident-resolution)": [{"filter": {"elementId": "none"}}],
+            r"instances/(cancellation|suspension|resumption|incident-resolution)": [{"filter": {"elementId": "none"}}],
             r"}/variables": [{"variables": {"a": 1}}],
             r"jobs/activation": [poll | {"type": "shared", "tenantIds": [tenant]} for _, tenant in owners],
             r"}/failure": [{"retries": 1}],

@@ -192,7 +192,7 @@ with_instance_rows!(draft);
 impl Draft {
     /// An instance that is known and has not ended.
     pub fn running(&mut self, instance: i64, stored: &Stored<'_>) -> rusqlite::Result<Option<&mut Instance>> {
-        Ok(self.instances.get(instance, stored)?.filter(|instance| instance.state == state::ACTIVE))
+        Ok(self.instances.get(instance, stored)?.filter(|instance| instance.is_running()))
     }
 
     /// Applies the changed items. Each list is parsed once, however many of its items have changed.
@@ -239,6 +239,8 @@ pub struct Definitions {
     pub forms: Vec<Form>,
     /// Keys of processes, decisions, requirements and forms that are gone.
     pub deleted: Vec<i64>,
+    /// Keys of processes that will be deleted with their last instance.
+    pub draining: Vec<i64>,
 }
 
 impl Definitions {
@@ -249,5 +251,6 @@ impl Definitions {
             && self.requirements.is_empty()
             && self.forms.is_empty()
             && self.deleted.is_empty()
+            && self.draining.is_empty()
     }
 }

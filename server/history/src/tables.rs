@@ -33,6 +33,8 @@ rows! {
         business_id: Text,
         /// The key of the event that assigned the business id to the running instance. Older entities do not have the id.
         business_id_key: i64,
+        /// The time of its suspension, while it is suspended.
+        suspended: i64,
     }
     /// An element instance.
     Element "element" of instance ["instance", "element_id, state"] {
@@ -209,7 +211,7 @@ rows! {
         resource: Box<[u8]>,
         tenant: Text,
         has_start_form: i64,
-        /// 0 while it can be used, 1 once it is deleted.
+        /// 0 while it can be used, 2 while it drains, 1 once it is deleted.
         state: i64,
     }
     /// A version of a decision.
@@ -270,6 +272,13 @@ rows! {
     }
 }
 
+impl Instance {
+    /// Whether it has not ended.
+    pub fn is_running(&self) -> bool {
+        matches!(self.state, state::ACTIVE | state::SUSPENDED)
+    }
+}
+
 impl Element {
     /// Whether it is the body of a multi-instance activity. Statistics count the items in it instead, unless the body
     /// itself has an incident.
@@ -286,6 +295,8 @@ pub mod state {
     pub const ACTIVE: i64 = 0;
     pub const COMPLETED: i64 = 1;
     pub const TERMINATED: i64 = 2;
+    /// Only instances have it.
+    pub const SUSPENDED: i64 = 3;
 }
 
 /// States of incidents.

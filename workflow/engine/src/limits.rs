@@ -133,6 +133,10 @@ pub const SIGNALLED_PER_COMMAND_MAX: usize = 500;
 /// The maximal number of children that a PROCESS_INSTANCE_BATCH TERMINATE command terminates. A further command
 /// continues with the rest.
 pub const CHILDREN_IN_TERMINATE_BATCH: usize = 1_000;
+/// The maximal number of deferrals that one command releases after a resumption. A further command continues with the rest.
+pub const RELEASED_PER_COMMAND_MAX: usize = 200;
+/// The maximal number of runtime instructions of a process instance.
+pub const RUNTIME_INSTRUCTIONS_MAX: usize = 100;
 /// The maximal number of enclosing scopes that are visited.
 pub const SCOPE_WALK_MAX: usize = 1_000;
 /// The maximal depth of calls between process instances, as in Zeebe.

@@ -141,6 +141,7 @@ named_enum! {
         MigrateProcessInstance = 2 "MIGRATE_PROCESS_INSTANCE",
         ModifyProcessInstance = 3 "MODIFY_PROCESS_INSTANCE",
         DeleteProcessInstance = 4 "DELETE_PROCESS_INSTANCE", DeleteDecisionInstance = 5 "DELETE_DECISION_INSTANCE",
+        SuspendProcessInstance = 8 "SUSPEND_PROCESS_INSTANCE", ResumeProcessInstance = 9 "RESUME_PROCESS_INSTANCE",
     }
 }
 

@@ -76,6 +76,7 @@ intents! {
         AncestorMigrated = 13 "ANCESTOR_MIGRATED",
         ContinueTerminatingElement = 14 "CONTINUE_TERMINATING_ELEMENT",
         SequenceFlowDeleted = 15 "SEQUENCE_FLOW_DELETED", Canceling = 16 "CANCELING",
+        Suspend = 17 "SUSPEND", Suspended = 18 "SUSPENDED", Resume = 19 "RESUME", Resumed = 20 "RESUMED",
     }
     IncidentIntent of Incident {
         Created = 0 "CREATED", Resolve = 1 "RESOLVE", Resolved = 2 "RESOLVED", Migrated = 3 "MIGRATED",
@@ -222,7 +223,14 @@ intents! {
         Pin = 0 "PIN", Pinned = 1 "PINNED", Reset = 2 "RESET", Resetted = 3 "RESETTED",
     }
     HistoryDeletionIntent of HistoryDeletion {
-        Delete = 0 "DELETE", Deleted = 1 "DELETED",
+        Delete = 0 "DELETE", Deleted = 1 "DELETED", Scheduled = 100 "SCHEDULED",
+    }
+    RuntimeInstructionIntent of RuntimeInstruction {
+        Interrupted = 0 "INTERRUPTED", Created = 100 "CREATED",
+    }
+    DeferralIntent of Deferral {
+        Deferred = 0 "DEFERRED", Release = 1 "RELEASE", Released = 2 "RELEASED",
+        CollectionFrozen = 3 "COLLECTION_FROZEN",
     }
     PurgeIntent of Purge {
         Purge = 0 "PURGE", Purged = 1 "PURGED",

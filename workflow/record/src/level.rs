@@ -14,9 +14,10 @@ pub fn level_of_value(value_type: ValueType, body: &[u8]) -> Level {
         View => View::take(body).map_or(Level::RELEASE_0_1, |value| value.level()),
         Level::RELEASE_0_1
     );
-    let is_deletion =
-        |value: value::BatchOperationCreationValue<'_>| value.batch_operation_type.deleted().is_some();
-    if value_type == ValueType::BatchOperationCreation && Value::take(body).is_ok_and(is_deletion) {
+    let is_newest = |value: value::BatchOperationCreationValue<'_>| {
+        value.batch_operation_type as u8 > crate::BatchOperationType::ModifyProcessInstance as u8
+    };
+    if value_type == ValueType::BatchOperationCreation && Value::take(body).is_ok_and(is_newest) {
         return Level::RELEASE_0_3;
     }
     // Release 0.2 has the field, but ignores it in a completion.

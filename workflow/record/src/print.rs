@@ -79,6 +79,14 @@ macro_rules! with_value {
                 type $view<'v> = value::PurgeValue<'v>;
                 $use
             }
+            ValueType::Deferral => {
+                type $view<'v> = value::DeferralValue<'v>;
+                $use
+            }
+            ValueType::RuntimeInstruction => {
+                type $view<'v> = value::RuntimeInstructionValue<'v>;
+                $use
+            }
             ValueType::HistoryDeletion => {
                 type $view<'v> = value::HistoryDeletionValue<'v>;
                 $use

@@ -80,6 +80,8 @@ pub enum ValueType {
     Topic = 250,
     /// Not part of Zeebe's protocol: the brokers of the cluster, and the replicas of partitions that moved.
     Cluster = 251,
+    /// Not part of Zeebe's protocol: work that waits for the resumption of a suspended process instance.
+    Deferral = 240,
     Scale = 253,
     Checkpoint = 254,
 }
@@ -152,6 +154,7 @@ const TABLE: &[(ValueType, &str)] = &[
     (ValueType::VariableItem, "VARIABLE_ITEM"),
     (ValueType::Topic, "TOPIC"),
     (ValueType::Cluster, "CLUSTER"),
+    (ValueType::Deferral, "DEFERRAL"),
     (ValueType::Scale, "SCALE"),
     (ValueType::Checkpoint, "CHECKPOINT"),
 ];
@@ -177,6 +180,7 @@ impl ValueType {
     pub fn level(self) -> Level {
         match self {
             Self::ClusterVariable | Self::ProcessInstanceBusinessId => Level::RELEASE_0_3,
+            Self::Deferral | Self::RuntimeInstruction => Level::RELEASE_0_3,
             Self::BatchOperationCreation
             | Self::BatchOperationChunk
             | Self::BatchOperationExecution

@@ -152,15 +152,20 @@ fn creation(
     request: CreateProcessInstanceRequest,
     await_result: Option<AwaitResult>,
 ) -> Converted<CreateProcessInstance> {
-    if !request.runtime_instructions.is_empty() {
-        return Err(unimplemented(&format!("The field 'runtimeInstructions' of {rpc}")));
-    }
+    use crate::proto::gateway::process_instance_creation_runtime_instruction::Instruction;
+    let terminate_after = request.runtime_instructions.into_iter().map(|it| match it.instruction {
+        Some(Instruction::Terminate(terminate)) => Ok(terminate.after_element_id),
+        None => Err(tidemill_dispatch::error::invalid(format!(
+            "Expected each of the runtimeInstructions of {rpc} to be 'terminate', but one is empty or unknown"
+        ))),
+    });
     Ok(CreateProcessInstance {
         process_definition_key: request.process_definition_key,
         bpmn_process_id: request.bpmn_process_id,
         version: request.version,
         variables: request.variables,
         start_instructions: request.start_instructions.into_iter().map(|it| it.element_id).collect(),
+        terminate_after: terminate_after.collect::<Result<_, _>>()?,
         tenant_id: request.tenant_id,
         operation_reference: request.operation_reference,
         tags: request.tags,

@@ -235,7 +235,7 @@ fn invalid_requests_are_named() {
     );
     assert_eq!(
         create(message!(proto::CreateProcessInstanceRequest { runtime_instructions: [Default::default()] })),
-        "The field 'runtimeInstructions' of CreateProcessInstance is not implemented by this broker"
+        "Expected each of the runtimeInstructions of CreateProcessInstance to be 'terminate', but one is empty or unknown"
     );
     for tags in [vec![""], vec!["9"], vec!["a b"], vec![&*"a".repeat(101)], vec!["a"; 11]] {
         let tags: Vec<String> = tags.into_iter().map(str::to_owned).collect();

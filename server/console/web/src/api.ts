@@ -175,7 +175,7 @@ export interface Instance {
   businessId: string | null;
   startDate: string;
   endDate: string | null;
-  state: "ACTIVE" | "COMPLETED" | "TERMINATED";
+  state: "ACTIVE" | "SUSPENDED" | "COMPLETED" | "TERMINATED";
   hasIncident: boolean;
 }
 

@@ -33,7 +33,10 @@ impl Projector {
             Some(ProcessIntent::Deleted) => {
                 definitions.deleted.push(ProcessValue::take(record.body)?.process_definition_key)
             }
-            _ => {}
+            Some(ProcessIntent::Deleting) => {
+                definitions.draining.push(ProcessValue::take(record.body)?.process_definition_key)
+            }
+            None => {}
         }
         Ok(())
     }

@@ -13,7 +13,15 @@ pub(super) fn changes(intent: tidemill_record::Intent) -> bool {
     use Intent::*;
     matches!(
         Intent::from_intent(intent),
-        Some(SequenceFlowTaken | ElementActivating | ElementCompleted | ElementTerminated | ElementMigrated)
+        Some(
+            SequenceFlowTaken
+                | ElementActivating
+                | ElementCompleted
+                | ElementTerminated
+                | ElementMigrated
+                | Suspended
+                | Resumed
+        )
     )
 }
 

@@ -56,6 +56,10 @@ impl Projector {
                 instance.started = time_ms;
                 self.draft.counts.of(definition, value.element_id, time_ms).activated += 1;
             }
+            Intent::Suspended => {
+                (instance.state, instance.suspended, instance.is_remarkable) = (state::SUSPENDED, time_ms, 1);
+            }
+            Intent::Resumed => (instance.state, instance.suspended) = (state::ACTIVE, 0),
             Intent::ElementMigrated => {
                 let (before, is_stopped) =
                     (std::mem::replace(&mut instance.definition, definition), instance.incidents > 0);
@@ -77,7 +81,7 @@ impl Projector {
 
     fn end_instance(&mut self, header: &RecordHeader, ended_as: i64) {
         let instance = self.draft.instances.0.get_mut(&header.key).expect("it was loaded");
-        (instance.state, instance.ended) = (ended_as, header.timestamp);
+        (instance.state, instance.ended, instance.suspended) = (ended_as, header.timestamp, 0);
         instance.is_remarkable |= i64::from(ended_as == state::TERMINATED);
         self.draft.counts.of_instances(instance.definition).leave(false);
         let level = match self.mode {

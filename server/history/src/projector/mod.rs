@@ -16,8 +16,8 @@ mod variables;
 use thiserror::Error;
 use tidemill_record::value::{HistoryDeletionValue, Value};
 use tidemill_record::{
-    KEY_PARTITION_SHIFT, Malformed, RawRecord, RecordHeader, RecordType, RecordView, ValueType,
-    partition_of_key,
+    HistoryDeletionIntent, KEY_PARTITION_SHIFT, Malformed, RawRecord, RecordHeader, RecordType, RecordView,
+    ValueType, partition_of_key,
 };
 use twox_hash::XxHash3_64;
 
@@ -126,7 +126,7 @@ impl Projector {
             ValueType::Decision => self.decision(record),
             ValueType::DecisionRequirements => self.requirements(record),
             ValueType::Form => self.form(record),
-            ValueType::HistoryDeletion => {
+            ValueType::HistoryDeletion if record.header.intent == HistoryDeletionIntent::Deleted.into() => {
                 let value = HistoryDeletionValue::take(record.body)?;
                 self.draft.deletions.push((value.resource_type, value.resource_key));
                 Ok(())

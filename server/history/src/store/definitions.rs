@@ -35,6 +35,9 @@ pub fn write(connection: &mut Connection, new: &Definitions) -> rusqlite::Result
     put_all(&transaction, &new.decisions)?;
     put_all(&transaction, &new.requirements)?;
     put_all(&transaction, &new.forms)?;
+    for key in &new.draining {
+        transaction.execute("UPDATE main.process SET state = 2 WHERE key = ? AND state = 0", [key])?;
+    }
     for key in &new.deleted {
         for table in TABLES {
             // Ended instances still refer to it.

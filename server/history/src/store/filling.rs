@@ -66,7 +66,7 @@ impl Store {
 
     /// Removes the instances that may have changed in the gap, and returns the others.
     fn forget_unsure(&self, unsure: i64) -> rusqlite::Result<HashSet<i64>> {
-        const IS_KNOWN: &str = "(state <> 0 OR (started > 0 AND key > ?))";
+        const IS_KNOWN: &str = "(state IN (1, 2) OR (started > 0 AND key > ?))";
         let transaction = self.running.unchecked_transaction()?;
         for Table { name, owner, .. } in TABLES.iter().filter(|table| table.name != Instance::TABLE) {
             // This includes the subscriptions of start events, which the snapshot has as well.
@@ -86,7 +86,7 @@ impl Store {
         let deployed: HashSet<i64> = deployed.iter().copied().collect();
         for table in definitions::TABLES {
             let mut statement =
-                self.definitions.prepare(&format!("SELECT key FROM main.{table} WHERE state = 0"))?;
+                self.definitions.prepare(&format!("SELECT key FROM main.{table} WHERE state <> 1"))?;
             let keys = statement.query_map([], |row| row.get(0))?.collect::<rusqlite::Result<Vec<i64>>>()?;
             self.projector
                 .draft

@@ -19,7 +19,7 @@ pub use elements::ELEMENT_INSTANCES;
 pub use incidents::INCIDENTS;
 pub use jobs::JOBS;
 pub use messages::{CORRELATED_MESSAGE_SUBSCRIPTIONS, MESSAGE_SUBSCRIPTIONS};
-pub use process_definitions::PROCESS_DEFINITIONS;
+pub use process_definitions::{DRAINING, PROCESS_DEFINITIONS};
 pub use process_instances::PROCESS_INSTANCES;
 pub use user_tasks::USER_TASKS;
 pub use variables::VARIABLES;

@@ -2,6 +2,7 @@
 
 mod audit;
 mod audit_replication;
+mod draining;
 mod history;
 mod messages;
 

@@ -55,10 +55,12 @@ mod process_instance_modified;
 mod process_message_subscription;
 mod purged;
 mod retained_messages;
+mod runtime_instruction;
 mod sequence_flow_deleted;
 mod sequence_flow_taken;
 mod signal;
 mod signal_subscription;
+mod suspension;
 mod task_transition;
 mod timer_created;
 mod timer_removed;
@@ -81,6 +83,7 @@ use tidemill_record::{
     ResourceDeletionIntent, SignalIntent, SignalSubscriptionIntent, TimerIntent, TopicIntent, UserTaskIntent,
     ValueType, VariableDocumentIntent, VariableIntent, VariableItemIntent,
 };
+use tidemill_record::{DeferralIntent, RuntimeInstructionIntent};
 use tidemill_record::{GlobalListenerBatchIntent, GlobalListenerIntent};
 
 use crate::definition::Definitions;
@@ -254,7 +257,15 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
         (ValueType::Form, 2) if intent == FormIntent::Created.into() => Some(form_created::apply),
         (ValueType::Form, 1) if intent == FormIntent::Deleted.into() => Some(form_deleted::apply),
         (ValueType::ResourceDeletion, 1) if intent != ResourceDeletionIntent::Delete.into() => Some(none),
-        (ValueType::HistoryDeletion, 1) if intent == HistoryDeletionIntent::Deleted.into() => Some(none),
+        (ValueType::HistoryDeletion, 1) => match HistoryDeletionIntent::from_intent(intent)? {
+            HistoryDeletionIntent::Deleted => Some(none),
+            HistoryDeletionIntent::Scheduled => Some(process_deleted::apply_history_scheduled),
+            HistoryDeletionIntent::Delete => None,
+        },
+        (ValueType::Deferral, 1) => suspension::applier(DeferralIntent::from_intent(intent)?),
+        (ValueType::RuntimeInstruction, 1) if RuntimeInstructionIntent::from_intent(intent).is_some() => {
+            Some(runtime_instruction::apply)
+        }
         (ValueType::Signal, 2) if intent == SignalIntent::Broadcasted.into() => Some(signal::apply_received),
         (ValueType::Purge, 1) if intent == PurgeIntent::Purged.into() => Some(purged::apply),
         (ValueType::ProcessInstanceBusinessId, 1) => business_id::applier(intent),
@@ -313,6 +324,7 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
 pub fn level_of((value_type, intent, record_version): (ValueType, Intent, u16)) -> Level {
     let is_newer = match (value_type, record_version) {
         (ValueType::ProcessInstanceCreation, 3) => return Level::RELEASE_0_3,
+        (ValueType::ProcessInstance, _) if intent.0 >= Element::Suspend as u8 => return Level::RELEASE_0_3,
         (ValueType::ProcessInstance, version) => version > 1 || intent == Element::SequenceFlowDeleted.into(),
         (ValueType::UserTask | ValueType::VariableDocument, 2) => return Level::RELEASE_0_3,
         (ValueType::CompensationSubscription, _) => intent == CompensationSubscriptionIntent::Migrated.into(),

@@ -1,7 +1,12 @@
 //! Deletion of processes, decisions and forms.
 
-use tidemill_record::value::{DecisionRequirementsValue, DecisionValue, FormValue, ProcessValue};
-use tidemill_record::{DecisionIntent, DecisionRequirementsIntent, FormIntent, ProcessIntent, ValueType};
+use tidemill_record::value::{
+    DecisionRequirementsValue, DecisionValue, FormValue, HistoryDeletionValue, ProcessValue,
+};
+use tidemill_record::{
+    DecisionIntent, DecisionRequirementsIntent, FormIntent, HistoryDeletionIntent, HistoryDeletionType,
+    ProcessIntent, ValueType,
+};
 
 use super::start_events::{self, VersionChange};
 use crate::context::Context;
@@ -24,13 +29,20 @@ pub fn process(context: &mut Context<'_, '_, '_>, process_definition_key: i64) {
     instance_ended(context, process_definition_key);
 }
 
-/// A process instance ended. Deletes its definition if it was the last instance of a process that is being deleted.
+/// A process instance ended or was migrated. Deletes the definition if that drains and has no instance left.
 pub fn instance_ended(context: &mut Context<'_, '_, '_>, process_definition_key: i64) {
     if !context.state.deleting.is_empty()
         && context.state.deleting.contains(&process_definition_key)
         && !context.state.running.contains(&process_definition_key)
     {
+        let deletes_history = context.state.deleting_history.contains(&process_definition_key);
         write_process_event(context, process_definition_key, ProcessIntent::Deleted);
+        if deletes_history {
+            let (resource_key, resource_type) = (process_definition_key, HistoryDeletionType::Resource);
+            let value = HistoryDeletionValue { resource_key, resource_type, ..Default::default() };
+            let key = context.next_key();
+            context.event(key, ValueType::HistoryDeletion, HistoryDeletionIntent::Deleted, &value);
+        }
     }
 }
 

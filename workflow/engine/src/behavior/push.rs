@@ -46,6 +46,10 @@ pub fn with_job<'e, 'b, 'm, T>(
 /// Writes JOB_BATCH ACTIVATED and pushes the job to the next stream. Returns false if no stream for it has credit. A job that is
 /// too large for a message gets an incident instead.
 pub fn push(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'_>) -> bool {
+    if context.state.is_suspended(job.process_instance_key) {
+        super::suspension::defer_entity(context, job.process_instance_key, ValueType::Job, job_key);
+        return true;
+    }
     let Some(stream) = context.streams.select(job.job_type, job.bpmn_process_id) else {
         return false;
     };

@@ -51,6 +51,22 @@ pub fn open(
     context.buffers.give(business_id);
 }
 
+/// Opens a subscription again on the partition of the message, which has closed it during a suspension.
+pub fn reopen(context: &mut Context<'_, '_, '_>, element_instance_key: i64, message_name: &str) {
+    let row = context.state.process_subscription(element_instance_key, message_name);
+    let Some(row) = row.filter(|row| row.state != SubscriptionState::Deleting as i32) else { return };
+    let (key, bytes) = (row.key, context.buffers.copy(row.value));
+    let value = ProcessMessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
+    context.event(
+        key,
+        ValueType::ProcessMessageSubscription,
+        ProcessMessageSubscriptionIntent::Creating,
+        &value,
+    );
+    send_create(context, &value);
+    context.buffers.give(bytes);
+}
+
 /// Sends MESSAGE_SUBSCRIPTION CREATE.
 fn send_create(context: &mut Context<'_, '_, '_>, value: &ProcessMessageSubscriptionValue<'_>) {
     let command = create_command(value);

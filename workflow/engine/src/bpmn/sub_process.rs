@@ -41,6 +41,11 @@ pub fn end_process(
     instance: &Instance<'_>,
     end: fn(&mut Context<'_, '_, '_>, &Instance<'_>),
 ) {
+    if context.state.is_interrupted(instance.key) {
+        // The client has asked for this end, so it gets a result.
+        let result = results::prepare(context, instance);
+        results::answer(context, instance, result);
+    }
     results::cancel(context, instance);
     let started_by = start_events::started_by(context, instance.key);
     let business_id = business_ids::held_by(context, instance.key);

@@ -83,6 +83,20 @@ impl Engine {
                 let intent = ProcessInstanceIntent::Cancel;
                 Work::command(ItemCommand::new(item.key, ValueType::ProcessInstance, intent, &value))
             }
+            kind @ (BatchOperationType::SuspendProcessInstance
+            | BatchOperationType::ResumeProcessInstance) => {
+                let intent = match (
+                    kind == BatchOperationType::SuspendProcessInstance,
+                    self.state.is_suspended(item.key),
+                ) {
+                    (true, true) => return Work::none("the process instance was suspended meanwhile"),
+                    (false, false) => return Work::none("the process instance was resumed meanwhile"),
+                    (true, false) => ProcessInstanceIntent::Suspend,
+                    (false, true) => ProcessInstanceIntent::Resume,
+                };
+                let value = ProcessInstanceValue::default();
+                Work::command(ItemCommand::new(item.key, ValueType::ProcessInstance, intent, &value))
+            }
             BatchOperationType::MigrateProcessInstance => {
                 if root.process_definition_key == operation.target_process_definition_key {
                     return Work::none("the process instance has the target definition already");

@@ -3,7 +3,9 @@
 use std::cell::RefCell;
 
 use tidemill_feel::{ResultType, Value, Variables, budget};
+use tidemill_record::Input;
 use tidemill_record::message_pack::put_integer;
+use tidemill_record::value::DeferralValue;
 
 use super::{Property, ScopeVariables, evaluate_over};
 use crate::context::Context;
@@ -50,6 +52,14 @@ fn evaluate_collection(
 ) -> Result<InputCollection, Failure> {
     let names = RefCell::default();
     let mut collection = InputCollection { body_key, ..InputCollection::default() };
+    if let Some(frozen) = context.state.frozen_collections.row::<DeferralValue<'_>>(&body_key) {
+        let mut input = Input::new(frozen.payload);
+        while !input.is_empty() {
+            collection.bytes.extend_from_slice(input.take_bytes().expect("rows contain valid values"));
+            collection.ends.push(collection.bytes.len());
+        }
+        return Ok(collection);
+    }
     let variables = |state| RecordingVariables {
         names: &names,
         scope: ScopeVariables::new(state, body_key).read_by(property),

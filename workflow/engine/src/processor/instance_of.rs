@@ -44,6 +44,7 @@ pub fn instance_of_parts(state: &State, header: &CommandHeader, body: &[u8]) -> 
             Some(incident.process_instance_key)
         }
         ValueType::ProcessInstanceModification | ValueType::ProcessInstanceMigration => Some(header.key),
+        ValueType::Deferral => Some(header.key),
         ValueType::VariableDocument => by_element(VariableDocumentValue::take(body).ok()?.scope_key),
         ValueType::ProcessMessageSubscription => {
             by_element(ProcessMessageSubscriptionValue::take(body).ok()?.element_instance_key)

@@ -82,7 +82,12 @@ fn collect(
             continue;
         }
         let is_requested = |pattern| matches(pattern, job.bpmn_process_id);
-        if !value.process_ids.is_empty() && !value.process_ids.iter().any(is_requested) {
+        let (instance_key, is_suspended) =
+            (job.process_instance_key, context.state.is_suspended(job.process_instance_key));
+        if is_suspended || (!value.process_ids.is_empty() && !value.process_ids.iter().any(is_requested)) {
+            if is_suspended {
+                crate::behavior::suspension::defer_entity(context, instance_key, ValueType::Job, key);
+            }
             passed_over += 1;
             if passed_over == JOBS_PASSED_OVER_MAX {
                 collected.continues_at = Some(from);

@@ -43,6 +43,7 @@ mod purge;
 mod resource_delete;
 mod signal_broadcast;
 mod start_instructions;
+mod suspension;
 mod task_listener_result;
 mod timer_cancel;
 mod timer_trigger;
@@ -90,6 +91,11 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
             body,
         );
     }
+    if !context.state.suspended.is_empty()
+        && let Some(outcome) = suspension::intercept(context, body)
+    {
+        return outcome;
+    }
     context.changed_scopes.clear();
     match processor(context) {
         Some(process) => {
@@ -127,6 +133,8 @@ fn processor(context: &Context<'_, '_, '_>) -> Option<Processor> {
             Element::TerminateElement => Some(element::terminate),
             Element::CompleteExecutionListener => Some(element::complete_listener),
             Element::Cancel => Some(process_instance_cancel::process),
+            Element::Suspend => Some(suspension::suspend),
+            Element::Resume => Some(suspension::resume),
             _ => None,
         },
         ValueType::ProcessInstanceBatch => match ProcessInstanceBatchIntent::from_intent(intent)? {
@@ -242,6 +250,9 @@ fn processor(context: &Context<'_, '_, '_>) -> Option<Processor> {
                 | BatchOperationLifecycleIntent::Cancel => Some(batch_operation::change),
                 _ => None,
             }
+        }
+        ValueType::Deferral if intent == tidemill_record::DeferralIntent::Release.into() => {
+            Some(suspension::release)
         }
         ValueType::HistoryDeletion if intent == HistoryDeletionIntent::Delete.into() => {
             Some(history_delete::process)

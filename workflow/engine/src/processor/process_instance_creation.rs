@@ -10,7 +10,7 @@ use super::{decode, start_instructions};
 use crate::awaiting_clients::AwaitingClient;
 use crate::behavior::variables;
 use crate::behavior::variables::Owner;
-use crate::behavior::{business_ids, transitions};
+use crate::behavior::{business_ids, runtime_instructions, transitions};
 use crate::context::{Context, Outcome, Rejected};
 use crate::definition::Definition;
 use crate::instance::{Caller, Instance};
@@ -72,6 +72,7 @@ fn create_instance(
         flow_scope_key: -1,
         caller: Caller::NONE,
     };
+    runtime_instructions::create(context, process_instance_key, &value);
     if value.start_instructions.is_empty() {
         transitions::request_activation(context, &instance);
     } else {
@@ -148,6 +149,10 @@ fn check(
         let reason =
             "Expected to create instance of process with none start event, but there is no such event";
         return context.reject(RejectionType::InvalidState, reason, body);
+    }
+    if let Err(error) = runtime_instructions::check(definition, value) {
+        let reason = format!("Expected to create instance of process with runtime instructions but {error}");
+        return context.reject(RejectionType::InvalidArgument, &reason, body);
     }
     let Err(error) = start_instructions::check(definition, value) else { return Ok(()) };
     let reason = format!("Expected to create instance of process with start instructions but {error}");

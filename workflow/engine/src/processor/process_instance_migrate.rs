@@ -14,7 +14,7 @@ use super::decode;
 use crate::backlog::root_of;
 use crate::behavior::migration::{self, Plan};
 use crate::behavior::user_task_migration::is_native;
-use crate::behavior::{business_ids, compensation_migration, waiting_tokens};
+use crate::behavior::{business_ids, compensation_migration, deletions, waiting_tokens};
 use crate::context::{Context, Outcome, Rejected};
 use crate::definition::Definition;
 use crate::instance::Instance;
@@ -46,7 +46,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
             return context.reject(RejectionType::InvalidArgument, &error_message(key, &error), body);
         }
     };
-    if is_activating(context, key) {
+    if context.state.first_deferral(key).is_some() || is_activating(context, key) {
         let error =
             "it is going on: there are elements that are still to be activated. Please try again later.";
         return context.reject(RejectionType::InvalidState, &error_message(key, error), body);
@@ -71,6 +71,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let intent = ProcessInstanceMigrationIntent::Migrated;
     let written = context.event(key, ValueType::ProcessInstanceMigration, intent, &value);
     context.respond(written);
+    deletions::instance_ended(context, row.process_definition_key);
     Ok(())
 }
 

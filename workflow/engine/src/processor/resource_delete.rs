@@ -1,10 +1,10 @@
 //! RESOURCE_DELETION DELETE: deletes a version of a process, of a decision requirements graph or of a form on all
 //! partitions.
 //!
-//! The partition that receives the client's command rejects it while instances of the process run there. The gateway
-//! has checked the other partitions before. If an instance has started there since, the partition allows no new ones and
-//! deletes the process with its last instance.
+//! A process with running instances drains: each partition allows no new ones, and deletes the process with its last
+//! instance. Until the upgrade to release 0.3 is finished, the client's command is rejected instead, as in release 0.2.
 
+use tidemill_core::level::Level;
 use tidemill_record::value::{ResourceDeletionValue, Value};
 use tidemill_record::{DEFAULT_TENANT, RejectionType, ResourceDeletionIntent, ValueType};
 
@@ -26,7 +26,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return context.reject(RejectionType::NotFound, &reason, body);
     }
     let found = ResourceDeletionValue { tenant_id: DEFAULT_TENANT, ..value };
-    if let Some(obstacle) = obstacle(context.state, resource_key).filter(|_| is_from_client) {
+    if let Some(obstacle) = obstacle(context, resource_key).filter(|_| is_from_client) {
         let reason = format!("Expected to delete resource with key `{resource_key}` but {obstacle}");
         let mut encoded = context.buffers.take();
         found.put(&mut encoded);
@@ -66,8 +66,9 @@ pub(super) fn exists(state: &State, key: i64) -> bool {
 
 /// Why a resource cannot be deleted now. If its deployment were still being distributed, other partitions would create
 /// it again.
-pub(super) fn obstacle(state: &State, resource_key: i64) -> Option<&'static str> {
-    if state.running.contains(&resource_key) {
+pub(super) fn obstacle(context: &Context<'_, '_, '_>, resource_key: i64) -> Option<&'static str> {
+    let state = &*context.state;
+    if context.level < Level::RELEASE_0_3 && state.running.contains(&resource_key) {
         return Some("there are still running instances");
     }
     let deployment_key = match (state.process(resource_key), state.form(resource_key)) {

@@ -20,6 +20,7 @@ mod purge;
 mod rows;
 mod signals;
 mod states;
+mod suspension;
 mod user_tasks;
 mod variables;
 
@@ -227,6 +228,18 @@ tables! {
         115 => task_transitions: Table<i64> = Table::spilling;
         /// The global listeners from the API, in a single row: `GlobalListenerBatchValue`.
         116 => global_listeners: Table<u8> = Table::new;
+        /// Suspended process instances.
+        155 => suspended: Ordered<i64> = Ordered::new;
+        /// Work that waits for a resumption, by process instance and key of the deferral: `DeferralValue`.
+        156 => deferrals: Table<(i64, i64)> = Table::ordered;
+        /// Input collections that no longer follow their variables, by multi-instance body: `DeferralValue`.
+        157 => frozen_collections: Table<i64> = Table::new;
+        /// Runtime instructions: the process instance, and the hash of the element id after which it is terminated.
+        158 => runtime_instructions: Ordered<(i64, u128)> = Ordered::new;
+        /// Process instances that a runtime instruction is terminating.
+        159 => interrupted_instances: Ordered<i64> = Ordered::new;
+        /// Processes in `deleting` whose history will be deleted with them.
+        160 => deleting_history: Ordered<i64> = Ordered::new;
         beside
         /// Element instances that the current entry has changed. Their rows in `elements` are old until it ends, so
         /// [`State::element`] and its neighbours are the way to them.

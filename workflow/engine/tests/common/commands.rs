@@ -73,6 +73,14 @@ impl Harness {
         self.command("PROCESS_INSTANCE", "CANCEL", instance, &json!({ "processInstanceKey": instance }))
     }
 
+    pub fn suspend(&mut self, instance: i64) -> Vec<Value> {
+        self.command("PROCESS_INSTANCE", "SUSPEND", instance, &json!({}))
+    }
+
+    pub fn resume(&mut self, instance: i64) -> Vec<Value> {
+        self.command("PROCESS_INSTANCE", "RESUME", instance, &json!({}))
+    }
+
     pub fn delete(&mut self, resource: i64) -> Vec<Value> {
         self.command("RESOURCE_DELETION", "DELETE", resource, &json!({ "resourceKey": resource }))
     }

@@ -13,6 +13,7 @@ mod cluster_variable;
 mod compensation;
 mod decision;
 mod decision_evaluation;
+mod deferral;
 mod deployment;
 mod distribution;
 mod escalation;
@@ -27,6 +28,7 @@ mod process_instance_migration;
 mod process_instance_modification;
 mod purge;
 mod resource_deletion;
+mod runtime_instruction;
 mod signal;
 mod timer;
 mod topic;
@@ -47,6 +49,7 @@ pub use decision_evaluation::{
     DecisionEvaluationValue, EvaluatedDecisionValue, EvaluatedInputValue, EvaluatedOutputValue,
     MatchedRuleValue,
 };
+pub use deferral::DeferralValue;
 pub use deployment::{DeploymentResource, DeploymentValue, ProcessMetadata, ProcessValue};
 pub use distribution::{CommandDistributionValue, DeploymentDistributionValue, ErrorValue};
 pub use escalation::EscalationValue;
@@ -70,6 +73,7 @@ pub use process_instance_modification::{
 };
 pub use purge::PurgeValue;
 pub use resource_deletion::{HistoryDeletionValue, ResourceDeletionValue};
+pub use runtime_instruction::{RuntimeInstruction, RuntimeInstructionValue};
 pub use signal::{SignalSubscriptionValue, SignalValue};
 pub use timer::TimerValue;
 pub use topic::TopicValue;

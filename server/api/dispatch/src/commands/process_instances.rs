@@ -1,8 +1,8 @@
 //! Commands for process instances, their variables and their incidents.
 
 use tidemill_record::value::{
-    BusinessIdValue, IncidentValue, ProcessInstanceCreationValue, ProcessInstanceValue, StartInstruction,
-    VariableDocumentValue,
+    BusinessIdValue, IncidentValue, ProcessInstanceCreationValue, ProcessInstanceValue, RuntimeInstruction,
+    StartInstruction, VariableDocumentValue,
 };
 use tidemill_record::{
     BusinessIdIntent, Document, IncidentIntent, ListBuffer, ProcessInstanceCreationIntent,
@@ -35,6 +35,8 @@ pub struct CreateProcessInstance {
     pub variables: String,
     /// The ids of the elements at which the instance starts.
     pub start_instructions: Vec<String>,
+    /// The ids of the elements after which the instance is terminated.
+    pub terminate_after: Vec<String>,
     pub tenant_id: String,
     pub operation_reference: Option<u64>,
     pub tags: Vec<String>,
@@ -61,6 +63,11 @@ impl Command for CreateProcessInstance {
             check_name("elementId", element_id)?;
             scratch.list.push(&StartInstruction { element_id });
         }
+        let mut runtime_instructions = ListBuffer::default();
+        for after_element_id in &self.terminate_after {
+            check_name("afterElementId", after_element_id)?;
+            runtime_instructions.push(&RuntimeInstruction { after_element_id });
+        }
         push_all(&mut scratch.other_list, self.await_result.as_ref().map_or(&[], |it| &it.fetch_variables));
         let traceparent = scratch.trace.map(|trace| trace.to_string()).unwrap_or_default();
         let value = ProcessInstanceCreationValue {
@@ -69,6 +76,7 @@ impl Command for CreateProcessInstance {
             process_definition_key: self.process_definition_key,
             variables: Document(&scratch.document),
             start_instructions: scratch.list.as_list(),
+            runtime_instructions: runtime_instructions.as_list(),
             fetch_variables: scratch.other_list.as_list(),
             tags: tags.as_list(),
             business_id: &self.business_id,
@@ -166,6 +174,31 @@ impl Command for CancelProcessInstance {
         let key = self.process_instance_key;
         let intent = ProcessInstanceIntent::Cancel;
         let header = Header::for_key(ValueType::ProcessInstance, intent, key, Lane::Reserved);
+        Ok(header.with_reference(self.operation_reference))
+    }
+
+    fn subject(&self) -> Option<Subject<'_>> {
+        Subject::key(self.process_instance_key)
+    }
+}
+
+/// Suspends or resumes a process instance.
+#[derive(Clone, Debug, Default)]
+pub struct SetSuspended {
+    pub process_instance_key: i64,
+    pub is_suspended: bool,
+    pub operation_reference: Option<u64>,
+}
+
+impl Command for SetSuspended {
+    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
+        put_value(&ProcessInstanceValue::default(), &mut scratch.value);
+        // A suspension reduces the load, so it is admitted like a cancellation.
+        let (intent, lane) = match self.is_suspended {
+            true => (ProcessInstanceIntent::Suspend, Lane::Reserved),
+            false => (ProcessInstanceIntent::Resume, Lane::Normal),
+        };
+        let header = Header::for_key(ValueType::ProcessInstance, intent, self.process_instance_key, lane);
         Ok(header.with_reference(self.operation_reference))
     }
 

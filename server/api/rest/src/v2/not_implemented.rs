@@ -11,15 +11,11 @@ use crate::problem::Problem;
 #[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
     use EntityType::{Job, ProcessInstance, Resource};
-    let (audit, batch) = (|entity, operation| Some(AuditKind::new(entity, operation)), |kind| Some(AuditKind::batch(kind)));
+    let audit = |entity, operation| Some(AuditKind::new(entity, operation));
     for (route, requirement, audit) in [
         ("GET /v2/system/usage-metrics", Full(SystemRead), None),
         ("POST /v2/tenants/{tenantId}/roles/search", Full(SystemRead), None),
         ("POST /v2/resources/search", Full(ProcessRead), None),
-        ("POST /v2/process-instances/{key}/suspension", Full(ProcessChange), audit(ProcessInstance, Suspend)),
-        ("POST /v2/process-instances/{key}/resumption", Full(ProcessChange), audit(ProcessInstance, Resume)),
-        ("POST /v2/process-instances/suspension", Full(ProcessChange), batch(BatchType::SuspendProcessInstance)),
-        ("POST /v2/process-instances/resumption", Full(ProcessChange), batch(BatchType::ResumeProcessInstance)),
         ("POST /v2/element-instances/wait-states/search", ById(ProcessRead), None),
         ("POST /v2/element-instances/ad-hoc-activities/{key}/activation", Full(ProcessChange), audit(ProcessInstance, Modify)),
         ("POST /v2/jobs/batch-update", Full(ProcessChange), audit(Job, Update)),

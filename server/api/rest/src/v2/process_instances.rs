@@ -7,7 +7,8 @@ use tidemill_auth::declare::*;
 use tidemill_dispatch::call;
 use tidemill_dispatch::commands::{
     Activation, AssignBusinessId, AwaitResult, CancelProcessInstance, CreateProcessInstance, Elements,
-    MigrateProcessInstance, ModifyProcessInstance, Move, ResolveIncident, ScopeVariables, SetVariables,
+    MigrateProcessInstance, ModifyProcessInstance, Move, ResolveIncident, ScopeVariables, SetSuspended,
+    SetVariables,
 };
 use tidemill_dispatch::variables::document_text;
 use tidemill_record::value::{ProcessInstanceCreationValue, ProcessInstanceResultValue};
@@ -16,7 +17,7 @@ use utoipa::ToSchema;
 use super::{Done, non_empty, raw};
 use crate::Routes;
 use crate::extract::Context;
-use crate::fields::{NotOffered, Variables, words};
+use crate::fields::{Variables, words};
 use crate::json_body::{Body, Optional};
 use crate::key::{Key, KeyOf};
 use crate::problem::ApiResult;
@@ -29,6 +30,10 @@ pub(super) fn routes(routes: &mut Routes) {
         "Create a process instance and optionally wait for its result").long_lived();
     routes.add("POST /v2/process-instances/{processInstanceKey}/cancellation", ById(ProcessChange), cancel,
         "Cancel a process instance").audit(AuditKind::new(EntityType::ProcessInstance, Cancel));
+    routes.add("POST /v2/process-instances/{processInstanceKey}/suspension", ById(ProcessChange), set_suspended::<true>,
+        "Suspend a process instance").audit(AuditKind::new(EntityType::ProcessInstance, Suspend));
+    routes.add("POST /v2/process-instances/{processInstanceKey}/resumption", ById(ProcessChange), set_suspended::<false>,
+        "Resume a suspended process instance").audit(AuditKind::new(EntityType::ProcessInstance, Resume));
     routes.add("POST /v2/process-instances/{processInstanceKey}/modification", ById(ProcessChange), modify,
         "Modify a process instance").audit(AuditKind::new(EntityType::ProcessInstance, Modify));
     routes.add("POST /v2/process-instances/{processInstanceKey}/migration", ById(ProcessChange), migrate,
@@ -57,8 +62,7 @@ struct CreationRequest {
     variables: Variables,
     tenant_id: Option<String>,
     start_instructions: Option<Vec<StartInstruction>>,
-    #[serde(default, rename = "runtimeInstructions")]
-    _runtime_instructions: NotOffered,
+    runtime_instructions: Option<Vec<RuntimeInstruction>>,
     await_completion: Option<bool>,
     request_timeout: Option<i64>,
     fetch_variables: Option<Vec<String>>,
@@ -71,6 +75,21 @@ struct CreationRequest {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct StartInstruction {
     element_id: String,
+}
+
+/// Terminates the instance when an element has completed or was terminated.
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct RuntimeInstruction {
+    #[serde(rename = "type")]
+    _kind: Option<RuntimeInstructionType>,
+    after_element_id: String,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+enum RuntimeInstructionType {
+    TerminateProcessInstance,
 }
 
 /// The instance that was created.
@@ -106,6 +125,12 @@ async fn create(
         version: if by_id { version } else { 0 },
         variables: request.variables.0,
         start_instructions: start_instructions.map(|instruction| instruction.element_id).collect(),
+        terminate_after: request
+            .runtime_instructions
+            .into_iter()
+            .flatten()
+            .map(|it| it.after_element_id)
+            .collect(),
         tenant_id: request.tenant_id.unwrap_or_default(),
         operation_reference: request.operation_reference,
         tags: request.tags.unwrap_or_default(),
@@ -169,6 +194,20 @@ async fn assign_business_id(
     Body(request): Body<BusinessIdRequest>,
 ) -> ApiResult<Done> {
     call(AssignBusinessId { process_instance_key: key, business_id: request.business_id }, &context).await?;
+    Ok(Done)
+}
+
+async fn set_suspended<const IS_SUSPENDED: bool>(
+    KeyOf(key): KeyOf,
+    Context(context): Context,
+    Optional(request): Optional<Reference>,
+) -> ApiResult<Done> {
+    let operation_reference = request.operation_reference;
+    call(
+        SetSuspended { process_instance_key: key, is_suspended: IS_SUSPENDED, operation_reference },
+        &context,
+    )
+    .await?;
     Ok(Done)
 }
 

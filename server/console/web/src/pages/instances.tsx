@@ -67,7 +67,7 @@ async function load(query: Query) {
 
 /** `matches` is undefined while the rows still belong to the previous filters. */
 function InstanceRows({ items, matches }: { items: Instance[]; matches?: Matches }) {
-  const selection = useSelection(items, ({ processInstanceKey, state }) => (matches && state === "ACTIVE" ? processInstanceKey : undefined));
+  const selection = useSelection(items, ({ processInstanceKey, endDate }) => (matches && !endDate ? processInstanceKey : undefined));
   const canSelect = may("process:change");
   const hasBusinessIds = selection.rows.some((instance) => instance.businessId);
   const filter = { processInstanceKey: { $in: selection.keys } };
@@ -110,6 +110,10 @@ function InstanceRows({ items, matches }: { items: Instance[]; matches?: Matches
       </Table>
       <SelectionBar of={selection}>
         <Bulk name={text.selection.retry} what="incident-resolution" body={{ filter, incidentFilter: matches?.incidentFilter }} onStart={selection.clear} />
+        <Bulk name={text.instance.suspend} what="suspension" body={{ filter }} onStart={selection.clear} />
+        {selection.rows.some((instance) => instance.state === "SUSPENDED") && (
+          <Bulk name={text.instance.resume} what="resumption" body={{ filter }} onStart={selection.clear} />
+        )}
         <Bulk name={text.selection.cancel} what="cancellation" body={{ filter }} onStart={selection.clear} />
       </SelectionBar>
     </>
@@ -125,7 +129,14 @@ function Actions({ matches: { search, incidentFilter } }: { matches: Matches }) 
   const consent = isEverything ? instances.everything : undefined;
   return (
     <>
-      <Bulk name={instances.retryAll} what="incident-resolution" body={{ filter, incidentFilter }} consent={consent} />
+      {filter.state === "SUSPENDED" ? (
+        <Bulk name={instances.resumeAll} what="resumption" body={{ filter }} />
+      ) : (
+        <>
+          <Bulk name={instances.retryAll} what="incident-resolution" body={{ filter, incidentFilter }} consent={consent} />
+          <Bulk name={instances.suspendAll} what="suspension" body={{ filter }} consent={consent} />
+        </>
+      )}
       <Bulk name={instances.cancelAll} what="cancellation" body={{ filter }} consent={consent} />
     </>
   );

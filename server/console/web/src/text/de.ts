@@ -117,6 +117,7 @@ export const german = ({ number, count }: Words): Text => ({
   },
   states: {
     ACTIVE: "Läuft",
+    SUSPENDED: "Ausgesetzt",
     COMPLETED: "Abgeschlossen",
     TERMINATED: "Abgebrochen",
     INCIDENT: "Störung",
@@ -204,6 +205,8 @@ export const german = ({ number, count }: Words): Text => ({
     variableWrong: 'Geben Sie einen Variablennamen und einen JSON-Wert ein, zum Beispiel orderId = "A-17".',
     since: "Gestartet nach",
     retryAll: "Alle wiederholen …",
+    suspendAll: "Alle aussetzen …",
+    resumeAll: "Alle fortsetzen …",
     cancelAll: "Alle abbrechen …",
     sinceWrong: "Die URL enthält ein ungültiges Datum.",
     cause: (element: string, message: string) => `Instanzen mit dieser Störung bei „${element}“: ${message}`,
@@ -214,6 +217,8 @@ export const german = ({ number, count }: Words): Text => ({
     endedBefore: "Beendet vor",
   },
   instance: {
+    suspend: "Aussetzen",
+    resume: "Fortsetzen",
     gone: "Instanz nicht gefunden",
     goneHint: "Prüfen Sie den Schlüssel. Beendete Instanzen werden nach Ablauf der Aufbewahrungsfrist aus der Historie entfernt.",
     cancel: "Instanz abbrechen",
@@ -263,7 +268,7 @@ export const german = ({ number, count }: Words): Text => ({
     deleteAsk: "Diese Version hat keine laufenden Instanzen. Das Löschen ist endgültig, und die Versionsnummer wird nicht erneut vergeben.",
     deleteRunning: (amount: number) =>
       `Diese Version hat ${count(amount, "laufende Instanz", "laufende Instanzen")}. ` +
-      "Sie können sie löschen, sobald alle Instanzen beendet, migriert oder abgebrochen sind.",
+      "Laufende Instanzen laufen weiter, neue lassen sich nicht mehr starten. Das Löschen ist endgültig.",
     deleted: (name: string) => `${name} gelöscht.`,
     elements: "Elemente",
     deploy: "Dateien bereitstellen",
@@ -433,6 +438,8 @@ export const german = ({ number, count }: Words): Text => ({
     types: {
       RESOLVE_INCIDENT: "Störungen wiederholen",
       CANCEL_PROCESS_INSTANCE: "Instanzen abbrechen",
+      SUSPEND_PROCESS_INSTANCE: "Instanzen aussetzen",
+      RESUME_PROCESS_INSTANCE: "Instanzen fortsetzen",
       MIGRATE_PROCESS_INSTANCE: "Instanzen migrieren",
       MODIFY_PROCESS_INSTANCE: "Instanzen modifizieren",
     },
@@ -441,6 +448,8 @@ export const german = ({ number, count }: Words): Text => ({
     found: {
       "incident-resolution": (amount: number) => `${count(amount, "Störung wird", "Störungen werden")} wiederholt.`,
       cancellation: (amount: number) => `${count(amount, "Instanz wird", "Instanzen werden")} abgebrochen.`,
+      suspension: (amount: number) => `${count(amount, "Instanz wird", "Instanzen werden")} ausgesetzt.`,
+      resumption: (amount: number) => `${count(amount, "Instanz wird", "Instanzen werden")} fortgesetzt.`,
       migration: (amount: number) => `${count(amount, "Instanz wird", "Instanzen werden")} migriert.`,
     },
     examples: "Beispiele:",
@@ -458,6 +467,8 @@ export const german = ({ number, count }: Words): Text => ({
     cancel: "Rest abbrechen",
     failures: "Fehler",
     retryEffect: "Die Störungen werden aufgelöst und die betroffenen Elemente erneut ausgeführt. Jobs ohne Versuche erhalten einen weiteren.",
+    suspendEffect: "Die laufenden Instanzen ruhen, bis sie fortgesetzt werden. Von ihnen aufgerufene Instanzen laufen weiter.",
+    resumeEffect: "Die ausgesetzten Instanzen laufen weiter. Inzwischen fällig gewordene Timer lösen sofort aus.",
     cancelEffect:
       "Bricht die laufenden Instanzen dieser Liste ab, samt den von ihnen aufgerufenen. Das lässt sich nicht rückgängig machen. " +
       "Eine aufgerufene Instanz wird nur zusammen mit ihrem Aufrufer abgebrochen.",

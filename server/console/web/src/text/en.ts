@@ -116,6 +116,7 @@ export const english = ({ number, count }: Words) => ({
   },
   states: {
     ACTIVE: "Running",
+    SUSPENDED: "Suspended",
     COMPLETED: "Completed",
     TERMINATED: "Canceled",
     INCIDENT: "Incident",
@@ -203,6 +204,8 @@ export const english = ({ number, count }: Words) => ({
     variableWrong: 'Enter a variable name and a JSON value, for example orderId = "A-17".',
     since: "Started after",
     retryAll: "Retry all…",
+    suspendAll: "Suspend all…",
+    resumeAll: "Resume all…",
     cancelAll: "Cancel all…",
     sinceWrong: "The URL contains an invalid date.",
     cause: (element: string, message: string) => `Showing instances with this incident at “${element}”: ${message}`,
@@ -213,6 +216,8 @@ export const english = ({ number, count }: Words) => ({
     endedBefore: "Ended before",
   },
   instance: {
+    suspend: "Suspend",
+    resume: "Resume",
     gone: "Instance not found",
     goneHint: "Check the key. Finished instances are removed from the history after the retention period.",
     cancel: "Cancel instance",
@@ -262,7 +267,7 @@ export const english = ({ number, count }: Words) => ({
     deleteAsk: "This version has no running instances. Deleting it cannot be undone, and its version number will not be reused.",
     deleteRunning: (amount: number) =>
       `This version has ${count(amount, "running instance", "running instances")}. ` +
-      "You can delete it once all instances have finished or have been migrated or canceled.",
+      "They continue, but no new ones can be started. Deleting it cannot be undone.",
     deleted: (name: string) => `${name} deleted.`,
     elements: "Elements",
     deploy: "Deploy files",
@@ -434,6 +439,8 @@ export const english = ({ number, count }: Words) => ({
     types: {
       RESOLVE_INCIDENT: "Retry incidents",
       CANCEL_PROCESS_INSTANCE: "Cancel instances",
+      SUSPEND_PROCESS_INSTANCE: "Suspend instances",
+      RESUME_PROCESS_INSTANCE: "Resume instances",
       MIGRATE_PROCESS_INSTANCE: "Migrate instances",
       MODIFY_PROCESS_INSTANCE: "Modify instances",
     },
@@ -442,6 +449,8 @@ export const english = ({ number, count }: Words) => ({
     found: {
       "incident-resolution": (amount: number) => `${count(amount, "incident", "incidents")} will be retried.`,
       cancellation: (amount: number) => `${count(amount, "instance", "instances")} will be canceled.`,
+      suspension: (amount: number) => `${count(amount, "instance", "instances")} will be suspended.`,
+      resumption: (amount: number) => `${count(amount, "instance", "instances")} will be resumed.`,
       migration: (amount: number) => `${count(amount, "instance", "instances")} will be migrated.`,
     },
     examples: "Examples:",
@@ -459,6 +468,8 @@ export const english = ({ number, count }: Words) => ({
     cancel: "Cancel remaining",
     failures: "Failures",
     retryEffect: "The incidents are resolved and the failed elements run again. Jobs with no retries left get one more.",
+    suspendEffect: "The running instances stop advancing until they are resumed. Instances that they called continue.",
+    resumeEffect: "The suspended instances continue where they stopped. Timers that became due meanwhile fire at once.",
     cancelEffect:
       "The instances are canceled, along with any instances they called. This cannot be undone. " +
       "A called instance can only be canceled through its parent.",

@@ -255,6 +255,7 @@ const VALUES: &[(ValueType, Fields)] = &[
         (Integer, "version"),
         (Stored, "variables"),
         (Object(&[(Keyword, "elementId")]), "startInstructions"),
+        (Object(&[(Keyword, "afterElementId")]), "runtimeInstructions"),
     ]),
     (ValueType::ProcessInstanceMigration, &[
         (Long, "processInstanceKey targetProcessDefinitionKey"),
@@ -281,6 +282,8 @@ const VALUES: &[(ValueType, Fields)] = &[
         (Stored, "variables"),
     ]),
     (ValueType::Purge, &[(Keyword, "tenantId")]),
+    (ValueType::RuntimeInstruction, &[(Keyword, "elementId tenantId"), (Long, "processInstanceKey")]),
+    (ValueType::Deferral, &[(Keyword, "valueType tenantId"), (Long, "processInstanceKey targetKey")]),
     (ValueType::ResourceDeletion, &[(Keyword, "tenantId"), (Long, "resourceKey")]),
     (ValueType::Signal, &[(Keyword, "signalName tenantId"), (Stored, "variables")]),
     (ValueType::SignalSubscription, &[

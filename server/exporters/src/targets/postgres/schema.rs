@@ -91,7 +91,7 @@ pub static SCHEMA: LazyLock<Vec<Table>> = LazyLock::new(|| vec![
             ("ended ended_at", RequiredTime), ("parent parent_process_instance_key", Key),
             ("parent_element parent_element_instance_key", Key), ("root root_process_instance_key", Key),
             ("business_id", Text), ("tags", Json), ("incidents", Hidden),
-            ("business_id_key", Hidden),
+            ("business_id_key", Hidden), ("suspended", Hidden),
         ])
     },
     table("element", "element_instances", &[], &[

@@ -55,7 +55,9 @@ impl Engine {
         let mut definitions = DefinitionLookup { engine: self, compiled: Definitions::default() };
         let definition = definitions.of(&root);
         let is_banned = self.state.banned.contains(&instance_key);
-        let state = if is_banned { "SET_ASIDE" } else { root.element_state().name() };
+        let state =
+            if self.state.is_suspended(instance_key) { "SUSPENDED" } else { root.element_state().name() };
+        let state = if is_banned { "SET_ASIDE" } else { state };
 
         let mut json = String::from("{");
         put_key("processInstanceKey", instance_key, &mut json);

@@ -139,6 +139,9 @@ impl Engine {
         let mut events = Events { time_ms: self.time_ms(), take, record: &mut Vec::new() };
         for (_, key, value) in state.processes.rows_from(0) {
             events.bytes(ValueType::Process, ProcessIntent::Created.into(), key, value);
+            if state.deleting.contains(&key) {
+                events.bytes(ValueType::Process, ProcessIntent::Deleting.into(), key, value);
+            }
         }
         for (_, key, value) in state.requirements.rows_from(0) {
             let intent = DecisionRequirementsIntent::Created.into();
@@ -174,6 +177,11 @@ impl Engine {
         };
         let intent = ProcessInstanceIntent::ElementActivating.into();
         events.put(ValueType::ProcessInstance, intent, key, |out| element.put(out));
+        if state.is_suspended(key) {
+            events.put(ValueType::ProcessInstance, ProcessInstanceIntent::Suspended.into(), key, |out| {
+                element.put(out)
+            });
+        }
         let labels = Some(key).filter(|key| *key == row.process_instance_key).map(|key| state.labels_of(key));
         if let Some(labels) =
             labels.filter(|labels| !labels.tags.is_empty() || !labels.business_id.is_empty())

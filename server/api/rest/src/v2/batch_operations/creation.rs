@@ -83,6 +83,11 @@ creation_request! {
 }
 
 creation_request! {
+    /// Process instances to suspend or to resume.
+    BatchSuspensionRequest {}
+}
+
+creation_request! {
     /// Finished process instances or decision instances to delete from the history.
     BatchDeletionRequest {}
 }
@@ -150,6 +155,24 @@ pub(super) async fn cancel(
     Body(mut request): Body<BatchCancellationRequest>,
 ) -> ApiResult<Json<BatchCreationResponse>> {
     let operation = operation(BatchOperationType::CancelProcessInstance);
+    Creation::of_instances(request.common(), operation)?.run(&state, context).await
+}
+
+pub(super) async fn suspend(
+    State(state): AppState,
+    Context(context): Context,
+    Body(mut request): Body<BatchSuspensionRequest>,
+) -> ApiResult<Json<BatchCreationResponse>> {
+    let operation = operation(BatchOperationType::SuspendProcessInstance);
+    Creation::of_instances(request.common(), operation)?.run(&state, context).await
+}
+
+pub(super) async fn resume(
+    State(state): AppState,
+    Context(context): Context,
+    Body(mut request): Body<BatchSuspensionRequest>,
+) -> ApiResult<Json<BatchCreationResponse>> {
+    let operation = operation(BatchOperationType::ResumeProcessInstance);
     Creation::of_instances(request.common(), operation)?.run(&state, context).await
 }
 

@@ -231,10 +231,15 @@ impl Search<'_> {
         match criteria.operation {
             BatchOperationType::CancelProcessInstance => {
                 // A called instance ends with its caller and cannot be cancelled separately.
-                let of_roots = json!({"parentProcessInstanceKey": {"$exists": false}});
+                let of_roots = json!({"parentProcessInstanceKey": {"$exists": false}, "state": {"$in": ["ACTIVE", "SUSPENDED"]}});
                 add("process-instances/search", &running(of_roots, instances))?;
             }
-            BatchOperationType::MigrateProcessInstance | BatchOperationType::ModifyProcessInstance => {
+            BatchOperationType::ResumeProcessInstance => {
+                add("process-instances/search", &running(json!({"state": "SUSPENDED"}), instances))?;
+            }
+            BatchOperationType::MigrateProcessInstance
+            | BatchOperationType::ModifyProcessInstance
+            | BatchOperationType::SuspendProcessInstance => {
                 add("process-instances/search", &running(json!({}), instances))?;
             }
             BatchOperationType::DeleteProcessInstance => {
@@ -327,10 +332,10 @@ impl Search<'_> {
     }
 }
 
-/// A filter for active items that match both filters.
+/// A filter for items that match both filters. They must be active, unless `own` has a state.
 fn running(own: Value, of_client: &Map<String, Value>) -> Value {
     let Value::Object(mut filter) = own else { panic!("a filter is an object") };
-    filter.insert("state".to_owned(), "ACTIVE".into());
+    filter.entry("state").or_insert_with(|| "ACTIVE".into());
     if of_client.keys().any(|name| filter.contains_key(name)) {
         // Both name the same field, so nest one in a single-element `$or`.
         filter.insert("$or".to_owned(), json!([of_client]));

@@ -1,0 +1,58 @@
+//! `tidemill suspend` and `tidemill resume`: for one process instance, or for all instances that match a filter.
+
+use clap::Args;
+use serde_json::{Map, Value, json};
+
+use super::connection::Connection;
+use super::{CliError, bulk, output};
+
+/// Command-line options.
+#[derive(Args, Debug)]
+pub struct Arguments {
+    /// Key of the process instance
+    #[arg(
+        value_name = "KEY",
+        required_unless_present_any = ["filter", "all"],
+        conflicts_with_all = ["filter", "all", "dry_run"]
+    )]
+    key: Option<i64>,
+    /// Select all instances that match this condition, written as for `tidemill search instances` or as a REST API filter in
+    /// JSON. Can be repeated, and all conditions must match
+    #[arg(long, value_name = "CONDITION")]
+    filter: Vec<String>,
+    /// Select all process instances in the topic whose state allows the change
+    #[arg(long, conflicts_with = "filter")]
+    all: bool,
+    #[command(flatten)]
+    options: bulk::Options,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// Runs `tidemill suspend`.
+pub fn suspend(arguments: &Arguments) -> Result<(), CliError> {
+    run(arguments, "suspension", "ACTIVE", ("Suspend", "suspended"))
+}
+
+/// Runs `tidemill resume`.
+pub fn resume(arguments: &Arguments) -> Result<(), CliError> {
+    run(arguments, "resumption", "SUSPENDED", ("Resume", "resumed"))
+}
+
+fn run(arguments: &Arguments, route: &str, state: &str, (verb, done): (&str, &str)) -> Result<(), CliError> {
+    let Some(key) = arguments.key else {
+        let mut filter = bulk::filter(&arguments.filter, false)?;
+        filter.extend(arguments.all.then(|| ("state".to_owned(), Value::from(state))));
+        let request = Map::from_iter([("filter".to_owned(), Value::Object(filter))]);
+        let path = format!("/v2/process-instances/{route}");
+        let action = bulk::Action { path: &path, request, words: (verb, "process instances") };
+        return bulk::run(&arguments.connection, &arguments.options, action);
+    };
+    let failed =
+        CliError::not_done_over_http(format!("cannot {} process instance {key}", verb.to_lowercase()));
+    let response =
+        arguments.connection.post_body(&format!("/v2/process-instances/{key}/{route}"), &json!({}));
+    response.map_err(|error| failed(error).for_key("process instance", key))?;
+    output::result(json!({"processInstanceKey": key}), &format!("{done} process instance {key}"));
+    Ok(())
+}

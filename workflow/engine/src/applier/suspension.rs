@@ -1,0 +1,77 @@
+//! PROCESS_INSTANCE SUSPENDED and RESUMED, and DEFERRAL. A deferred job or timer keeps its row, but leaves its index.
+
+use tidemill_record::value::{DeferralValue, Value};
+use tidemill_record::{DeferralIntent, ValueType};
+
+use super::ApplierContext;
+use super::job::{put_job, unindex};
+use crate::definition::Definitions;
+use crate::instance::Instance;
+use crate::state::{JobRow, JobState, State};
+
+/// SUSPENDED
+pub fn apply_suspended(state: &mut State, _: &mut Definitions, instance: &Instance<'_>) {
+    state.suspended.insert(&mut state.undo, instance.key);
+}
+
+/// RESUMED
+pub fn apply_resumed(state: &mut State, _: &mut Definitions, instance: &Instance<'_>) {
+    state.suspended.remove(&mut state.undo, instance.key);
+}
+
+/// The applier for an intent of DEFERRAL.
+pub fn applier(intent: DeferralIntent) -> Option<fn(&mut ApplierContext<'_, '_>)> {
+    match intent {
+        DeferralIntent::Deferred => Some(deferred),
+        DeferralIntent::Released => Some(released),
+        DeferralIntent::CollectionFrozen => Some(collection_frozen),
+        DeferralIntent::Release => None,
+    }
+}
+
+fn deferred(context: &mut ApplierContext<'_, '_>) {
+    let (key, value): (i64, DeferralValue<'_>) = (context.key(), context.value());
+    let state = &mut *context.state;
+    state.deferrals.put(&mut state.undo, (value.process_instance_key, key), &value);
+    if value.value_type == ValueType::Job {
+        unindex(state, key);
+    } else if let Some(due_date) = due_date(state, &value) {
+        state.due_timers.remove(&mut state.undo, (due_date, key));
+    }
+}
+
+fn released(context: &mut ApplierContext<'_, '_>) {
+    let (key, value): (i64, DeferralValue<'_>) = (context.key(), context.value());
+    let state = &mut *context.state;
+    state.deferrals.remove(&mut state.undo, &(value.process_instance_key, key));
+    if value.value_type == ValueType::Job {
+        let Some(bytes) = state.jobs.get(&key).map(<[u8]>::to_vec) else { return };
+        let row = JobRow::take(&bytes).expect("rows contain valid values");
+        if row.job_state() == JobState::Activatable {
+            put_job(state, key, JobState::Activatable, &row.job);
+        }
+    } else if let Some(due_date) = due_date(state, &value) {
+        state.due_timers.insert(&mut state.undo, (due_date, key));
+    }
+}
+
+/// The due date of a deferred timer that still exists.
+fn due_date(state: &State, value: &DeferralValue<'_>) -> Option<i64> {
+    (value.value_type == ValueType::Timer).then(|| state.timer(value.target_key))?.map(|timer| timer.due_date)
+}
+
+fn collection_frozen(context: &mut ApplierContext<'_, '_>) {
+    let value: DeferralValue<'_> = context.value();
+    let state = &mut *context.state;
+    state.frozen_collections.put(&mut state.undo, value.target_key, &value);
+}
+
+/// Removes the rows of a process instance that has ended.
+pub fn instance_ended(state: &mut State, process_instance_key: i64) {
+    if state.is_suspended(process_instance_key) {
+        state.suspended.remove(&mut state.undo, process_instance_key);
+    }
+    while let Some(key) = state.first_deferral(process_instance_key) {
+        state.deferrals.remove(&mut state.undo, &(process_instance_key, key));
+    }
+}

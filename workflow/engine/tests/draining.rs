@@ -1,0 +1,59 @@
+//! A process definition with running instances drains: each partition deletes it, and its history, after its last instance.
+
+use serde_json::json;
+use tidemill_core::level::{AgreedLevel, Level};
+use tidemill_engine::EngineConfig;
+
+use crate::common::cluster::Cluster;
+use crate::common::harness::{Harness, config};
+use crate::common::paths::{file, path, task};
+
+fn deploy(harness: &mut Harness, id: &str) -> i64 {
+    harness.deploy_bytes(&[file(id, &[path("start a end"), task("a", "")])]);
+    *harness.keys_of("PROCESS", "CREATED").last().unwrap()
+}
+
+#[test]
+fn each_partition_deletes_the_history_after_its_last_instance() {
+    let mut cluster = Cluster::new(3, 1);
+    let [definition, target] = ["p", "q"].map(|id| deploy(&mut cluster.partitions[0], id));
+    cluster.deliver();
+    let [cancelled, _, migrated] = [0, 0, 1].map(|at| cluster.partitions[at].create("p", json!({})));
+    let value = json!({"resourceKey": definition, "resourceType": "RESOURCE"});
+    cluster.partitions[0].command("HISTORY_DELETION", "DELETE", definition, &value);
+    cluster.deliver();
+    assert_eq!(cluster.partitions[0].answers.last().unwrap().reason, "");
+    let deleted = |cluster: &Cluster| {
+        let count =
+            |it: &Harness| ["PROCESS", "HISTORY_DELETION"].map(|kind| it.keys_of(kind, "DELETED").len());
+        cluster.partitions.iter().map(count).collect::<Vec<_>>()
+    };
+    assert!(cluster.partitions.iter_mut().all(|partition| partition.create("p", json!({})) == -1));
+    cluster.partitions[0].cancel(cancelled);
+    assert_eq!(deleted(&cluster), [[0, 0], [0, 0], [1, 1]]);
+    cluster.partitions[0].complete_jobs("a");
+    assert_eq!(deleted(&cluster), [[1, 1], [0, 0], [1, 1]]);
+    let plan = json!({"processInstanceKey": migrated, "targetProcessDefinitionKey": target,
+        "mappingInstructions": [{"sourceElementId": "a", "targetElementId": "a"}]});
+    cluster.partitions[1].command("PROCESS_INSTANCE_MIGRATION", "MIGRATE", migrated, &plan);
+    assert_eq!(deleted(&cluster), [[1, 1]; 3]);
+    assert_eq!(cluster.partitions[1].complete_jobs("a"), 1);
+    cluster.check_replay();
+}
+
+#[test]
+fn running_instances_prevent_the_deletion_until_the_upgrade_is_finished() {
+    let mut harness = Harness::with(EngineConfig { level: AgreedLevel::new(Level::RELEASE_0_2), ..config() });
+    let definition = deploy(&mut harness, "p");
+    harness.create("p", json!({}));
+    harness.delete(definition);
+    assert!(harness.answers.last().unwrap().reason.contains("still running instances"));
+    harness.config.level.raise(Level::LATEST);
+    harness.delete(definition);
+    let counts =
+        |harness: &Harness| ["DELETING", "DELETED"].map(|intent| harness.keys_of("PROCESS", intent).len());
+    assert_eq!(counts(&harness), [1, 0]);
+    harness.complete_jobs("a");
+    assert_eq!(counts(&harness), [1, 1]);
+    assert!(harness.keys_of("HISTORY_DELETION", "DELETED").is_empty());
+}
