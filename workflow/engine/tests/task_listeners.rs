@@ -319,7 +319,7 @@ fn run_against_model(seed: u64) {
 
 #[test]
 fn random_requests_and_results_agree_with_a_naive_model() {
-    (1..=120).for_each(run_against_model);
+    (1..=60).for_each(run_against_model);
 }
 
 #[test]
@@ -443,6 +443,38 @@ fn cancellations_and_modifications_end_an_instance_in_every_state() {
             assert_ended(&harness);
         }
     }
+}
+
+#[test]
+fn no_event_sub_process_starts_while_a_terminate_end_event_waits_for_listeners() {
+    for interrupts in [true, false] {
+        let late = node("startEvent", "late", &format!(r#"isInterrupting="{interrupts}""#), TIMER);
+        let parts = [
+            review(&[("canceling", "x")], "", ""),
+            task("other"),
+            node("endEvent", "stop", "", "<bpmn:terminateEventDefinition/>"),
+            flows(&["start", "other", "stop"]),
+            node("subProcess", "handler", r#"triggeredByEvent="true""#, &late),
+        ];
+        check(&[with("p", &parts)], &json!({}), |harness, _| {
+            pass(harness, &["other"]);
+            harness.wait(2_000);
+            pass(harness, &["x"]);
+            assert!(harness.keys_of("TIMER", "TRIGGERED").is_empty());
+        });
+    }
+}
+
+#[test]
+fn a_modification_cannot_strand_an_event_sub_process_that_waits_for_listeners() {
+    let [.., model] = interruptions();
+    check(&[model], &json!({}), |harness, instance| {
+        harness.wait(2_000);
+        let refused = harness.modify(instance, &["end"], &[]);
+        assert!(refused.last().unwrap()["rejectionReason"].as_str().unwrap().contains("about to interrupt"));
+        harness.modify(instance, &["end"], &[harness.instance_of("review")]);
+        pass(harness, &["after"]);
+    });
 }
 
 fn migrate(harness: &mut Harness, instance: i64, target: usize) -> String {

@@ -8,8 +8,8 @@ use super::{events, forms, incidents, task_listener_jobs, transitions, waiting};
 use crate::context::Context;
 use crate::expression::{self, Property, user_task};
 use crate::failure::Failure;
-use crate::instance::Instance;
-use crate::state::NumberRow;
+use crate::instance::{Instance, with_row};
+use crate::state::{ElementState, NumberRow};
 
 /// The response to a request whose transition a cancellation interrupts.
 const CANCELED: &str =
@@ -198,10 +198,26 @@ pub fn cancel_with_listeners(context: &mut Context<'_, '_, '_>, instance: &Insta
     };
     task_listeners::reject_client(context, instance.key, CANCELED);
     waiting::unsubscribe(context, instance);
+    close_starts_of_interrupted_scopes(context, instance);
     incidents::resolve_of(context, instance);
     with_task(context, key, |context, task| task_listeners::start(context, &listeners, task));
     task_listeners::proceed(context, instance);
     true
+}
+
+/// A scope that a terminate end event has interrupted stays active until the listeners are done. Its event sub-processes must
+/// not start in the meantime.
+fn close_starts_of_interrupted_scopes(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
+    let mut key = instance.flow_scope_key;
+    while let Some(row) = context.state.element(key) {
+        if row.element_state() != ElementState::Terminating {
+            if row.interrupted_by >= 0 {
+                with_row(context, key, &row, waiting::unsubscribe_starts);
+            }
+            return;
+        }
+        key = if row.flow_scope_key >= 0 { row.flow_scope_key } else { row.parent_element_instance_key };
+    }
 }
 
 /// Calls `act` with a copy of a user task, so that the state can change meanwhile.

@@ -18,6 +18,9 @@ use crate::state::ElementState;
 const IS_CALLED: &str = "the given instructions would terminate the instance. The instance was created by a call \
      activity in the parent process. To terminate this instance please modify the parent process instead.";
 
+const IS_INTERRUPTED: &str = "it activates an element in a scope that an event sub-process is about to interrupt. Wait for \
+     the canceling listeners of its user tasks, or terminate these tasks too.";
+
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: ProcessInstanceModificationValue<'_> = decode(context, body)?;
     let key = value.process_instance_key;
@@ -66,6 +69,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         removal::remove(context, instruction.0, &all_scopes)
             .map_err(|removal::IsCalled| roll_back(&definition, IS_CALLED))?;
     }
+    if all_scopes.iter().any(|scope_key| awaits_interruption(context, *scope_key)) {
+        return Err(roll_back(&definition, IS_INTERRUPTED));
+    }
     let mut scope_keys = ListBuffer::default();
     all_scopes.iter().for_each(|key| scope_keys.push(key));
     let modified = ProcessInstanceModificationValue {
@@ -89,6 +95,17 @@ fn skips_listeners(context: &Context<'_, '_, '_>, value: &ProcessInstanceModific
             .terminate_instructions
             .iter()
             .all(|instruction| task_listeners::is_canceling(context.state, instruction.0))
+}
+
+/// Whether an interrupting event sub-process may still wait for the `canceling` listeners in a scope. An activation would end
+/// the interruption, and the event sub-process would never start.
+fn awaits_interruption(context: &Context<'_, '_, '_>, scope_key: i64) -> bool {
+    let state = &context.state;
+    !state.task_transitions.is_empty()
+        && state.child_from(scope_key, i64::MIN).is_some()
+        && state
+            .interrupting_sub_process(scope_key)
+            .is_some_and(|element| !state.has_instance_of(scope_key, element))
 }
 
 /// Checks that no scope of an activated element is terminated by the same command. The instance would have no active
