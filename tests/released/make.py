@@ -90,6 +90,7 @@ def record(directory, version):
         if has_deletions:
             delete_data(broker)
             broker.run("cluster-variable", "set", "shop", '{"limit": 5}')
+            broker.run("listeners", "add", "audit", "--type", "audit", "--events", "all")
             expected["sink"] = "created"
             broker.request("/sinks/created", {"type": "file", "path": "out", "intents": ["PROCESS_INSTANCE_CREATION.CREATED"], "min-free-bytes": 0})
         for topic in TOPICS:

@@ -343,7 +343,8 @@ fn listeners_see_the_variables_of_the_request_and_a_denial_discards_them() {
         request(harness, "COMPLETE", json!({"variables": {"y": 1}}));
         let (key, job) = take(harness, "c");
         assert_eq!(job["variables"], json!({"x": 2, "y": 1, "kept": true}));
-        let both = json!({"type": "USER_TASK", "denied": true, "correctedAttributes": ["priority"], "corrections": {"priority": 1}});
+        let both = json!({"type": "USER_TASK", "denied": true, "correctedAttributes": ["priority"],
+            "corrections": {"priority": 1}});
         for refused in [both, correction("priority", json!(101))] {
             assert_eq!(finish(harness, key, refused), RejectionType::InvalidArgument);
         }

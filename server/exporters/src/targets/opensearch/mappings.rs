@@ -51,6 +51,9 @@ const JOB_RESULT: Fields = &[
     (Object(&[(Keyword, "elementId"), (Stored, "variables")]), "activateElements"),
 ];
 
+const GLOBAL_LISTENER: Fields =
+    &[(Keyword, "id type eventTypes"), (Integer, "retries priority"), (Boolean, "afterNonGlobal")];
+
 /// The fields of a job. Zeebe maps the deadline differently in jobs and in batches of jobs.
 #[rustfmt::skip]
 const fn job(deadline: Kind) -> [(Kind, &'static str); 8] {
@@ -185,8 +188,8 @@ const VALUES: &[(ValueType, Fields)] = &[
         (Long, "processInstanceKey"),
     ]),
     (ValueType::Form, FORM),
-    (ValueType::GlobalListener, &[(Keyword, "id type eventTypes"), (Integer, "retries priority"), (Boolean, "afterNonGlobal")]),
-    (ValueType::GlobalListenerBatch, &[(Long, "globalListenerBatchKey"), (Stored, "listeners")]),
+    (ValueType::GlobalListener, GLOBAL_LISTENER),
+    (ValueType::GlobalListenerBatch, &[(Long, "globalListenerBatchKey"), (Object(GLOBAL_LISTENER), "listeners")]),
     (ValueType::HistoryDeletion, &[(Keyword, "resourceType tenantId"), (Long, "resourceKey")]),
     (ValueType::Incident, &[
         (Keyword, "errorType bpmnProcessId elementId tenantId"),
@@ -305,7 +308,8 @@ const VALUES: &[(ValueType, Fields)] = &[
         (Text, "candidateGroupsList candidateUsersList changedAttributes action elementId deniedReason"),
         (Long, "userTaskKey formKey creationTimestamp elementInstanceKey processInstanceKey processDefinitionKey"),
         (Integer, "processDefinitionVersion priority listenerIndex"),
-        (Stored, "variables customHeaders globalListeners"),
+        (Stored, "variables customHeaders"),
+        (Object(GLOBAL_LISTENER), "globalListeners"),
     ]),
     (ValueType::Variable, &[
         (Keyword, "name bpmnProcessId tenantId"),
