@@ -365,6 +365,7 @@ class World:
             ]
             + [{"expression": "=camunda.vars", "tenantId": tenant} for _, tenant in owners],
             r"v2/process-instances": [{"processDefinitionId": name, "tenantId": tenant} for name, tenant in owners]
+            + [{"processDefinitionId": name, "tenantId": tenant, "processDefinitionVersionTag": "v"} for name, tenant in owners]
             + [{"processDefinitionKey": key} for key in self.keys["process-definitions"]],
             r"}/modification": [{"activateInstructions": [{"elementId": "a"}]}],
             r"}/migration": [plan],
@@ -398,6 +399,8 @@ class World:
         for path, body, topic in itertools.product(self.paths(rule), self.bodies(rule), topics):
             if path.endswith("statistics/global"):
                 path += "?from=2000-01-01T00:00:00Z&to=2200-01-01T00:00:00Z"
+            elif path.endswith("usage-metrics"):
+                path += "?startTime=2000-01-01T00:00:00Z&endTime=2200-01-01T00:00:00Z&withTenants=true"
             elif path.startswith("/v2/") and path.endswith("/records"):
                 path += "?limit=1000"
             elif path == "/records/tail" and not topic:

@@ -23,7 +23,7 @@ async fn each_rpc_reaches_its_partition_and_comes_back() {
     let mut client = world.client().await;
 
     let topology = client.topology(TopologyRequest {}).await.unwrap().into_inner();
-    assert_eq!((topology.gateway_version.as_str(), topology.partitions_count), ("8.6.0", 1));
+    assert_eq!((topology.gateway_version.as_str(), topology.partitions_count), ("8.10.0", 1));
     assert_eq!(topology.brokers[0].partitions[0].partition_id, 1);
 
     let file = Resource { name: "p.bpmn".to_owned(), content: b"<x/>".to_vec() };

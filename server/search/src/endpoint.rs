@@ -12,7 +12,7 @@ use crate::entity::*;
 use crate::parse::{check_members, read};
 use crate::{
     Entity, JobStatistic, Lookup, Operator, Query, RecordsQuery, Request, Search, SearchError, Statistic,
-    Test, TimeSpan, Value, parse_key,
+    Test, TimeSpan, Usage, Value, parse_key,
 };
 
 type Parsed<T> = Result<T, SearchError>;
@@ -136,6 +136,14 @@ fn history_routes(routes: &mut Routes) {
         routes.statistic(&format!("POST jobs/statistics/{name}"), summary, &JOB_COUNTS,
             move |_, query| Ok(Statistic::Jobs(statistic, TimeSpan::of(query, statistic)?)));
     }
+
+    (routes.tag, routes.requirement) = ("System", Full(SystemRead));
+    routes.add("GET system/usage-metrics", "Count instances, decisions and task assignees in a period", |it| {
+        let parameters = Json::from_iter(form_urlencoded::parse(it.query_string.as_bytes()));
+        let query = Query::with_filter(&USAGE, &parameters, "")?;
+        let usage = Usage::of(&query)?;
+        Ok(Search::All(query, Some(Statistic::Usage(usage))))
+    });
 
     (routes.tag, routes.requirement) = ("Incident", ById(ProcessRead));
     routes.statistic("POST incidents/statistics/process-instances-by-error", "Count running instances by incident message",

@@ -4,3 +4,4 @@ mod corpus;
 mod dmn;
 mod graph;
 mod rules;
+mod unsupported;

@@ -1,7 +1,9 @@
 //! Formats records as the JSON lines of Zeebe's exporters.
 
 use crate::value::{self, Value};
-use crate::{COMPATIBLE_VERSION, DEFAULT_TENANT, Field, Intent, KeyForm, Malformed, RecordView, ValueType};
+use crate::{
+    DEFAULT_TENANT, Field, Intent, KeyForm, Malformed, RECORD_FORMAT_VERSION, RecordView, ValueType,
+};
 
 /// Evaluates `$use` with the value struct of a value type, or `$otherwise` for types that this broker does not use.
 macro_rules! with_value {
@@ -314,7 +316,7 @@ pub fn print_record_keys(
         (",\"recordType\":", header.record_type.name()),
         (",\"rejectionType\":", header.rejection_type.name()),
         (",\"rejectionReason\":", record.rejection_reason),
-        (",\"brokerVersion\":", COMPATIBLE_VERSION),
+        (",\"brokerVersion\":", RECORD_FORMAT_VERSION),
     ];
     for (name, text) in names {
         out.push_str(name);

@@ -15,7 +15,7 @@ mod variables;
 
 pub use audit_logs::AUDIT_LOGS;
 pub use decisions::{DECISION_DEFINITIONS, DECISION_INSTANCES, DECISION_REQUIREMENTS};
-pub use elements::ELEMENT_INSTANCES;
+pub use elements::{ELEMENT_INSTANCES, WAIT_STATES};
 pub use incidents::INCIDENTS;
 pub use jobs::JOBS;
 pub use messages::{CORRELATED_MESSAGE_SUBSCRIPTIONS, MESSAGE_SUBSCRIPTIONS};

@@ -21,6 +21,13 @@ pub enum Content {
 }
 
 impl Content {
+    /// Whether an input mapping has no source. Releases before 0.3 take an empty source for an empty string.
+    pub fn has_inputs_without_source(&self) -> bool {
+        let Self::Processes(definitions) = self else { return false };
+        let elements = definitions.executable_processes().flat_map(|process| process.elements.iter());
+        elements.flat_map(|element| element.inputs.iter()).any(|input| input.source.is_none())
+    }
+
     /// Whether a call has a business id or a computed version tag, which releases before 0.3 ignore.
     pub fn has_call_expressions(&self) -> bool {
         let Self::Processes(definitions) = self else { return false };

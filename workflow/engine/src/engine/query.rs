@@ -70,6 +70,8 @@ impl Engine {
     ///
     /// ```text
     ///   instance     a process instance by its `key` or that of an element instance
+    ///   element      the element instance `key` with its wait states
+    ///   tagged       the key of the latest process definition with a version tag; `texts`: the process id, the tag
     ///   incidents    the incidents of all instances, from the key `from` on
     ///   timers       the timers that are due next
     ///   digest       the digest of all tables
@@ -112,6 +114,11 @@ impl Engine {
         let mut text = || texts.next().unwrap_or_default();
         match question.question {
             "instance" => self.query_instance(key),
+            "element" => self.query_element(key),
+            "tagged" => match self.state.tagged_process(text(), text()) {
+                Some(key) => QueryResult::complete(key.to_string()),
+                None => QueryResult::not_found(),
+            },
             "incidents" => self.query_incidents(from),
             "timers" => self.query_timers(),
             "digest" => QueryResult::complete(format!("{{\"digest\":\"{:016x}\"}}", self.digest())),

@@ -31,6 +31,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     if read.resources.iter().any(|(_, content)| content.has_call_expressions()) {
         context.require(Level::RELEASE_0_3);
     }
+    let has_inputs_without_source = read.resources.iter().any(|(_, it)| it.has_inputs_without_source());
     let keys = *context.keys;
     let deployment_key = context.next_key();
     let planned = plan(context, read.resources);
@@ -57,6 +58,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         context.require(Level::RELEASE_0_2);
     }
     if planned.iter().any(Planned::has_task_listeners) {
+        context.require(Level::RELEASE_0_3);
+    }
+    if has_inputs_without_source {
         context.require(Level::RELEASE_0_3);
     }
     let start = context.log.end();

@@ -186,6 +186,9 @@ fn evaluated_in_budget(
     if let Some(error) = property.lone_equality() {
         return Err(refused(&error));
     }
+    if property.as_expression().is_some_and(|expression| expression.reads_property("camunda", "secrets")) {
+        return Err(Problem::not_offered("A reference to 'camunda.secrets'"));
+    }
     let mut evaluator = Evaluator::new();
     let value = property.evaluate(&mut evaluator, variables, environment).map_err(|error| refused(&error))?;
     let (mut packed, mut json) = (Vec::new(), String::new());

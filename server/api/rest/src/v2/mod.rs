@@ -16,6 +16,8 @@ mod process_instances;
 mod search;
 mod system;
 mod user_tasks;
+mod version_tags;
+mod wait_state_search;
 mod wait_states;
 
 use axum::response::{IntoResponse, Response};
@@ -43,12 +45,13 @@ pub(crate) fn routes(routes: &mut Routes) {
     search::routes(routes);
     system::routes(routes);
     user_tasks::routes(routes);
+    wait_state_search::routes(routes);
     wait_states::routes(routes);
 }
 
 /// Whether a path belongs to this API, whose errors are problem details.
 pub(crate) fn is_api_path(path: &str) -> bool {
-    path.starts_with("/v2/")
+    path.starts_with("/v2/") || path.starts_with(not_implemented::CLUSTER_API)
 }
 
 /// Wraps JSON text that this broker wrote.

@@ -13,10 +13,8 @@ pub(super) fn routes(routes: &mut Routes) {
     use EntityType::{Job, ProcessInstance, Resource};
     let audit = |entity, operation| Some(AuditKind::new(entity, operation));
     for (route, requirement, audit) in [
-        ("GET /v2/system/usage-metrics", Full(SystemRead), None),
         ("POST /v2/tenants/{tenantId}/roles/search", Full(SystemRead), None),
         ("POST /v2/resources/search", Full(ProcessRead), None),
-        ("POST /v2/element-instances/wait-states/search", ById(ProcessRead), None),
         ("POST /v2/element-instances/ad-hoc-activities/{key}/activation", Full(ProcessChange), audit(ProcessInstance, Modify)),
         ("POST /v2/jobs/batch-update", Full(ProcessChange), audit(Job, Update)),
         ("POST /v2/conditionals/evaluation", Full(ProcessStart), None),
@@ -43,12 +41,32 @@ const RESOURCES: [&str; 39] = [
     "users",
 ];
 
-/// The response to a request below `/v2` that matches no route.
+/// The prefix of Camunda's API for the administration of a whole cluster.
+pub(super) const CLUSTER_API: &str = "/cluster/v2/";
+
+/// Why the operations below some paths are not served. `docs/reference/rest-api.md` has the same list.
+#[rustfmt::skip]
+const REASONS: [(&[&str], &str); 6] = [
+    (&["/v2/agent-definitions", "/v2/agent-instances"],
+        "Agents are not tracked separately from their elements, jobs and variables"),
+    (&["/v2/secrets"], "There is no secret store"),
+    (&["/v2/setup"], "Create the first administrator with 'tidemill user add'"),
+    (&["/v2/backups", "/v2/mode", "/v2/restore"], "Use 'tidemill backup' instead"),
+    (&["/v2/exporting"], "Use 'tidemill sinks' instead"),
+    (&[CLUSTER_API], "Use 'tidemill cluster', 'tidemill backup' and 'tidemill sinks' instead"),
+];
+
+/// The response to a request of Camunda's API that matches no route.
 pub(crate) fn no_route(method: &Method, uri: &Uri) -> Problem {
-    let resource = uri.path().split('/').nth(2).unwrap_or_default();
-    if RESOURCES.contains(&resource) {
-        Problem::not_offered(&format!("{method} {}", uri.path()))
-    } else {
-        Problem::new(404, "NOT_FOUND", format!("No endpoint {method} {}.", uri.path()))
+    let path = uri.path();
+    if !path.starts_with(CLUSTER_API) && !RESOURCES.contains(&path.split('/').nth(2).unwrap_or_default()) {
+        return Problem::new(404, "NOT_FOUND", format!("No endpoint {method} {path}."));
     }
+    let mut problem = Problem::not_offered(&format!("{method} {path}"));
+    if let Some((_, reason)) =
+        REASONS.iter().find(|(prefixes, _)| prefixes.iter().any(|it| path.starts_with(it)))
+    {
+        problem.detail = format!("{}. {reason}.", problem.detail);
+    }
+    problem
 }

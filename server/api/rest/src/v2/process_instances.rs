@@ -4,23 +4,23 @@ use axum::Json;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use tidemill_auth::declare::*;
-use tidemill_dispatch::call;
 use tidemill_dispatch::commands::{
     Activation, AssignBusinessId, AwaitResult, CancelProcessInstance, CreateProcessInstance, Elements,
     MigrateProcessInstance, ModifyProcessInstance, Move, ResolveIncident, ScopeVariables, SetSuspended,
     SetVariables,
 };
 use tidemill_dispatch::variables::document_text;
+use tidemill_dispatch::{RequestContext, call};
 use tidemill_record::value::{ProcessInstanceCreationValue, ProcessInstanceResultValue};
 use utoipa::ToSchema;
 
-use super::{Done, non_empty, raw};
+use super::{Done, non_empty, raw, version_tags};
 use crate::Routes;
 use crate::extract::Context;
 use crate::fields::{Variables, words};
 use crate::json_body::{Body, Optional};
 use crate::key::{Key, KeyOf};
-use crate::problem::ApiResult;
+use crate::problem::{ApiResult, Problem};
 use crate::validation::Checks;
 
 #[rustfmt::skip]
@@ -58,6 +58,7 @@ struct CreationRequest {
     process_definition_id: Option<String>,
     process_definition_key: Option<Key>,
     process_definition_version: Option<i32>,
+    process_definition_version_tag: Option<String>,
     #[serde(default)]
     variables: Variables,
     tenant_id: Option<String>,
@@ -69,6 +70,24 @@ struct CreationRequest {
     operation_reference: Option<u64>,
     tags: Option<Vec<String>>,
     business_id: Option<String>,
+}
+
+impl CreationRequest {
+    /// Replaces a process ID and a version tag by the key of their definition.
+    async fn resolve_version_tag(&mut self, context: &RequestContext) -> ApiResult<()> {
+        let Some(tag) = self.process_definition_version_tag.take() else { return Ok(()) };
+        if self.process_definition_key.is_some()
+            || self.process_definition_version.is_some_and(|it| it != LATEST)
+        {
+            return Err(Problem::invalid(
+                "Only one of [processDefinitionKey, processDefinitionVersion, processDefinitionVersionTag] is allowed.",
+            ));
+        }
+        let (tenant, id) = (self.tenant_id.as_deref().unwrap_or_default(), self.process_definition_id.take());
+        let key = version_tags::definition_key(context, tenant, &id.unwrap_or_default(), &tag).await?;
+        self.process_definition_key = Some(key);
+        Ok(())
+    }
 }
 
 #[derive(Deserialize, ToSchema)]
@@ -109,8 +128,9 @@ struct CreationResponse {
 
 async fn create(
     Context(context): Context,
-    Body(request): Body<CreationRequest>,
+    Body(mut request): Body<CreationRequest>,
 ) -> ApiResult<Json<CreationResponse>> {
+    request.resolve_version_tag(&context).await?;
     let mut checks = Checks::default();
     let by_id = request.process_definition_id.is_some();
     let names = ["processDefinitionId", "processDefinitionKey"];

@@ -92,6 +92,14 @@ impl Engine {
         QueryResult::complete(json)
     }
 
+    pub(super) fn query_element(&self, key: i64) -> QueryResult {
+        let Some(row) = self.state.element(key) else { return QueryResult::not_found() };
+        let mut definitions = DefinitionLookup { engine: self, compiled: Definitions::default() };
+        let mut json = String::new();
+        self.put_element(&mut definitions, &ElementEntry { key, row }, &mut json);
+        QueryResult::complete(json)
+    }
+
     /// Writes the incidents of these element instances in the order of their keys. Returns false if the list is
     /// truncated.
     fn put_incidents_of(&self, descendants: &[ElementEntry], out: &mut String) -> bool {

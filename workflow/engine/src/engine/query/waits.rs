@@ -5,7 +5,7 @@ use std::fmt::Write;
 use tidemill_feel::temporal::LocalDateTime;
 use tidemill_model::{ElementIndex, ElementType};
 use tidemill_record::value::Value;
-use tidemill_record::{escape_json, put_key};
+use tidemill_record::{JobListenerEventType, escape_json, put_key};
 
 use super::entries::Entries;
 use super::instance::{DefinitionLookup, ElementEntry, put};
@@ -83,6 +83,9 @@ impl Engine {
             let kind = job.job_kind.name();
             begin_wait(JOB, &[("jobType", job.job_type), ("jobKind", kind), ("state", state.name())], out);
             put(out, format_args!(",\"retries\":{}", job.retries));
+            if job.job_listener_event_type != JobListenerEventType::Unspecified {
+                put(out, format_args!(",\"listenerEventType\":\"{}\"", job.job_listener_event_type.name()));
+            }
             if state == JobState::Activated {
                 out.push_str(",\"worker\":");
                 escape_json(job.worker, out);

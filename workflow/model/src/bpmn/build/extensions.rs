@@ -61,8 +61,8 @@ impl Builder<'_> {
 
     fn mappings(&self, node: NodeId, name: &str) -> Box<[Mapping]> {
         let items = self.model.extension_items(node, "ioMapping", name);
-        let mapping =
-            |item: NodeId| Mapping { source: self.text(item, "source"), target: self.shared(item, "target") };
+        let source = |item| self.model.filled(item, "source").map(PropertyText::new);
+        let mapping = |item: NodeId| Mapping { source: source(item), target: self.shared(item, "target") };
         items.into_iter().map(mapping).collect()
     }
 

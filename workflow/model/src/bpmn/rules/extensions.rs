@@ -14,7 +14,7 @@ impl Checker<'_> {
                 self.job_properties(node);
             }
             "input" => {
-                self.mandatory(node, attribute("source").unwrap_or_default());
+                self.optional(node, attribute("source").unwrap_or_default());
                 self.path(node, attribute("target"));
             }
             "output" => {

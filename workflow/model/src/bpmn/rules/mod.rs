@@ -16,6 +16,7 @@ mod properties;
 mod references;
 mod start_events;
 mod throw_events;
+mod unsupported;
 
 use super::Model;
 use crate::limits::VIOLATIONS_MAX;
@@ -146,6 +147,7 @@ impl<'a> Checker<'a> {
             Namespace::Zeebe => self.zeebe(node),
             _ => return,
         }
+        self.unsupported_extensions(node);
         for child in &model.node(node).children {
             self.visit(*child);
         }

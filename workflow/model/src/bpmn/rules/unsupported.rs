@@ -1,0 +1,126 @@
+//! Rejects the Camunda extensions that the engine would otherwise ignore: unknown `zeebe:` elements and attributes, agent
+//! definitions and references to secrets. Zeebe has no such rules.
+
+use super::Checker;
+use crate::PropertyText;
+use crate::xml::{Attribute, Namespace, NodeId};
+
+/// The known `zeebe:` elements and their attributes. `tests/broker/camunda_surface.py` checks that each attribute of the
+/// Modeler's schema has an effect, unless it has none in Zeebe either.
+const KNOWN: &[(&str, &[&str])] = &[
+    ("adHoc", &["activeElementsCollection", "outputCollection", "outputElement"]),
+    ("assignmentDefinition", &["assignee", "candidateGroups", "candidateUsers"]),
+    ("calledDecision", &["decisionId", "resultVariable", "bindingType", "versionTag"]),
+    (
+        "calledElement",
+        &[
+            "processId",
+            "processIdExpression",
+            "propagateAllChildVariables",
+            "propagateAllParentVariables",
+            "businessId",
+            "bindingType",
+            "versionTag",
+        ],
+    ),
+    ("conditionalFilter", &["variableNames", "variableEvents"]),
+    ("executionListener", &["eventType", "type", "retries"]),
+    ("executionListeners", &[]),
+    ("formDefinition", &["formKey", "formId", "externalReference", "bindingType", "versionTag"]),
+    ("header", &["id", "key", "value"]),
+    ("input", &["source", "target"]),
+    ("ioMapping", &[]),
+    ("jobPriorityDefinition", &["priority"]),
+    ("linkedResource", &["resourceId", "resourceType", "linkName", "bindingType", "versionTag"]),
+    ("linkedResources", &[]),
+    ("loopCharacteristics", &["inputCollection", "inputElement", "outputCollection", "outputElement"]),
+    ("output", &["source", "target"]),
+    ("priorityDefinition", &["priority"]),
+    ("properties", &[]),
+    ("property", &["name", "value"]),
+    ("publishMessage", &["correlationKey", "messageId", "timeToLive"]),
+    ("script", &["expression", "resultVariable"]),
+    ("subscription", &["correlationKey"]),
+    ("taskDefinition", &["type", "retries"]),
+    ("taskHeaders", &[]),
+    ("taskListener", &["eventType", "type", "retries"]),
+    ("taskListeners", &[]),
+    ("taskSchedule", &["dueDate", "followUpDate"]),
+    ("userTask", &[]),
+    ("userTaskForm", &["id"]),
+    ("versionTag", &["value"]),
+];
+
+const SECRETS: &str = "camunda.secrets";
+
+impl Checker<'_> {
+    /// Checks a BPMN element or a `zeebe:` element, without its children.
+    pub(super) fn unsupported_extensions(&mut self, id: NodeId) {
+        let model = self.model;
+        let node = model.node(id);
+        let is_extension = node.namespace == Namespace::Zeebe;
+        let name = &*node.name;
+        let known = match KNOWN.iter().find(|(known, _)| is_extension && *known == name) {
+            Some((_, attributes)) => *attributes,
+            None if is_extension => {
+                let hint = if name == "agentDefinition" {
+                    ", because agents are not tracked. Remove it to run the element as an ordinary job"
+                } else {
+                    ""
+                };
+                return self
+                    .report(id, format!("The extension element 'zeebe:{name}' is not supported{hint}"));
+            }
+            None => &[],
+        };
+        for attribute in node.attributes.iter().filter(|attribute| !is_for_tools(attribute)) {
+            let is_unknown = match attribute.namespace {
+                Namespace::None => is_extension && !known.contains(&&*attribute.name),
+                namespace => namespace == Namespace::Zeebe,
+            };
+            if is_unknown {
+                let (attribute, element) = (&attribute.written, &node.written);
+                self.report(id, format!("The attribute '{attribute}' of '{element}' is not supported"));
+            }
+        }
+        if self.refers_to_secrets(id) {
+            let message = format!(
+                "References to '{SECRETS}' are not supported, because there is no secret store. Let the job worker read \
+                 the secret instead"
+            );
+            self.report(id, message);
+        }
+    }
+
+    /// Whether a property that the engine evaluates refers to a secret.
+    fn refers_to_secrets(&self, id: NodeId) -> bool {
+        let node = self.model.node(id);
+        let values = || node.attributes.iter().map(|attribute| &*attribute.value);
+        match (node.namespace, &*node.name) {
+            // Zeebe rejects a reference in a string literal of an input mapping, because it would not be resolved.
+            (Namespace::Zeebe, "input") => {
+                let source = self.model.attribute(id, "source").unwrap_or_default();
+                reads_secrets(source) || (source.starts_with('=') && source.contains("\"camunda.secrets."))
+            }
+            (Namespace::Zeebe, "header" | "property") | (Namespace::Bpmn, "documentation" | "text") => false,
+            (Namespace::Zeebe, _) | (Namespace::Bpmn, "message" | "signal" | "error" | "escalation") => {
+                values().any(reads_secrets)
+            }
+            _ => reads_secrets(self.model.text(id)),
+        }
+    }
+}
+
+/// Whether only modeling tools read an attribute, as with `zeebe:modelerTemplate`.
+fn is_for_tools(attribute: &Attribute) -> bool {
+    attribute.name.starts_with("modeler") || &*attribute.name == "retryCounter"
+}
+
+fn reads_secrets(text: &str) -> bool {
+    if !text.starts_with('=') || !text.contains("secrets") {
+        return false;
+    }
+    let text = PropertyText::new(text);
+    let expression = text.property().ok().and_then(|property| property.as_expression());
+    expression.is_some_and(|expression| expression.reads_property("camunda", "secrets"))
+}

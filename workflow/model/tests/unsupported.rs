@@ -1,0 +1,75 @@
+//! Extensions that the engine does not execute are rejected by name, but stored models that have them still load.
+
+use tidemill_model::{read_bpmn, read_deployed_bpmn, render};
+
+fn model(attributes: &str, extensions: &str, condition: &str) -> String {
+    format!(
+        r#"<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" xmlns:zeebe="http://camunda.org/schema/zeebe/1.0"
+             xmlns:other="urn:other" id="d" targetNamespace="t"><process id="p" isExecutable="true">
+           <serviceTask id="t" {attributes}><documentation>=camunda.secrets.A</documentation>
+             <extensionElements><zeebe:taskDefinition type="x"/>{extensions}</extensionElements></serviceTask>
+           <startEvent id="s"/><exclusiveGateway id="g"/><sequenceFlow id="f" sourceRef="s" targetRef="g"/>
+           <sequenceFlow id="c" sourceRef="g" targetRef="t"><conditionExpression>={condition}</conditionExpression></sequenceFlow>
+           </process></definitions>"#
+    )
+}
+
+/// Expects that the model is accepted (`""`), or rejected with a message that contains `reason`.
+#[track_caller]
+fn check(xml: &str, reason: &str) {
+    let error = read_bpmn("p.bpmn", xml.as_bytes()).err().map(|violations| render("p.bpmn", &violations));
+    assert!(
+        error.as_ref().map_or(reason.is_empty(), |it| !reason.is_empty() && it.contains(reason)),
+        "{error:?}"
+    );
+    assert!(read_deployed_bpmn("p.bpmn", xml.as_bytes()).is_ok());
+}
+
+fn input(attributes: &str) -> String {
+    model("", &format!("<zeebe:ioMapping><zeebe:input target='a' {attributes}/></zeebe:ioMapping>"), "true")
+}
+
+#[test]
+fn unknown_elements_and_attributes_are_named() {
+    check(&model("", "<zeebe:teleport/>", "true"), "t > extensionElements > teleport");
+    check(
+        &model("", "<zeebe:agentDefinition agentType='a'/>", "true"),
+        "'zeebe:agentDefinition' is not supported",
+    );
+    check(
+        &model("zeebe:async='true'", "", "true"),
+        "The attribute 'zeebe:async' of 'serviceTask' is not supported",
+    );
+    check(&input("sorce='=1'"), "The attribute 'sorce' of 'zeebe:input' is not supported");
+    check(&input("zeebe:source='=1'"), "The attribute 'zeebe:source' of 'zeebe:input' is not supported");
+}
+
+#[test]
+fn extensions_of_tools_are_accepted() {
+    check(&model("zeebe:modelerTemplate='a' other:color='red'", "<other:note size='1'/>", "true"), "");
+    check(&input("source='=1' other:note='a' modelerConfigurationName='b'"), "");
+}
+
+#[test]
+fn references_to_secrets_are_rejected() {
+    let reason = "References to 'camunda.secrets' are not supported";
+    for source in ["=camunda.secrets.A", "=\"Bearer \" + camunda . secrets.`A-B`", "=\"camunda.secrets.A\""] {
+        check(&input(&format!("source='{source}'")), reason);
+    }
+    check(&model("", "", "camunda.secrets.A = 1"), reason);
+    for source in ["{{secrets.A}}", "=secrets.A", "=order.camunda.secrets", "=camunda.vars.env.secrets"] {
+        check(&input(&format!("source='{source}'")), "");
+    }
+}
+
+#[test]
+fn inputs_without_a_source_have_none() {
+    for attributes in ["", "source=''"] {
+        let definitions = read_bpmn("p.bpmn", input(attributes).as_bytes()).expect("it is valid");
+        let task =
+            definitions.processes[0].elements.iter().find(|element| &*element.id == "t").expect("it exists");
+        assert!(task.inputs[0].source.is_none());
+    }
+    let output = "<zeebe:ioMapping><zeebe:output target='a'/></zeebe:ioMapping>";
+    check(&model("", output, "true"), "Expected expression but not found");
+}
