@@ -67,7 +67,7 @@ async function load(query: Query) {
 
 /** `matches` is undefined while the rows still belong to the previous filters. */
 function InstanceRows({ items, matches }: { items: Instance[]; matches?: Matches }) {
-  const selection = useSelection(items, ({ processInstanceKey, endDate }) => (matches && !endDate ? processInstanceKey : undefined));
+  const selection = useSelection(items, (it) => (matches && !it.endDate ? it.processInstanceKey : undefined));
   const canSelect = may("process:change");
   const hasBusinessIds = selection.rows.some((instance) => instance.businessId);
   const filter = { processInstanceKey: { $in: selection.keys } };

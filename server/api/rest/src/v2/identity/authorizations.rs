@@ -64,9 +64,15 @@ fn camunda_names(permission: Permission) -> Option<(&'static str, &'static [&'st
         Permission::ProcessDeploy => ("RESOURCE", &["CREATE", "DELETE_PROCESS", "DELETE_DRD", "DELETE_FORM"]),
         Permission::ProcessStart => (PROCESS, &["CREATE_PROCESS_INSTANCE"]),
         Permission::ProcessWork => (PROCESS, &["UPDATE_PROCESS_INSTANCE", "UPDATE_USER_TASK"]),
-        Permission::ProcessChange => {
-            (PROCESS, &["UPDATE_PROCESS_INSTANCE", "MODIFY_PROCESS_INSTANCE", "CANCEL_PROCESS_INSTANCE"])
-        }
+        Permission::ProcessChange => (
+            PROCESS,
+            &[
+                "UPDATE_PROCESS_INSTANCE",
+                "MODIFY_PROCESS_INSTANCE",
+                "CANCEL_PROCESS_INSTANCE",
+                "SUSPEND_PROCESS_INSTANCE",
+            ],
+        ),
         Permission::DecisionRead => (DECISION, &["READ_DECISION_DEFINITION", "READ_DECISION_INSTANCE"]),
         Permission::DecisionEvaluate => (DECISION, &["CREATE_DECISION_INSTANCE"]),
         Permission::SystemRead => ("SYSTEM", &["READ"]),
