@@ -13,7 +13,10 @@ use crate::{Cli, json};
 /// The groups of the top-level help, and their commands.
 const GROUPS: [(&str, &[&str]); 7] = [
     ("Run a broker", &["dev", "start", "init", "doctor"]),
-    ("Run processes", &["deploy", "create", "worker", "complete", "publish", "signal", "cluster-variable"]),
+    (
+        "Run processes",
+        &["deploy", "create", "worker", "complete", "activate", "publish", "signal", "cluster-variable"],
+    ),
     ("Inspect processes", &["processes", "instance", "incidents", "search", "records"]),
     (
         "Repair and change processes",

@@ -157,6 +157,7 @@ fn wait_text(wait: &Value) -> String {
             assignee => format!("user task {} (assigned to {assignee})", text("userTaskKey")),
         },
         "INCIDENT" => format!("incident {}: {}", text("incidentKey"), text("errorType")),
+        "AD_HOC_ACTIVATION" => "`tidemill activate`".to_owned(),
         "JOIN" => format!("other incoming flows of '{}'", text("elementId")),
         "JOB" => {
             let state = match text("state").as_str() {

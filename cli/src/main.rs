@@ -1,6 +1,7 @@
 //! The `tidemill` binary, which contains the broker, the command-line client and the tools. Each subcommand has its own
 //! module. Results go to standard output, as text or as JSON. Notes and errors go to standard error.
 
+mod activate;
 mod backup;
 mod batch;
 mod bench;
@@ -103,6 +104,8 @@ enum Verb {
     Worker(worker::Arguments),
     /// Complete a job or a user task
     Complete(complete::Arguments),
+    /// Activate elements in an ad-hoc sub-process
+    Activate(activate::Arguments),
     /// Publish a message
     Publish(publish::Arguments),
     /// Broadcast a signal
@@ -259,6 +262,7 @@ fn main() -> ExitCode {
         Verb::Publish(arguments) => publish::run(&arguments),
         Verb::Complete(arguments) => complete::run(&arguments),
         Verb::Signal(arguments) => signal::run(&arguments),
+        Verb::Activate(arguments) => activate::run(&arguments),
         Verb::SetVariables(arguments) => set_variables::run(&arguments),
         Verb::Modify(arguments) => modify::run(&arguments),
         Verb::Migrate(arguments) => migrate::run(&arguments),

@@ -68,8 +68,13 @@ impl Plan {
             plan.mappings.insert(id.clone(), id.clone());
             Some(id)
         };
-        plan.elements =
-            own().filter(|element| element["bpmnElementType"] != "PROCESS").filter_map(&mut add).collect();
+        let needs_mapping = |element: &&Value| {
+            !matches!(
+                element["bpmnElementType"].as_str(),
+                Some("PROCESS" | "AD_HOC_SUB_PROCESS_INNER_INSTANCE")
+            )
+        };
+        plan.elements = own().filter(needs_mapping).filter_map(&mut add).collect();
         if !arguments.reset_events {
             let is_event =
                 |wait: &&Value| matches!(wait["type"].as_str(), Some("TIMER" | "MESSAGE" | "SIGNAL"));

@@ -95,7 +95,7 @@ KEY_FIELDS = {
     "variables": "variableKey",
 }
 # Segments whose placeholders name nothing that a tenant or a process owns.
-UNOWNED = "ad-hoc-activities backupRuntime backups clients console documents global global-task-listeners loggers sinks".split()
+UNOWNED = "backupRuntime backups clients console documents global global-task-listeners loggers sinks".split()
 # Reading routes whose responses have no names or values of users, so that not even the administrator gets a marker.
 WITHOUT_DATA = re.compile(
     r"/|/console/.*|(/actuator)?/health.*|/operations|/stages|/sinks|/backups|/query/digest"
@@ -178,6 +178,7 @@ def resources(name, called):
         element("intermediateCatchEvent", f"{name}-timer", inside=timer),
         element("intermediateCatchEvent", f"{name}-own", inside='<messageEventDefinition messageRef="own"/>'),
         element("intermediateCatchEvent", f"{name}-waits", inside='<messageEventDefinition messageRef="all"/>'),
+        element("adHocSubProcess", f"{name}-choices", inside=task(f"{name}-choice", f"{name}-choice")),
         call_activity("ending", f"{called}-ending"),
         call_activity("staying", f"{called}-staying"),
     ]
@@ -315,6 +316,8 @@ class World:
                 items = [item for item in items if item["elementId"].endswith(("-failing", "staying"))]
             self.keys[resource] = [item[field] for item in items]
             expect(items, f"there are no {resource}")
+        choices = self.search("element-instances", type="AD_HOC_SUB_PROCESS")
+        self.keys["ad-hoc-activities"] = [item["elementInstanceKey"] for item in choices]
         self.keys["instance"] = self.keys["process-instances"]
         self.keys["forms"] = sorted({item["formKey"] for item in self.search("user-tasks") if item["formKey"]})
         self.keys["resources"] = self.keys["forms"] + self.keys["process-definitions"]
@@ -368,6 +371,7 @@ class World:
             + [{"processDefinitionId": name, "tenantId": tenant, "processDefinitionVersionTag": "v"} for name, tenant in owners]
             + [{"processDefinitionKey": key} for key in self.keys["process-definitions"]],
             r"}/modification": [{"activateInstructions": [{"elementId": "a"}]}],
+            r"}/activation": [{"elements": [{"elementId": "a"}]}],
             r"}/migration": [plan],
             r"}/business-id-assignment": [{"businessId": "late"}],
             r"cluster-variables/(global|tenants/{tenantId})": [{"name": "new", "value": 1}],

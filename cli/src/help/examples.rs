@@ -22,6 +22,8 @@ pub const EXAMPLES: &[Example] = &[
     ("Pass arguments to the program", "tidemill worker check-credit --exec jq -- '{approved: (.total < 5000)}'"),
     ("Complete one job and exit", r#"tidemill worker ship --jobs 1 --variables '{"shipped": true}'"#),
     ("Complete a user task with a result", r#"tidemill complete 2251799813685262 --variables '{"approved": true}'"#),
+    ("Start a task of an ad-hoc sub-process",
+        r#"tidemill activate 2251799813685258 call-customer --variables '{"urgent": true}'"#),
     ("Publish a message, and buffer it for up to an hour",
         "tidemill publish payment-received --correlation-key A-17 --time-to-live 3600"),
     ("Notify all instances that are waiting for a signal", r#"tidemill signal price-changed --variables '{"price": 12}'"#),

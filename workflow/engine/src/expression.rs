@@ -1,5 +1,6 @@
 //! Evaluation of expressions in process definitions. Variables are looked up by name through the scopes and not copied.
 
+pub mod ad_hoc;
 pub mod camunda;
 pub mod mappings;
 pub mod multi_instance;

@@ -162,6 +162,12 @@ pub const COLLECTION_BYTES_RETAINED: usize = 16 << 20;
 pub const LIST_BYTES_WRITTEN_WHOLE: usize = 4 << 10;
 /// The maximal number of instances that one command of a multi-instance body activates.
 pub const INSTANCES_IN_ACTIVATE_BATCH: usize = 500;
+/// The maximum number of elements that one request, job result or expression activates in an ad-hoc sub-process.
+pub const AD_HOC_ACTIVATIONS_MAX: usize = 1_000;
+/// The maximum number of active inner flows of an ad-hoc sub-process. One command must be able to cancel all of them.
+pub const AD_HOC_FLOWS_MAX: usize = 10_000;
+/// The maximum size of the output collection of an ad-hoc sub-process, in bytes.
+pub const AD_HOC_OUTPUT_BYTES_MAX: usize = MESSAGE_BYTES;
 /// The maximal partition id. Keys contain it in 13 bits, including the sign.
 pub const PARTITION_ID_MAX: u32 = 4_095;
 /// The maximal number of replicas of a partition.
@@ -185,6 +191,7 @@ const _: () = assert!(JOB_FIELDS_BYTES * JOBS_IN_ACTIVATION_MAX < MESSAGE_BYTES)
 const _: () = assert!(DUE_IN_SWEEP_MAX <= COMMANDS_IN_BATCH);
 const _: () = assert!(EXPIRED_IN_SWEEP_MAX * 4 < RECORDS_IN_BATCH_MAX);
 const _: () = assert!(CHILDREN_IN_TERMINATE_BATCH < RECORDS_IN_BATCH_SOFT);
+const _: () = assert!(AD_HOC_FLOWS_MAX + 3 * AD_HOC_ACTIVATIONS_MAX < RECORDS_IN_BATCH_MAX);
 const _: () = assert!(LISTED_MAX <= ELEMENTS_SEARCHED_MAX);
 const _: () = assert!(BATCH_BYTES_SOFT > MESSAGE_BYTES);
 

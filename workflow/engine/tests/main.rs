@@ -1,5 +1,6 @@
 //! All tests of this crate are one program. `cargo test -p tidemill-engine allocations::` runs the tests of one file.
 
+mod ad_hoc;
 mod allocations;
 mod basics;
 mod batch_operations;

@@ -9,6 +9,8 @@ const EXECUTED: &[(ElementType, EventType)] = &[
     (ElementType::Process, EventType::Unspecified),
     (ElementType::SubProcess, EventType::Unspecified),
     (ElementType::EventSubProcess, EventType::Unspecified),
+    (ElementType::AdHocSubProcess, EventType::Unspecified),
+    (ElementType::AdHocSubProcessInnerInstance, EventType::Unspecified),
     (ElementType::MultiInstanceBody, EventType::Unspecified),
     (ElementType::CallActivity, EventType::Unspecified),
     (ElementType::StartEvent, EventType::None),

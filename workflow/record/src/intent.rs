@@ -188,6 +188,9 @@ intents! {
     GlobalListenerBatchIntent of GlobalListenerBatch {
         Configure = 0 "CONFIGURE", Configured = 1 "CONFIGURED",
     }
+    AdHocSubProcessInstructionIntent of AdHocSubProcessInstruction {
+        Activate = 0 "ACTIVATE", Activated = 1 "ACTIVATED", Completed = 3 "COMPLETED",
+    }
     ProcessInstanceMigrationIntent of ProcessInstanceMigration {
         Migrate = 0 "MIGRATE", Migrated = 1 "MIGRATED",
     }

@@ -41,6 +41,10 @@ macro_rules! with_value {
                 type $view<'v> = value::ProcessInstanceModificationValue<'v>;
                 $use
             }
+            ValueType::AdHocSubProcessInstruction => {
+                type $view<'v> = value::AdHocSubProcessInstructionValue<'v>;
+                $use
+            }
             ValueType::ProcessInstanceMigration => {
                 type $view<'v> = value::ProcessInstanceMigrationValue<'v>;
                 $use

@@ -27,6 +27,9 @@ pub fn remove_element(state: &mut State, instance: &Instance<'_>, end: ElementEn
     if !state.frozen_collections.is_empty() {
         state.frozen_collections.remove(&mut state.undo, &key);
     }
+    if instance.element.ad_hoc.is_some() {
+        state.fulfilled_ad_hoc.remove(&mut state.undo, key);
+    }
     if scope_key < 0 {
         count_instance(state, instance.definition.key, -1);
         message_start::instance_ended(state, key);

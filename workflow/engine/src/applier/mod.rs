@@ -3,6 +3,7 @@
 //! processor that has just written it, or from the record. An event whose meaning changes gets a new record version and
 //! a new applier.
 
+mod ad_hoc;
 mod banned;
 mod batch_operation;
 mod business_id;
@@ -72,16 +73,17 @@ mod variable_item;
 use tidemill_core::level::Level;
 use tidemill_record::value::Value;
 use tidemill_record::{
-    BatchOperationChunkIntent, BatchOperationCreationIntent, BatchOperationExecutionIntent,
-    BatchOperationLifecycleIntent, ClockIntent, ClusterIntent, CommandDistributionIntent as Distribution,
-    CompensationSubscriptionIntent, DecisionEvaluationIntent, DecisionIntent, DecisionRequirementsIntent,
-    DeploymentIntent, ErrorIntent, FormIntent, HistoryDeletionIntent, IncidentIntent, Intent, JobBatchIntent,
-    JobIntent, MessageCorrelationIntent, MessageIntent, MessageStartEventSubscriptionIntent,
-    MessageSubscriptionIntent, ProcessEventIntent, ProcessInstanceCreationIntent,
-    ProcessInstanceIntent as Element, ProcessInstanceMigrationIntent, ProcessInstanceModificationIntent,
-    ProcessInstanceResultIntent, ProcessIntent, ProcessMessageSubscriptionIntent, PurgeIntent, RecordView,
-    ResourceDeletionIntent, SignalIntent, SignalSubscriptionIntent, TimerIntent, TopicIntent, UserTaskIntent,
-    ValueType, VariableDocumentIntent, VariableIntent, VariableItemIntent,
+    AdHocSubProcessInstructionIntent, BatchOperationChunkIntent, BatchOperationCreationIntent,
+    BatchOperationExecutionIntent, BatchOperationLifecycleIntent, ClockIntent, ClusterIntent,
+    CommandDistributionIntent as Distribution, CompensationSubscriptionIntent, DecisionEvaluationIntent,
+    DecisionIntent, DecisionRequirementsIntent, DeploymentIntent, ErrorIntent, FormIntent,
+    HistoryDeletionIntent, IncidentIntent, Intent, JobBatchIntent, JobIntent, MessageCorrelationIntent,
+    MessageIntent, MessageStartEventSubscriptionIntent, MessageSubscriptionIntent, ProcessEventIntent,
+    ProcessInstanceCreationIntent, ProcessInstanceIntent as Element, ProcessInstanceMigrationIntent,
+    ProcessInstanceModificationIntent, ProcessInstanceResultIntent, ProcessIntent,
+    ProcessMessageSubscriptionIntent, PurgeIntent, RecordView, ResourceDeletionIntent, SignalIntent,
+    SignalSubscriptionIntent, TimerIntent, TopicIntent, UserTaskIntent, ValueType, VariableDocumentIntent,
+    VariableIntent, VariableItemIntent,
 };
 use tidemill_record::{DeferralIntent, RuntimeInstructionIntent};
 use tidemill_record::{GlobalListenerBatchIntent, GlobalListenerIntent};
@@ -158,6 +160,13 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
         },
         (ValueType::GlobalListenerBatch, 1) if intent == GlobalListenerBatchIntent::Configured.into() => {
             Some(global_listeners::apply)
+        }
+        (ValueType::AdHocSubProcessInstruction, 1) => {
+            match AdHocSubProcessInstructionIntent::from_intent(intent)? {
+                AdHocSubProcessInstructionIntent::Activated => Some(none),
+                AdHocSubProcessInstructionIntent::Completed => Some(ad_hoc::apply_completed),
+                AdHocSubProcessInstructionIntent::Activate => None,
+            }
         }
         (ValueType::Variable, 1) => match VariableIntent::from_intent(intent)? {
             VariableIntent::Created | VariableIntent::Updated => Some(variable::apply),

@@ -8,7 +8,8 @@ use tidemill_record::value::{IncidentValue, JobValue, Value, VariableValue};
 use tidemill_record::{IncidentIntent, JobIntent, PackedValue, ValueType, VariableIntent};
 
 use super::{
-    signals, subscriptions, timers, transitions, user_task_migration, user_tasks, waiting, waiting_tokens,
+    ad_hoc, signals, subscriptions, timers, transitions, user_task_migration, user_tasks, waiting,
+    waiting_tokens,
 };
 use crate::context::Context;
 use crate::definition::Definition;
@@ -57,6 +58,7 @@ pub fn migrate(
         migrate_incident(context, instance, number);
     }
     migrate_variables(context, instance);
+    ad_hoc::describe_elements(context, instance);
     let stays = |id: &str| plan.target_of(id).is_some();
     let row = context.state.element(instance.key).expect("a migrated instance exists");
     if row.element_state() == ElementState::Activated {

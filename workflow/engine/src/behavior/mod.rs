@@ -1,6 +1,7 @@
 //! Behavior that several elements and commands share.
 
 pub mod activities;
+pub mod ad_hoc;
 pub mod business_id_claims;
 pub mod business_ids;
 pub mod calls;

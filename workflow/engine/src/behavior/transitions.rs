@@ -4,7 +4,7 @@ use tidemill_core::level::Level;
 use tidemill_model::{Element, ElementIndex, ElementType};
 use tidemill_record::ProcessInstanceIntent as Intent;
 
-use super::{compensations, event_sub_processes, events, incidents, joins, waiting};
+use super::{ad_hoc, compensations, event_sub_processes, events, incidents, joins, waiting};
 use super::{runtime_instructions, suspension};
 use crate::bpmn;
 use crate::context::Context;
@@ -156,7 +156,11 @@ pub fn path_completed(context: &mut Context<'_, '_, '_>, scope_key: i64) {
         return;
     }
     if scope.active_flows == 0 {
-        with_row(context, scope_key, &scope, request_completion);
+        with_row(context, scope_key, &scope, |context, scope| {
+            if scope.element.ad_hoc.is_none() || !ad_hoc::remains_active(context, scope) {
+                request_completion(context, scope);
+            }
+        });
     } else if scope.interrupted_by >= 0 {
         event_sub_processes::children_ended(context, scope_key);
     }

@@ -8,6 +8,7 @@
 //! completing ─▶ outputs ─▶ end listeners   ─▶ finish ─▶ completed
 //! ```
 
+mod ad_hoc_sub_process;
 mod business_rule_task;
 mod call_activity;
 mod catch_event;
@@ -30,7 +31,8 @@ use tidemill_model::{Element, ElementType, EventType};
 
 use crate::behavior::listeners::{self, ListenerPhase};
 use crate::behavior::{
-    activities, compensations, incidents, jobs, multi_instance, transitions, user_tasks, variables, waiting,
+    activities, ad_hoc, compensations, incidents, jobs, multi_instance, transitions, user_tasks, variables,
+    waiting,
 };
 use crate::context::Context;
 use crate::instance::{Instance, StepResult};
@@ -104,6 +106,9 @@ fn initialize_variables(context: &mut Context<'_, '_, '_>, instance: &Instance<'
         | ElementType::SubProcess
         | ElementType::EventSubProcess
         | ElementType::IntermediateCatchEvent => variables::apply_inputs(context, instance),
+        ElementType::AdHocSubProcess => {
+            variables::apply_inputs(context, instance).map(|()| ad_hoc::initialize(context, instance))
+        }
         _ if throws_message(instance.element) => variables::apply_inputs(context, instance),
         // Input mappings of other elements are ignored.
         _ => Ok(()),
@@ -116,6 +121,7 @@ fn begin(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> StepResu
         ElementType::Process => process::activate(context, instance),
         ElementType::SubProcess | ElementType::EventSubProcess => sub_process::activate(context, instance),
         ElementType::MultiInstanceBody => multi_instance_body::activate(context, instance),
+        ElementType::AdHocSubProcess => ad_hoc_sub_process::activate(context, instance),
         ElementType::CallActivity => call_activity::activate(context, instance),
         ElementType::StartEvent => start_event::activate(context, instance),
         ElementType::Task | ElementType::ManualTask => manual_task::activate(context, instance),
@@ -152,6 +158,10 @@ fn apply_outputs(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> 
             }
             return Ok(());
         }
+        ElementType::AdHocSubProcess => {
+            ad_hoc::propagate_output(context, instance);
+            variables::apply_outputs(context, instance)?;
+        }
         _ => variables::apply_outputs(context, instance)?,
     }
     waiting::unsubscribe(context, instance);
@@ -168,6 +178,11 @@ fn finish(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> StepRes
         ElementType::IntermediateThrowEvent
         | ElementType::IntermediateCatchEvent
         | ElementType::BoundaryEvent => throw_event::complete(context, instance),
+        ElementType::AdHocSubProcessInnerInstance | ElementType::EventSubProcess
+            if instance.definition.element(instance.element.scope).ad_hoc.is_some() =>
+        {
+            ad_hoc::complete_flow(context, instance)
+        }
         _ => activities::complete(context, instance),
     }
 }

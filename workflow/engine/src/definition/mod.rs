@@ -1,6 +1,7 @@
 //! A cache of compiled process definitions and decisions. It is not part of the state. Definitions are compiled from
 //! their resource when they are needed.
 
+mod ad_hoc_program;
 mod cache;
 mod multi_instance_program;
 mod program;
@@ -16,6 +17,7 @@ use tidemill_model::{
 use tidemill_record::value::{ElementTemplate, ProcessInstanceValue};
 use tidemill_record::{BpmnElementType, BpmnEventType};
 
+pub use ad_hoc_program::AdHocProgram;
 pub use multi_instance_program::MultiInstanceProgram;
 pub use program::{ElementProgram, JobProgram};
 pub use user_task::UserTaskProgram;
@@ -65,7 +67,8 @@ impl Definition {
     fn memory_bytes(&self) -> usize {
         let elements = self.process.elements.iter().zip(&self.programs).map(|(element, program)| {
             // The factor accounts for names and lists of the element.
-            let graph = 2 * size_of::<Element>() + element.id.len();
+            let ad_hoc = element.ad_hoc.as_ref().map_or(0, |model| model.elements_variable.len());
+            let graph = 2 * size_of::<Element>() + element.id.len() + ad_hoc;
             let template = size_of::<ElementTemplate>() + self.template(element.index).byte_count();
             graph + template + size_of::<ElementProgram>() + program.memory_bytes()
         });

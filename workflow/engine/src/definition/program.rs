@@ -3,7 +3,7 @@
 use tidemill_model::graph::{Listener, Mapping};
 use tidemill_model::{Element, ElementType, PropertyText};
 
-use super::{MultiInstanceProgram, UserTaskProgram};
+use super::{AdHocProgram, MultiInstanceProgram, UserTaskProgram};
 use crate::expression::Property;
 use crate::expression::mappings::MappingProgram;
 
@@ -46,6 +46,8 @@ pub struct ElementProgram {
     pub called_business_id: Option<Property>,
     /// The expressions of a multi-instance body.
     pub multi_instance: Option<Box<MultiInstanceProgram>>,
+    /// The expressions of an ad-hoc sub-process.
+    pub ad_hoc: Option<Box<AdHocProgram>>,
     /// Name of a signal.
     pub signal: Option<Property>,
     /// Name and correlation key of a message.
@@ -112,6 +114,7 @@ impl ElementProgram {
                 .multi_instance
                 .as_deref()
                 .map(|model| Box::new(MultiInstanceProgram::new(model))),
+            ad_hoc: element.ad_hoc.as_deref().map(|model| Box::new(AdHocProgram::new(model))),
             signal: element.signal.as_ref().map(|signal| Property::new(&signal.name)),
             message: message.map(|message| {
                 (Property::new(&message.name), message.correlation_key.as_ref().map(Property::new))
@@ -147,6 +150,7 @@ impl ElementProgram {
             .chain(&self.called_process)
             .chain(&self.called_business_id)
             .chain(self.multi_instance.iter().flat_map(|program| program.properties()))
+            .chain(self.ad_hoc.iter().flat_map(|program| program.properties()))
             .chain(jobs)
             .chain(message)
     }

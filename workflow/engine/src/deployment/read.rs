@@ -49,6 +49,18 @@ pub struct Read<'r> {
     pub error: Option<DeploymentError>,
 }
 
+impl Read<'_> {
+    /// Whether an element of an executable process fulfills the predicate.
+    pub fn has_element(&self, predicate: impl Fn(&tidemill_model::Element) -> bool) -> bool {
+        self.resources.iter().any(|(_, content)| match content {
+            Content::Processes(file) => {
+                file.executable_processes().flat_map(|it| &it.elements).any(&predicate)
+            }
+            _ => false,
+        })
+    }
+}
+
 /// The error of a rejected deployment.
 pub struct DeploymentError {
     /// The message of Zeebe, which is part of the record. For decisions it often contains neither the element nor the

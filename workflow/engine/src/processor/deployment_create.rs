@@ -31,6 +31,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     if read.resources.iter().any(|(_, content)| content.has_call_expressions()) {
         context.require(Level::RELEASE_0_3);
     }
+    if read.error.is_none() && read.has_element(|element| element.ad_hoc.is_some()) {
+        context.require(Level::RELEASE_0_3);
+    }
     let has_inputs_without_source = read.resources.iter().any(|(_, it)| it.has_inputs_without_source());
     let keys = *context.keys;
     let deployment_key = context.next_key();

@@ -18,7 +18,10 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let (job_key, element_instance_key) = (incident.job_key, incident.element_instance_key);
     let needs_retries = matches!(
         incident.error_type,
-        ErrorType::JobNoRetries | ErrorType::ExecutionListenerNoRetries | ErrorType::TaskListenerNoRetries
+        ErrorType::JobNoRetries
+            | ErrorType::ExecutionListenerNoRetries
+            | ErrorType::TaskListenerNoRetries
+            | ErrorType::AdHocSubProcessNoRetries
     );
     if job_key >= 0 && needs_retries && context.state.job(job_key).is_some_and(|row| row.job.retries < 1) {
         let reason = format!(

@@ -38,6 +38,7 @@ pub fn instance_of_parts(state: &State, header: &CommandHeader, body: &[u8]) -> 
             by_element(header.key)
         }
         ValueType::UserTask => state.user_task(header.key).map(|task| task.process_instance_key),
+        ValueType::AdHocSubProcessInstruction => by_element(header.key),
         ValueType::Timer => Some(TimerValue::take(body).ok()?.process_instance_key),
         ValueType::Incident => {
             let incident: IncidentValue<'_> = state.incidents.row(&header.key)?;

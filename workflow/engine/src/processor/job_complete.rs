@@ -4,7 +4,7 @@
 use tidemill_record::value::{EncodedJobResult, JobCompletion, JobValue, Value};
 use tidemill_record::{JobIntent, JobKind, RejectionType, ValueType};
 
-use super::{decoded, job, task_listener_result};
+use super::{ad_hoc_job, decoded, job, task_listener_result};
 use crate::applier::{self, IndexEntry};
 use crate::behavior::{business_ids, events, transitions};
 use crate::context::{Context, Outcome};
@@ -30,6 +30,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     if kind == JobKind::TaskListener {
         task_listener_result::check(context, element_instance_key, variables, &result.decode(), body)?;
     }
+    if kind == JobKind::AdHocSubProcess {
+        ad_hoc_job::check_result(context, element_instance_key, result, body)?;
+    }
     if !business_id.is_empty() {
         let process_instance_key =
             context.state.job(key).expect("it was found before").job.process_instance_key;
@@ -54,6 +57,10 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let instance = Instance::from_row(&definition, element_instance_key, &row);
     if kind == JobKind::TaskListener {
         task_listener_result::apply(context, &instance, &result.decode());
+        return Ok(());
+    }
+    if kind == JobKind::AdHocSubProcess {
+        ad_hoc_job::completed(context, &instance, variables, result);
         return Ok(());
     }
     events::triggering(context, &(&instance).into(), instance.key, instance.element.index, variables.0);

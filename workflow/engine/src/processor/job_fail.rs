@@ -53,6 +53,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let error_type = match kind {
         JobKind::ExecutionListener => ErrorType::ExecutionListenerNoRetries,
         JobKind::TaskListener => ErrorType::TaskListenerNoRetries,
+        JobKind::AdHocSubProcess => ErrorType::AdHocSubProcessNoRetries,
         _ => ErrorType::JobNoRetries,
     };
     let failure = Failure::new(error_type, message);

@@ -1,5 +1,7 @@
 //! The processors of commands. They read the state and write events and follow-up commands.
 
+mod ad_hoc_activate;
+mod ad_hoc_job;
 mod batch_operation;
 mod business_id;
 mod clock_set;
@@ -56,13 +58,14 @@ mod variable_document_update;
 
 use tidemill_record::value::Value;
 use tidemill_record::{
-    BatchOperationChunkIntent, BatchOperationCreationIntent, BatchOperationLifecycleIntent, ClockIntent,
-    ClusterIntent, CommandDistributionIntent, DecisionEvaluationIntent, DeploymentIntent,
-    HistoryDeletionIntent, IncidentIntent, JobBatchIntent, JobIntent, Malformed, MessageCorrelationIntent,
-    MessageIntent, MessageSubscriptionIntent, ProcessInstanceBatchIntent, ProcessInstanceCreationIntent,
-    ProcessInstanceIntent as Element, ProcessInstanceMigrationIntent, ProcessInstanceModificationIntent,
-    ProcessMessageSubscriptionIntent, PurgeIntent, RejectionType, ResourceDeletionIntent, SignalIntent,
-    TimerIntent, TopicIntent, UserTaskIntent, ValueType, VariableDocumentIntent,
+    AdHocSubProcessInstructionIntent, BatchOperationChunkIntent, BatchOperationCreationIntent,
+    BatchOperationLifecycleIntent, ClockIntent, ClusterIntent, CommandDistributionIntent,
+    DecisionEvaluationIntent, DeploymentIntent, HistoryDeletionIntent, IncidentIntent, JobBatchIntent,
+    JobIntent, Malformed, MessageCorrelationIntent, MessageIntent, MessageSubscriptionIntent,
+    ProcessInstanceBatchIntent, ProcessInstanceCreationIntent, ProcessInstanceIntent as Element,
+    ProcessInstanceMigrationIntent, ProcessInstanceModificationIntent, ProcessMessageSubscriptionIntent,
+    PurgeIntent, RejectionType, ResourceDeletionIntent, SignalIntent, TimerIntent, TopicIntent,
+    UserTaskIntent, ValueType, VariableDocumentIntent,
 };
 use tidemill_record::{GlobalListenerBatchIntent, GlobalListenerIntent};
 
@@ -156,6 +159,11 @@ fn processor(context: &Context<'_, '_, '_>) -> Option<Processor> {
             if intent == ProcessInstanceModificationIntent::Modify.into() =>
         {
             Some(process_instance_modify::process)
+        }
+        ValueType::AdHocSubProcessInstruction
+            if intent == AdHocSubProcessInstructionIntent::Activate.into() =>
+        {
+            Some(ad_hoc_activate::process)
         }
         ValueType::Job => match JobIntent::from_intent(intent)? {
             JobIntent::Complete => Some(job_complete::process),

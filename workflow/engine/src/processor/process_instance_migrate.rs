@@ -162,6 +162,13 @@ fn target_of<'p>(plan: &'p Plan<'_>, element: &Element) -> Result<&'p Element, S
     if element.index == ElementIndex::PROCESS {
         return Ok(plan.target.process.root());
     }
+    if element.element_type == ElementType::AdHocSubProcessInnerInstance {
+        // Inner instances are not part of the diagram, so they follow their sub-process.
+        let sub_process = target_of(plan, plan.source.element(element.scope))?;
+        return Ok(plan
+            .target
+            .element(sub_process.ad_hoc.as_ref().expect("it has the same type").inner_instance));
+    }
     let id = &element.id;
     let Some(target) = plan.target_of(id) else {
         return Err(format!(
@@ -197,6 +204,13 @@ fn target_of<'p>(plan: &'p Plan<'_>, element: &Element) -> Result<&'p Element, S
         return Err(format!(
             "active element with id '{id}' is mapped to an element with id '{}', and one of them takes part in a \
              compensation where the other one does not. That cannot be changed during migration.",
+            target.id
+        ));
+    }
+    if element.ad_hoc.is_some() && element.task_definition.is_some() != target.task_definition.is_some() {
+        return Err(format!(
+            "active ad-hoc sub-process with id '{id}' is mapped to one with id '{}', and only one of them has a job worker. \
+             Elements must be mapped to elements of the same implementation.",
             target.id
         ));
     }

@@ -9,7 +9,7 @@ use tidemill_record::{List, ListBuffer, ProcessInstanceModificationIntent, Rejec
 
 use super::{decode, modify_checks, modify_moves};
 use crate::behavior::variables::Owner;
-use crate::behavior::{removal, task_listeners, transitions, variables, waiting};
+use crate::behavior::{ad_hoc, removal, task_listeners, transitions, variables, waiting};
 use crate::context::{Context, Outcome, Rejected};
 use crate::definition::Definition;
 use crate::instance::Instance;
@@ -157,6 +157,7 @@ fn activate(
             Some((_, key)) => Some(*key),
             // Below the scope that the client has selected all scopes are new.
             None if !selected.is_empty() => None,
+            None if index == element.scope && ad_hoc::starts_flow(definition, element) => None,
             None => only_child(context, &scope, index)?,
         };
         let inside = Instance { flow_scope_key: scope.key, ..scope.sibling(index, found.unwrap_or(-1)) };
@@ -228,6 +229,7 @@ fn open_scope<'d>(
     }
     let scope = Instance { key: context.next_key(), ..scope };
     transitions::activating(context, &scope);
+    ad_hoc::initialize(context, &scope);
     set_variables(context, &scope, instruction);
     transitions::activated(context, &scope);
     waiting::subscribe(context, &scope).map_err(|failure| {

@@ -224,6 +224,8 @@ tables! {
         96 => batch_failures: Table<(i64, i64)> = Table::ordered;
         /// Element instances that are watched for new incidents, by operation and index of the item.
         97 => batch_watched: Table<(i64, i64)> = Table::ordered;
+        /// Active ad-hoc sub-processes whose completion condition is fulfilled.
+        105 => fulfilled_ad_hoc: Ordered<i64> = Ordered::new;
         /// Transitions of user tasks that wait for task listeners, by element instance.
         115 => task_transitions: Table<i64> = Table::spilling;
         /// The global listeners from the API, in a single row: `GlobalListenerBatchValue`.

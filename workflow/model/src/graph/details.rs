@@ -225,7 +225,7 @@ pub struct PublishMessage {
 }
 
 /// `zeebe:adHoc` and the ad-hoc sub-process itself.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub struct AdHoc {
     /// Ids of the elements to activate first.
     pub active_elements_collection: Option<PropertyText>,
@@ -237,8 +237,10 @@ pub struct AdHoc {
     pub completion_condition: Option<PropertyText>,
     /// Whether completion terminates the remaining activities, by default true.
     pub cancel_remaining_instances: bool,
-    /// The ids of activities without incoming flows, which can be activated.
-    pub activatable: Box<[Arc<str>]>,
+    /// The scope of an inner flow. It contains all elements of the sub-process except for event sub-processes.
+    pub inner_instance: super::ElementIndex,
+    /// The value of the variable `adHocSubProcessElements`, as MessagePack.
+    pub elements_variable: Box<[u8]>,
 }
 
 /// `zeebe:linkedResource`.

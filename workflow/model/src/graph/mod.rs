@@ -6,7 +6,9 @@
 //! 3. an activity with multi-instance characteristics is two elements with one id: the body (type
 //!    MULTI_INSTANCE_BODY, found by id, owner of flows and boundary events) and, as its only child, the
 //!    activity;
-//! 4. `subscriptions` lists exactly the events that wait for something outside while the element is active.
+//! 4. `subscriptions` lists exactly the events that wait for something outside while the element is active;
+//! 5. the children of an ad-hoc sub-process are its inner instance, which contains its elements, and its event
+//!    sub-processes.
 
 mod details;
 mod element;

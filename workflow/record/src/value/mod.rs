@@ -5,6 +5,7 @@
 //! where one of them is set. Fields marked `newest` were added in release 0.3 and come last. They are encoded up to the
 //! last one that is set, so that all other values keep the encoding of release 0.2.
 
+mod ad_hoc;
 mod batch_operation;
 mod business_id;
 mod clock;
@@ -35,6 +36,7 @@ mod topic;
 mod user_task;
 mod variable;
 
+pub use ad_hoc::AdHocSubProcessInstructionValue;
 pub use batch_operation::{
     BatchOperationChunkValue, BatchOperationCreationValue, BatchOperationExecutionValue,
     BatchOperationLifecycleValue,

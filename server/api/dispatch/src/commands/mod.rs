@@ -3,6 +3,7 @@
 //! Variables are JSON text; an empty string means none. A key of 0 and an empty id mean that none is given.
 #![allow(missing_docs, reason = "fields have the names that Camunda's API documents")]
 
+mod ad_hoc;
 mod admin;
 mod batch_operations;
 mod cluster_variables;
@@ -14,6 +15,7 @@ mod process_instances;
 mod resources;
 mod user_tasks;
 
+pub use ad_hoc::*;
 pub use admin::*;
 pub use batch_operations::*;
 pub use cluster_variables::*;

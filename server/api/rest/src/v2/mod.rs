@@ -1,5 +1,6 @@
 //! Camunda 8's REST API below `/v2`, with one module per resource.
 
+mod ad_hoc;
 mod batch_operations;
 mod clock;
 mod cluster_variables;
@@ -29,6 +30,7 @@ use crate::problem::{ApiResult, Problem};
 pub(crate) use not_implemented::no_route;
 
 pub(crate) fn routes(routes: &mut Routes) {
+    ad_hoc::routes(routes);
     batch_operations::routes(routes);
     clock::routes(routes);
     cluster_variables::routes(routes);

@@ -65,6 +65,8 @@ function reason(wait: Wait) {
       );
     case "JOIN":
       return waits.join;
+    case "AD_HOC_ACTIVATION":
+      return waits.adHoc;
     default:
       return undefined;
   }

@@ -287,6 +287,7 @@ export const german = ({ number, count }: Words): Text => ({
     task: (assignee: string) => (assignee ? `ist ${assignee} zugewiesen` : "wartet auf Bearbeitung (nicht zugewiesen)"),
     called: "wartet auf die aufgerufene Instanz",
     join: "wartet auf einen anderen Zweig",
+    adHoc: "wartet darauf, dass eines seiner Elemente aktiviert wird",
     retry: "nächster Versuch",
     jobTask: "wartet auf Bearbeitung",
     openTask: "Aufgabe öffnen",

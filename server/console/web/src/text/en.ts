@@ -286,6 +286,7 @@ export const english = ({ number, count }: Words) => ({
     task: (assignee: string) => (assignee ? `is assigned to ${assignee}` : "is waiting for a user (unassigned)"),
     called: "is waiting for the called instance",
     join: "is waiting for another branch",
+    adHoc: "is waiting for one of its elements to be activated",
     retry: "next attempt",
     jobTask: "is waiting for a user",
     openTask: "Open task",

@@ -132,6 +132,12 @@ const MOVE_INSTRUCTION: Fields = &[
 
 #[rustfmt::skip]
 const VALUES: &[(ValueType, Fields)] = &[
+    (ValueType::AdHocSubProcessInstruction, &[
+        (Keyword, "tenantId"),
+        (Long, "adHocSubProcessInstanceKey processInstanceKey"),
+        (Boolean, "cancelRemainingInstances completionConditionFulfilled"),
+        (Object(&[(Keyword, "elementId"), (Stored, "variables")]), "activateElements"),
+    ]),
     (ValueType::BatchOperationChunk, &[(Long, "batchOperationKey firstIndex itemKeys processInstanceKeys")]),
     (ValueType::BatchOperationCreation, &[
         (Keyword, "batchOperationType actorType actorId tenantId"),

@@ -11,7 +11,7 @@ use super::entries::Entries;
 use super::instance::{DefinitionLookup, ElementEntry, put};
 use crate::engine::Engine;
 use crate::limits::WAITS_LISTED_MAX;
-use crate::state::{JobState, NumberRow, ProcessMessageSubscriptionRow, SubscriptionState};
+use crate::state::{ElementState, JobState, NumberRow, ProcessMessageSubscriptionRow, SubscriptionState};
 
 /// The names of wait states in answers.
 const INCIDENT: &str = "INCIDENT";
@@ -22,6 +22,7 @@ const MESSAGE: &str = "MESSAGE";
 const TIMER: &str = "TIMER";
 const SIGNAL: &str = "SIGNAL";
 const JOIN: &str = "JOIN";
+const AD_HOC_ACTIVATION: &str = "AD_HOC_ACTIVATION";
 
 impl Engine {
     /// Writes the list of wait states. Events are listed with the id of their own element, for example of a boundary
@@ -47,6 +48,10 @@ impl Engine {
                     out.push('}');
                 });
             }
+        }
+        let is_idle = entry.row.child_count == 0 && entry.row.job_key < 0;
+        if element.ad_hoc.is_some() && is_idle && entry.row.element_state() == ElementState::Activated {
+            waits.add(|out| put_wait(AD_HOC_ACTIVATION, &[], out));
         }
         self.add_messages(entry, &mut waits);
         self.add_timers(entry, &mut waits);

@@ -6,14 +6,15 @@ use crate::violation::Violation;
 use tidemill_feel::budget;
 
 impl Builder<'_> {
-    /// Sets all relations between elements. Returns violations for boundary events without an activity.
+    /// Sets all relations between elements. Returns violations for boundary events without an activity, and for
+    /// invalid `fromAi` calls.
     pub(super) fn relations(&mut self) -> Vec<Violation> {
-        let violations = self.attach_boundary_events();
+        let mut violations = self.attach_boundary_events();
         self.start_events();
         self.inclusive_joins();
         self.links();
         self.compensation_handlers();
-        self.ad_hoc_activities();
+        violations.extend(self.describe_ad_hoc_elements());
         for at in 0..self.elements.len() {
             let subscriptions = self.subscriptions(&self.elements[at]);
             let catchers = self.catchers(&self.elements[at]);
@@ -102,21 +103,6 @@ impl Builder<'_> {
             };
             if self.elements[source.index()].compensation.is_some() {
                 self.elements[source.index()].compensation_handler = Some(target);
-            }
-        }
-    }
-
-    fn ad_hoc_activities(&mut self) {
-        for at in 0..self.elements.len() {
-            if self.elements[at].ad_hoc.is_none() {
-                continue;
-            }
-            let children = self.elements[at].children.iter().map(|c| &self.elements[c.index()]);
-            let activatable =
-                children.filter(|c| c.incoming.is_empty() && c.element_type != ElementType::EventSubProcess);
-            let ids = activatable.map(|c| c.id.clone()).collect();
-            if let Some(ad_hoc) = &mut self.elements[at].ad_hoc {
-                ad_hoc.activatable = ids;
             }
         }
     }

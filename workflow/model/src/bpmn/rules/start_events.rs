@@ -98,10 +98,13 @@ impl Checker<'_> {
                      escalation or conditional",
                 );
             }
-            if interrupting && parent.is_some_and(|p| model.kind(p) == "adHocSubProcess") {
+            // Camunda defines the interruption only for sub-processes that have a job worker.
+            let has_no_worker =
+                |p| model.kind(p) == "adHocSubProcess" && model.extension(p, "taskDefinition").is_none();
+            if interrupting && parent.is_some_and(has_no_worker) {
                 self.report(
                     node,
-                    "An interrupting event subprocess is not allowed inside an ad-hoc subprocess",
+                    "An interrupting event subprocess is not allowed inside an ad-hoc subprocess without a job worker",
                 );
             }
         }

@@ -1,0 +1,134 @@
+#!/usr/bin/env python3
+"""Tests ad-hoc sub-processes through gRPC, REST, the command line and the history, across a crash of the broker."""
+
+import json
+import sys
+import urllib.error
+import urllib.request
+
+from calls import Client, is_refused, protocol
+from checks import Suite, eventually, expect
+from common import PATIENCE_SECONDS, Broker
+
+suite = Suite("ad-hoc sub-processes")
+
+
+def task(element_id):
+    extensions = f'<extensionElements><zeebe:taskDefinition type="{element_id}"/></extensionElements>'
+    return f'<serviceTask id="{element_id}">{extensions}</serviceTask>'
+
+
+def deploy(client, process, inside, extensions="", scope="tools"):
+    """Deploys a process that consists of one ad-hoc sub-process."""
+    text = f"""<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" id="d" targetNamespace="t"
+      xmlns:zeebe="http://camunda.org/schema/zeebe/1.0"><process id="{process}" isExecutable="true">
+      <startEvent id="start"/><sequenceFlow id="flow" sourceRef="start" targetRef="{scope}"/>
+      <adHocSubProcess id="{scope}"><extensionElements>{extensions}
+        <zeebe:adHoc outputCollection="results" outputElement="=result"/></extensionElements>{inside}</adHocSubProcess>
+      </process></definitions>"""
+    client.deploy_text(f"{process}.bpmn", text)
+
+
+def post(broker, path, body):
+    request = urllib.request.Request(
+        f"http://{broker.http}/v2/{path}", json.dumps(body).encode(), {"content-type": "application/json"}
+    )
+    try:
+        with urllib.request.urlopen(request, timeout=PATIENCE_SECONDS) as response:
+            return response.status, json.loads(response.read() or "null")
+    except urllib.error.HTTPError as error:
+        return error.code, json.loads(error.read())
+
+
+def found(broker, resource, **filters):
+    """Waits until a search has results."""
+
+    def search():
+        status, body = post(broker, f"{resource}/search", {"filter": filters})
+        return status == 200 and body["items"]
+
+    return eventually(f"{resource} {filters}", search)
+
+
+def take(client, job_type):
+    return eventually(f"a job of type {job_type}", lambda: client.activate(job_type))[0]
+
+
+def expect_results(broker, instance, expected):
+    found(broker, "process-instances", processInstanceKey=instance, state="COMPLETED")
+    (variable,) = found(broker, "variables", scopeKey=instance, name="results")
+    expect(json.loads(variable["value"]) == expected, f"{variable}")
+
+
+@suite.check("clients activate elements on every partition, and the history has the inner flows")
+def activation(broker):
+    with Client(broker.grpc) as client:
+        deploy(client, "manual", task("call") + task("write"))
+        for instance in [str(client.create("manual")) for _ in range(broker.partitions)]:
+            (tools,) = found(broker, "element-instances", processInstanceKey=instance, type="AD_HOC_SUB_PROCESS")
+            key = tools["elementInstanceKey"]
+            waits = json.loads(broker.get(f"/v2/process-instances/{instance}/statistics/wait-states")[1])["items"]
+            expect(waits == [{"elementId": "tools", "waitingCount": 1}], f"{waits}")
+            call = {"elements": [{"elementId": "call"}]}
+            for scope, body, expected in [
+                (instance, call, 404),
+                (key, {"elements": [{"elementId": "start"}]}, 404),
+                (key, {}, 400),
+                (key, {"elements": []}, 400),
+                (key, {"elements": [{}]}, 400),
+                (key, {"elements": [{"elementId": "call", "variables": 1}]}, 400),
+                (key, {"elements": call["elements"] * 1001}, 400),
+                (key, call, 204),
+            ]:
+                status, problem = post(broker, f"element-instances/ad-hoc-activities/{scope}/activation", body)
+                expect(status == expected, f"{str(body)[:100]}: {status} {problem}")
+            refused = broker.run("activate", key, "unknown", check=False)
+            expect(refused.returncode and "no element 'unknown'" in refused.stderr, refused.stderr)
+            broker.run("activate", key, "write", "--cancel-remaining", "--variables", '{"result": 7}')
+            client.complete(take(client, "write"))
+            expect_results(broker, instance, [7])
+            flows = found(broker, "element-instances", elementInstanceScopeKey=key)
+            states = sorted((flow["type"], flow["state"]) for flow in flows)
+            expect(
+                states == [("AD_HOC_SUB_PROCESS_INNER_INSTANCE", it) for it in ("COMPLETED", "TERMINATED")], f"{states}"
+            )
+
+
+@suite.check("a gRPC worker drives a sub-process through an incident, a migration and a crash")
+def worker(broker):
+    def decide(client, job, **result):
+        result = protocol.JobResult(type="adHocSubProcess", **result)
+        client.call("CompleteJob", protocol.CompleteJobRequest(jobKey=job.key, result=result))
+
+    with Client(broker.grpc) as client:
+        definition = '<zeebe:taskDefinition type="agent"/>'
+        deploy(client, "agent", task("fast") + task("slow"), definition)
+        instance = str(client.create("agent"))
+        job = take(client, "agent")
+        expect(job.kind == protocol.ActivatedJob.AD_HOC_SUB_PROCESS, f"{job}")
+        client.call("FailJob", protocol.FailJobRequest(jobKey=job.key, retries=0))
+        (incident,) = found(broker, "incidents", errorType="AD_HOC_SUB_PROCESS_NO_RETRIES")
+        broker.run("resolve", incident["incidentKey"])
+        job = take(client, "agent")
+        tools = [{"elementId": name, "variables": json.dumps({"result": name})} for name in ("fast", "slow")]
+        both = {"activateElements": tools, "isCompletionConditionFulfilled": True}
+        is_refused("INVALID_ARGUMENT", "cannot both", lambda: decide(client, job, **both))
+        decide(client, job, activateElements=tools)
+        deploy(client, "agent", task("fast") + task("slow"), definition, scope="renamed")
+        broker.run("migrate", instance, "--to", "agent", "--map", "tools=renamed")
+        client.complete(take(client, "fast"))
+        decide(client, take(client, "agent"), isCompletionConditionFulfilled=True)
+    broker.kill()
+    broker.start()
+    with Client(broker.grpc) as client:
+        client.complete(take(client, "slow"))
+    expect_results(broker, instance, ["fast", "slow"])
+    jobs = found(broker, "jobs", processInstanceKey=instance, kind="AD_HOC_SUB_PROCESS")
+    expect([job["state"] for job in jobs] == ["COMPLETED"] * 2, f"{jobs}")
+
+
+if __name__ == "__main__":
+    with Broker(flags=["--history", "full"]) as started:
+        for title, check in suite.checks:
+            suite.one(title, check, started)
+    sys.exit(suite.tally())
