@@ -101,7 +101,7 @@ WITHOUT_DATA = re.compile(
     r"/|/console/.*|(/actuator)?/health.*|/operations|/stages|/sinks|/backups|/query/digest"
     r"|/actuator/(partitions|loggers|backup|clock).*|/v2/jobs/statistics/(global|time-series)"
     r"|/v2/cluster-variables/global/.*"
-    r"|/v2/(status|license|openapi.json|topology|authentication/.*|system/configuration|resources/{key}.*)"
+    r"|/v2/(status|license|openapi.json|topology|authentication/.*|system/configuration)"
     r"|/v2/global-task-listeners/.*"
 )
 suite = Suite("isolation")
@@ -196,6 +196,7 @@ def resources(name, called):
         f"{name}-ending.bpmn": parallel(f"{name}-ending", [task(f"{name}-ends", f"{name}-ending")]),
         f"{name}-staying.bpmn": parallel(f"{name}-staying", staying),
         f"{name}.dmn": dmn,
+        f"{name}.rpa": json.dumps({"id": f"{name}-script", "script": name}),
         f"{name}.form": json.dumps({"id": f"{name}-form", "type": "default", "components": []}),
     }
 
@@ -321,6 +322,7 @@ class World:
         self.keys["instance"] = self.keys["process-instances"]
         self.keys["forms"] = sorted({item["formKey"] for item in self.search("user-tasks") if item["formKey"]})
         self.keys["resources"] = self.keys["forms"] + self.keys["process-definitions"]
+        self.keys["resources"] += [item["resourceKey"] for item in self.search("resources")]
         self.error_hashes = [
             item["errorHashCode"] for item in self.rest("incidents/statistics/process-instances-by-error")["items"]
         ]
@@ -384,6 +386,7 @@ class World:
             r"jobs/activation": [poll | {"type": "shared", "tenantIds": [tenant]} for _, tenant in owners],
             r"}/failure": [{"retries": 1}],
             r"}/error": [{"errorCode": "none"}],
+            r"jobs/batch-update": [{"filter": {"elementId": "none"}, "changeset": {"priority": 1}}],
             r"jobs/{key}": [{"changeset": {"retries": 1}}],
             r"}/assignment": [{"assignee": "somebody", "allowOverride": False}],
             r"user-tasks/{key}": [{"changeset": {"priority": 1}}],
@@ -447,11 +450,11 @@ class World:
             "ResolveIncident": [{"incidentKey": key} for key in keys["incidents"]],
             "SetVariables": [{"elementInstanceKey": key, "variables": '{"a": 1}'} for key in instances],
             "ThrowError": [{"jobKey": key, "errorCode": "none"} for key in jobs],
-            "UpdateJobPriority": [{"jobKey": key, "priority": 1} for key in jobs],
             "UpdateJobRetries": [{"jobKey": key, "retries": 1} for key in jobs],
             "UpdateJobTimeout": [{"jobKey": key, "timeout": 1000} for key in jobs],
         }
-        name = path.rsplit("/", 1)[1]
+        # The client library lacks UpdateJobPriority, whose request has the same encoding.
+        name = path.rsplit("/", 1)[1].replace("UpdateJobPriority", "UpdateJobRetries")
         if name == "AssignProcessInstanceBusinessId":
             # The client's protocol predates the RPC. Its request has the same two fields as this message.
             return [protocol.SetVariablesRequest(elementInstanceKey=key, variables="late") for key in instances]

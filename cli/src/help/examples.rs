@@ -15,6 +15,7 @@ pub const EXAMPLES: &[Example] = &[
     ("Check the disk that will hold the data", "tidemill doctor --data-dir /var/lib/tidemill"),
 
     ("Deploy a process and its form", "tidemill deploy invoice.bpmn invoice.form"),
+    ("Deploy a process with a file that one of its tasks links to", "tidemill deploy invoice.bpmn letter.txt"),
     ("Deploy all models in a directory", "tidemill deploy models"),
     ("Start an instance of the latest version", r#"tidemill create order --variables '{"orderId": "A-17", "total": 1250}'"#),
     ("Wait for the result, with variables from a file", "tidemill create order --variables @order.json --result"),

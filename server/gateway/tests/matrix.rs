@@ -67,6 +67,7 @@ async fn all_rpcs(world: &World, login: &str, key: i64) -> BTreeMap<&'static str
             element_instance_key: key, variables: variables(), ..Default::default()
         };
         "ThrowError" ThrowErrorRequest { job_key: key, error_code: process(), ..Default::default() };
+        "UpdateJobPriority" UpdateJobPriorityRequest { job_key: key, priority: Some(1), ..Default::default() };
         "UpdateJobRetries" UpdateJobRetriesRequest { job_key: key, retries: 1, ..Default::default() };
         "UpdateJobTimeout" UpdateJobTimeoutRequest { job_key: key, timeout: 1, ..Default::default() };
     }
@@ -136,8 +137,7 @@ async fn only_authorized_commands_reach_a_partition() {
     let key = compose_key(1, 7);
 
     let rpcs = all_rpcs(&world, &login("ann"), key).await;
-    let reads =
-        ["Topology", "ActivateJobs", "StreamActivatedJobs", "EvaluateConditional", "UpdateJobPriority"];
+    let reads = ["Topology", "ActivateJobs", "StreamActivatedJobs", "EvaluateConditional"];
     let operations = tidemill_grpc::operations();
     let names = operations
         .iter()

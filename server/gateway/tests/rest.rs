@@ -106,7 +106,6 @@ async fn errors_are_problems_that_name_the_cause() {
         "[variables]",
     )
     .await;
-    check("POST", activation, r#"{"withLease": true}"#, 501, "The field 'withLease' is not supported").await;
     let body = r#"{"moveInstructions": [{"sourceElementInstruction": {}, "targetElementId": "b"}]}"#;
     let modification = "/v2/process-instances/7/modification";
     check("POST", modification, body, 400, "At least one of [sourceElementId, sourceElementInstanceKey]")

@@ -237,7 +237,9 @@ pub struct Definitions {
     pub requirements: Vec<Requirements>,
     /// Forms.
     pub forms: Vec<Form>,
-    /// Keys of processes, decisions, requirements and forms that are gone.
+    /// RPA scripts and generic resources.
+    pub resources: Vec<Resource>,
+    /// Keys of the deployed items that are gone.
     pub deleted: Vec<i64>,
     /// Keys of processes that will be deleted with their last instance.
     pub draining: Vec<i64>,
@@ -250,6 +252,7 @@ impl Definitions {
             && self.decisions.is_empty()
             && self.requirements.is_empty()
             && self.forms.is_empty()
+            && self.resources.is_empty()
             && self.deleted.is_empty()
             && self.draining.is_empty()
     }

@@ -105,6 +105,7 @@ rows! {
         /// 1 if it is the job of a task listener that has denied its event.
         denied: i64,
         denied_reason: Text,
+        priority: i64,
     }
     /// A user task.
     UserTask "user_task" of instance [
@@ -233,6 +234,16 @@ rows! {
         resource_name: Text,
         resource: Box<[u8]>,
         tenant: Text,
+        state: i64,
+    }
+    /// A version of an RPA script or a generic resource, without its content.
+    Resource "resource" of key [] {
+        key: i64,
+        resource_id: Text,
+        version: i64,
+        version_tag: Text,
+        resource_name: Text,
+        deployment: i64,
         state: i64,
     }
     /// A version of a form.

@@ -98,7 +98,8 @@ fn history_routes(routes: &mut Routes) {
     routes.statistic("POST process-definitions/statistics/message-subscriptions", "Count message subscriptions by definition",
         &MESSAGE_SUBSCRIPTIONS, |_, _| Ok(Statistic::Subscriptions));
 
-    // A form belongs to no process.
+    // Resources and forms belong to no process.
+    routes.entity(&RESOURCES, Full(ProcessRead));
     (routes.tag, routes.requirement) = ("Form", Full(ProcessRead));
     routes.lookup("GET forms/{formKey}", "Get a form", |it| Ok(Form(it.key()?)));
 

@@ -253,6 +253,23 @@ pub fn retries(
     })
 }
 
+/// Evaluates the priority of a job.
+pub fn job_priority(
+    context: &mut Context<'_, '_, '_>,
+    property: &Property,
+    scope_key: i64,
+) -> Result<i32, Failure> {
+    let priority = evaluate(context, property, scope_key, &[ResultType::Number], |value| match value {
+        Value::Number(number) => Some(number.to_i64().filter(|_| number.is_whole())),
+        _ => None,
+    })?;
+    priority.and_then(|priority| i32::try_from(priority).ok()).ok_or_else(|| {
+        let source = property.source();
+        let message = format!("Expected the job priority '{source}' to be a 32-bit integer, but it was not.");
+        Failure::new(ErrorType::ExtractValueError, message)
+    })
+}
+
 /// Evaluates a correlation key and appends it to `out`: a string, or a number without its fraction.
 pub fn correlation_key(
     context: &mut Context<'_, '_, '_>,

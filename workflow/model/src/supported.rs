@@ -61,7 +61,9 @@ const EXECUTED: &[(ElementType, EventType)] = &[
 /// Valid extensions that the engine does not execute: a name, and whether an element has the extension.
 type Extension = (&'static str, fn(&Element) -> bool);
 const NOT_EXECUTED: &[Extension] = &[
-    ("linked resource", |e| !e.linked_resources.is_empty()),
+    ("linked resource but no task definition", |e| {
+        !e.linked_resources.is_empty() && e.task_definition.is_none()
+    }),
     ("publishMessage", |e| e.publish_message.is_some()),
 ];
 

@@ -126,6 +126,7 @@ named_enum! {
     JobListenerEventType {
         Unspecified = 0 "UNSPECIFIED", Start = 1 "START", End = 2 "END", Creating = 3 "CREATING",
         Assigning = 4 "ASSIGNING", Updating = 5 "UPDATING", Completing = 6 "COMPLETING", Canceling = 7 "CANCELING",
+        BeforeAll = 8 "BEFORE_ALL", Cancel = 9 "CANCEL",
     }
 }
 
@@ -142,6 +143,7 @@ named_enum! {
         ModifyProcessInstance = 3 "MODIFY_PROCESS_INSTANCE",
         DeleteProcessInstance = 4 "DELETE_PROCESS_INSTANCE", DeleteDecisionInstance = 5 "DELETE_DECISION_INSTANCE",
         SuspendProcessInstance = 8 "SUSPEND_PROCESS_INSTANCE", ResumeProcessInstance = 9 "RESUME_PROCESS_INSTANCE",
+        UpdateJob = 10 "UPDATE_JOB",
     }
 }
 

@@ -57,7 +57,7 @@ intents! {
         RecurAfterBackoff = 13 "RECUR_AFTER_BACKOFF", RecurredAfterBackoff = 14 "RECURRED_AFTER_BACKOFF",
         Yield = 15 "YIELD", Yielded = 16 "YIELDED", UpdateTimeout = 17 "UPDATE_TIMEOUT",
         TimeoutUpdated = 18 "TIMEOUT_UPDATED", Migrated = 19 "MIGRATED", Update = 20 "UPDATE",
-        Updated = 21 "UPDATED",
+        Updated = 21 "UPDATED", PriorityUpdated = 22 "PRIORITY_UPDATED",
     }
     DeploymentIntent of Deployment {
         Create = 0 "CREATE", Created = 1 "CREATED", Distribute = 2 "DISTRIBUTE",
@@ -167,6 +167,9 @@ intents! {
     }
     MessageBatchIntent of MessageBatch {
         Expire = 0 "EXPIRE",
+    }
+    ResourceIntent of Resource {
+        Created = 0 "CREATED", Deleted = 1 "DELETED",
     }
     FormIntent of Form {
         Created = 0 "CREATED", Deleted = 1 "DELETED",

@@ -20,10 +20,9 @@ pub fn level_of_value(value_type: ValueType, body: &[u8]) -> Level {
     if value_type == ValueType::BatchOperationCreation && Value::take(body).is_ok_and(is_newest) {
         return Level::RELEASE_0_3;
     }
-    // Release 0.2 has the field, but ignores it in a completion.
-    if value_type == ValueType::Job
-        && value::JobValue::take(body).is_ok_and(|job| !job.business_id.is_empty())
-    {
+    // Release 0.2 has these fields, but neither assigns business ids nor processes UPDATE.
+    let is_new = |job: value::JobValue<'_>| !job.business_id.is_empty() || !job.changed_attributes.is_empty();
+    if value_type == ValueType::Job && Value::take(body).is_ok_and(is_new) {
         return Level::RELEASE_0_3;
     }
     of_fields.max(value_type.level())

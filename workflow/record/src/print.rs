@@ -161,6 +161,10 @@ macro_rules! with_value {
                 type $view<'v> = value::DecisionRequirementsValue<'v>;
                 $use
             }
+            ValueType::Resource => {
+                type $view<'v> = value::ResourceValue<'v>;
+                $use
+            }
             ValueType::Form => {
                 type $view<'v> = value::FormValue<'v>;
                 $use

@@ -190,7 +190,7 @@ impl ValueType {
             | Self::VariableItem => Level::RELEASE_0_2,
             Self::GlobalListener | Self::GlobalListenerBatch => Level::RELEASE_0_3,
             Self::HistoryDeletion | Self::Purge => Level::RELEASE_0_3,
-            Self::AdHocSubProcessInstruction => Level::RELEASE_0_3,
+            Self::AdHocSubProcessInstruction | Self::Resource => Level::RELEASE_0_3,
             _ => Level::RELEASE_0_1,
         }
     }

@@ -43,9 +43,6 @@ fn open_stream(
     request: StreamActivatedJobsRequest,
     Call { context, shared }: Call,
 ) -> Result<JobStream, ApiError> {
-    if request.with_lease {
-        return Err(tidemill_dispatch::error::unimplemented("The field 'withLease' of StreamActivatedJobs"));
-    }
     JobStream::open(requests::stream_jobs(request), &context, put_job, shared.open_streams.clone())
 }
 
@@ -83,6 +80,8 @@ fn listener_event_of(event: JobListenerEventType) -> activated_job::ListenerEven
         JobListenerEventType::Unspecified => Event::Unspecified,
         JobListenerEventType::Start => Event::Start,
         JobListenerEventType::End => Event::End,
+        JobListenerEventType::BeforeAll => Event::BeforeAll,
+        JobListenerEventType::Cancel => Event::Cancel,
         JobListenerEventType::Creating => Event::Creating,
         JobListenerEventType::Assigning => Event::Assigning,
         JobListenerEventType::Updating => Event::Updating,
@@ -127,6 +126,8 @@ fn activated_job(key: i64, job: &JobValue<'_>) -> ActivatedJob {
         listener_event_type: listener_event_of(job.job_listener_event_type).into(),
         tags: job.tags.iter().map(str::to_owned).collect(),
         business_id: non_empty(job.business_id),
+        job_lease_token: non_empty(job.lease_token),
+        priority: job.priority,
         ..Default::default()
     }
 }
@@ -154,7 +155,9 @@ fn put_job(key: i64, job: &JobValue<'_>, out: &mut Vec<u8>) {
     put_number(17, i32::from(listener_event_of(job.job_listener_event_type)).into(), out);
     // Repeated fields encode empty elements too.
     job.tags.iter().for_each(|tag| put_bytes(18, tag.as_bytes(), out));
+    put_text(21, job.lease_token, out);
     put_text(1000, job.business_id, out);
+    put_number(1001, job.priority.into(), out);
 }
 
 const VARINT: u32 = 0;
@@ -212,6 +215,8 @@ mod tests {
             tenant_id: "<default>",
             tags: tags.as_list(),
             business_id: "order-7",
+            lease_token: "token",
+            priority: -3,
             ..JobValue::default()
         };
         for job in [full, JobValue { job_kind: JobKind::TaskListener, ..full }, JobValue::default()] {

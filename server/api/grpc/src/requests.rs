@@ -3,7 +3,7 @@
 
 use tidemill_dispatch::ApiError;
 use tidemill_dispatch::commands::{self, *};
-use tidemill_dispatch::error::{invalid, unimplemented};
+use tidemill_dispatch::error::invalid;
 use tidemill_record::JobResultType;
 
 use crate::proto::gateway::modify_process_instance_request::VariableInstruction;
@@ -60,9 +60,6 @@ pub fn publish_message(request: PublishMessageRequest) -> Converted<PublishMessa
 }
 
 pub fn activate_jobs(request: ActivateJobsRequest) -> Converted<ActivateJobs> {
-    if request.with_lease {
-        return Err(unimplemented("The field 'withLease' of ActivateJobs"));
-    }
     let uses_assigned_tenants = request.tenant_filter() == TenantFilter::Assigned;
     let ActivateJobsRequest { worker, timeout, max_jobs_to_activate, request_timeout, tenant_ids, .. } =
         request;
@@ -74,6 +71,7 @@ pub fn activate_jobs(request: ActivateJobsRequest) -> Converted<ActivateJobs> {
         fetch_variables,
         tenant_ids,
         uses_assigned_tenants,
+        with_lease: request.with_lease,
         max_jobs_to_activate,
         request_timeout,
     })
@@ -90,8 +88,18 @@ pub fn stream_jobs(request: StreamActivatedJobsRequest) -> ActivateJobs {
         fetch_variables: fetch_variable,
         tenant_ids,
         uses_assigned_tenants,
+        with_lease: request.with_lease,
         ..ActivateJobs::default()
     }
+}
+
+pub fn update_job_priority(request: UpdateJobPriorityRequest) -> Converted<UpdateJob> {
+    let UpdateJobPriorityRequest { job_key, priority, operation_reference, job_lease_token } = request;
+    if priority.is_none() {
+        return Err(invalid("No priority provided"));
+    }
+    let changes = JobChanges { priority, ..JobChanges::default() };
+    Ok(UpdateJob { job_key, changes, operation_reference, lease_token: job_lease_token.unwrap_or_default() })
 }
 
 pub fn complete_job(request: CompleteJobRequest) -> Converted<CompleteJob> {

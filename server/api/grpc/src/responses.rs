@@ -74,7 +74,14 @@ pub(crate) fn deployment(event: &Event) -> Result<DeployResourceResponse, ApiErr
         requirements.map(|graph| Metadata::DecisionRequirements(requirements_metadata(&graph, event)));
     let forms = value.form_metadata.iter().map(|form| Metadata::Form(form_metadata(&form, event)));
     let all = processes.chain(decisions).chain(requirements).chain(forms);
+    let resources = value.resource_metadata.iter().map(|resource| ResourceMetadata {
+        resource_id: resource.resource_id.to_owned(),
+        version: resource.version,
+        resource_key: resource.resource_key,
+        resource_name: resource.resource_name.to_owned(),
+    });
     Ok(DeployResourceResponse {
+        resources: resources.collect(),
         key: event.key,
         deployments: all.map(|metadata| Deployment { metadata: Some(metadata) }).collect(),
         tenant_id: event.tenant_id().to_owned(),

@@ -31,7 +31,7 @@ fn declarations() -> Vec<Rpc> {
         command("ThrowError", ById(ProcessWork), requests::throw_error, empty),
         command("UpdateJobRetries", ById(ProcessWork), requests::update_job_retries, empty),
         command("UpdateJobTimeout", ById(ProcessWork), requests::update_job_timeout, empty),
-        Rpc::unary(&gateway("UpdateJobPriority"), ById(ProcessWork), update_job_priority),
+        command("UpdateJobPriority", ById(ProcessWork), requests::update_job_priority, empty),
 
         command("CreateProcessInstance", ById(ProcessStart), requests::create, responses::created),
         Rpc::unary(&gateway("CreateProcessInstanceWithResult"), ById(ProcessStart), create_with_result).long_lived(),
@@ -92,10 +92,6 @@ fn command<Q: Message + Default + 'static, C: Command, A: Message + 'static>(
     Rpc::unary(&gateway(method), requirement, move |request, Call { context, .. }| async move {
         to_response(&call(to_command(request)?, &context).await?).map(Response::new)
     })
-}
-
-async fn update_job_priority(_: UpdateJobPriorityRequest, _: Call) -> Reply<()> {
-    Err(unimplemented("The RPC UpdateJobPriority"))
 }
 
 async fn create_with_result(

@@ -209,7 +209,7 @@ export interface Incident {
 
 /** The job type of user tasks that are implemented as jobs. */
 export const USER_TASK_JOB = "io.camunda.zeebe:userTask";
-export const OPEN_JOB_STATES = ["CREATED", "FAILED", "TIMED_OUT", "RETRIES_UPDATED", "MIGRATED"];
+export const OPEN_JOB_STATES = ["CREATED", "FAILED", "TIMED_OUT", "RETRIES_UPDATED", "PRIORITY_UPDATED", "MIGRATED"];
 
 export interface Job {
   jobKey: string;
@@ -217,6 +217,7 @@ export interface Job {
   worker: string;
   state: string;
   retries: number;
+  priority: number;
   errorMessage: string | null;
   creationTime: string;
   lastUpdateTime: string | null;

@@ -126,6 +126,7 @@ impl Projector {
             ValueType::Decision => self.decision(record),
             ValueType::DecisionRequirements => self.requirements(record),
             ValueType::Form => self.form(record),
+            ValueType::Resource => self.resource(record),
             ValueType::HistoryDeletion if record.header.intent == HistoryDeletionIntent::Deleted.into() => {
                 let value = HistoryDeletionValue::take(record.body)?;
                 self.draft.deletions.push((value.resource_type, value.resource_key));

@@ -55,7 +55,11 @@ impl Store {
         let (record, _) = RecordView::read(record).expect("the state is told in whole records");
         let is_deployed = matches!(
             record.header.value_type,
-            ValueType::Process | ValueType::Decision | ValueType::DecisionRequirements | ValueType::Form
+            ValueType::Process
+                | ValueType::Decision
+                | ValueType::DecisionRequirements
+                | ValueType::Form
+                | ValueType::Resource
         );
         deployed.extend(is_deployed.then_some(record.header.key));
         let stored = Stored { connection: &self.running, key_max: self.marks.key_max };

@@ -15,6 +15,7 @@ const STATES: &[(i64, &str)] = &[
     (12, "ERROR_THROWN"),
     (6, "FAILED"),
     (19, "MIGRATED"),
+    (22, "PRIORITY_UPDATED"),
     (8, "RETRIES_UPDATED"),
     (4, "TIMED_OUT"),
 ];
@@ -24,6 +25,8 @@ const KINDS: &[(i64, &str)] =
 
 const LISTENER_EVENTS: &[(i64, &str)] = &[
     (4, "ASSIGNING"),
+    (8, "BEFORE_ALL"),
+    (9, "CANCEL"),
     (7, "CANCELING"),
     (6, "COMPLETING"),
     (3, "CREATING"),
@@ -38,7 +41,7 @@ pub const JOBS: Entity = Entity {
     tag: "Job",
     from: "job t LEFT JOIN d.process p ON p.key = t.definition",
     key: &KEY,
-    running_states: &[0, 4, 6, 8, 19],
+    running_states: &[0, 4, 6, 8, 19, 22],
     fields: &[
         KEY,
         text("type", "t.job_type").required(),
@@ -67,7 +70,7 @@ pub const JOBS: Entity = Entity {
         key("elementInstanceKey", "t.element"),
         TENANT,
         BUSINESS_ID,
-        integer("priority", "0"),
+        integer("priority", "t.priority"),
     ],
     ..Entity::DEFAULT
 };

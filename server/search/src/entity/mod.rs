@@ -9,6 +9,7 @@ mod jobs;
 mod messages;
 mod process_definitions;
 mod process_instances;
+mod resources;
 pub(crate) mod statistics;
 mod user_tasks;
 mod variables;
@@ -21,6 +22,7 @@ pub use jobs::JOBS;
 pub use messages::{CORRELATED_MESSAGE_SUBSCRIPTIONS, MESSAGE_SUBSCRIPTIONS};
 pub use process_definitions::{DRAINING, PROCESS_DEFINITIONS};
 pub use process_instances::PROCESS_INSTANCES;
+pub use resources::RESOURCES;
 pub use user_tasks::USER_TASKS;
 pub use variables::VARIABLES;
 

@@ -15,7 +15,7 @@ pub fn apply(context: &mut ApplierContext<'_, '_>) {
 
 /// Stores a new job that has just been encoded.
 pub fn add_job(state: &mut State, key: i64, job: &JobValue<'_>, encoded: &[u8]) {
-    put_encoded_job(state, key, JobState::Activatable, (job.job_type, job.deadline), encoded);
+    put_encoded_job(state, key, JobState::Activatable, job, encoded);
     set_in_element(state, key, job);
 }
 

@@ -36,6 +36,7 @@ mod job_completed;
 mod job_created;
 mod job_error_thrown;
 mod job_failed;
+mod job_priority_updated;
 mod job_recurred;
 mod job_retries_updated;
 mod job_timed_out;
@@ -55,6 +56,7 @@ mod process_event;
 mod process_instance_modified;
 mod process_message_subscription;
 mod purged;
+mod resource;
 mod retained_messages;
 mod runtime_instruction;
 mod sequence_flow_deleted;
@@ -81,9 +83,9 @@ use tidemill_record::{
     MessageIntent, MessageStartEventSubscriptionIntent, MessageSubscriptionIntent, ProcessEventIntent,
     ProcessInstanceCreationIntent, ProcessInstanceIntent as Element, ProcessInstanceMigrationIntent,
     ProcessInstanceModificationIntent, ProcessInstanceResultIntent, ProcessIntent,
-    ProcessMessageSubscriptionIntent, PurgeIntent, RecordView, ResourceDeletionIntent, SignalIntent,
-    SignalSubscriptionIntent, TimerIntent, TopicIntent, UserTaskIntent, ValueType, VariableDocumentIntent,
-    VariableIntent, VariableItemIntent,
+    ProcessMessageSubscriptionIntent, PurgeIntent, RecordView, ResourceDeletionIntent, ResourceIntent,
+    SignalIntent, SignalSubscriptionIntent, TimerIntent, TopicIntent, UserTaskIntent, ValueType,
+    VariableDocumentIntent, VariableIntent, VariableItemIntent,
 };
 use tidemill_record::{DeferralIntent, RuntimeInstructionIntent};
 use tidemill_record::{GlobalListenerBatchIntent, GlobalListenerIntent};
@@ -265,6 +267,10 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
         },
         (ValueType::Form, 2) if intent == FormIntent::Created.into() => Some(form_created::apply),
         (ValueType::Form, 1) if intent == FormIntent::Deleted.into() => Some(form_deleted::apply),
+        (ValueType::Resource, 1) => match ResourceIntent::from_intent(intent)? {
+            ResourceIntent::Created => Some(resource::apply_created),
+            ResourceIntent::Deleted => Some(resource::apply_deleted),
+        },
         (ValueType::ResourceDeletion, 1) if intent != ResourceDeletionIntent::Delete.into() => Some(none),
         (ValueType::HistoryDeletion, 1) => match HistoryDeletionIntent::from_intent(intent)? {
             HistoryDeletionIntent::Deleted => Some(none),
@@ -332,6 +338,11 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
 /// The level whose releases can apply an event. Earlier ones stop at it.
 pub fn level_of((value_type, intent, record_version): (ValueType, Intent, u16)) -> Level {
     let is_newer = match (value_type, record_version) {
+        (ValueType::Job, _)
+            if intent == JobIntent::Updated.into() || intent == JobIntent::PriorityUpdated.into() =>
+        {
+            return Level::RELEASE_0_3;
+        }
         (ValueType::ProcessInstanceCreation, 3) => return Level::RELEASE_0_3,
         (ValueType::ProcessInstance, _) if intent.0 >= Element::Suspend as u8 => return Level::RELEASE_0_3,
         (ValueType::ProcessInstance, version) => version > 1 || intent == Element::SequenceFlowDeleted.into(),
@@ -362,6 +373,8 @@ fn job_applier(intent: JobIntent) -> Option<fn(&mut ApplierContext<'_, '_>)> {
         JobIntent::RecurredAfterBackoff => Some(job_recurred::apply),
         JobIntent::Yielded => Some(job_yielded::apply),
         JobIntent::TimeoutUpdated => Some(job_timeout_updated::apply),
+        JobIntent::PriorityUpdated => Some(job_priority_updated::apply),
+        JobIntent::Updated => Some(none),
         JobIntent::Migrated => Some(migrated::apply_job),
         _ => None,
     }

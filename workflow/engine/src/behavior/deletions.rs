@@ -1,11 +1,11 @@
-//! Deletion of processes, decisions and forms.
+//! Deletion of processes, decisions, forms and other resources.
 
 use tidemill_record::value::{
-    DecisionRequirementsValue, DecisionValue, FormValue, HistoryDeletionValue, ProcessValue,
+    DecisionRequirementsValue, DecisionValue, FormValue, HistoryDeletionValue, ProcessValue, ResourceValue,
 };
 use tidemill_record::{
     DecisionIntent, DecisionRequirementsIntent, FormIntent, HistoryDeletionIntent, HistoryDeletionType,
-    ProcessIntent, ValueType,
+    ProcessIntent, ResourceIntent, ValueType,
 };
 
 use super::start_events::{self, VersionChange};
@@ -80,5 +80,14 @@ pub fn form(context: &mut Context<'_, '_, '_>, form_key: i64) {
     let key = context.next_key();
     let value: FormValue<'_> = context.state.form(form_key).expect("a form is deleted once");
     let written = context.log.event(key, ValueType::Form, FormIntent::Deleted, &value);
+    context.apply(written);
+}
+
+/// Writes RESOURCE DELETED.
+pub fn resource(context: &mut Context<'_, '_, '_>, resource_key: i64) {
+    let key = context.next_key();
+    let row = context.state.resource(resource_key).expect("a resource is deleted once");
+    let value = ResourceValue { resource: &[], ..row };
+    let written = context.log.event(key, ValueType::Resource, ResourceIntent::Deleted, &value);
     context.apply(written);
 }

@@ -35,7 +35,8 @@ impl BatchSize {
 
 /// Whether a job alone is larger than a message may be.
 pub fn is_too_large(job: &JobValue<'_>, bytes_max: usize) -> bool {
-    let texts = [job.job_type, job.bpmn_process_id, job.element_id, job.worker].map(str::len);
+    let texts =
+        [job.job_type, job.bpmn_process_id, job.element_id, job.worker, job.lease_token].map(str::len);
     let documents = job.variables.0.len() + job.custom_headers.0.len();
     let json_bytes_at_most = (documents + job.traceparent.len()) * JSON_BYTES_PER_BYTE_MAX;
     let bytes_at_most =
@@ -45,7 +46,8 @@ pub fn is_too_large(job: &JobValue<'_>, bytes_max: usize) -> bool {
 
 /// An upper bound for the bytes of a job in a message, close to the true number.
 fn message_bytes(job: &JobValue<'_>) -> usize {
-    let texts = [job.job_type, job.bpmn_process_id, job.element_id, job.worker].map(str::len);
+    let texts =
+        [job.job_type, job.bpmn_process_id, job.element_id, job.worker, job.lease_token].map(str::len);
     JOB_FIELDS_BYTES
         + texts.iter().sum::<usize>()
         + json_length(job.custom_headers.0)

@@ -22,6 +22,8 @@ pub mod incidents;
 pub mod job_size;
 pub mod jobs;
 pub mod joins;
+pub mod leases;
+pub mod linked_resources;
 pub mod listeners;
 pub mod lists;
 pub mod messages;

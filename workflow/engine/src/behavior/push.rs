@@ -5,7 +5,7 @@ use tidemill_record::value::{JobBatchValue, JobValue, Value};
 use tidemill_record::{Document, JobBatchIntent, ValueType};
 
 use super::job_size::{create_size_incident, is_too_large};
-use super::task_listener_jobs;
+use super::{leases, task_listener_jobs};
 use crate::applier;
 use crate::context::Context;
 use crate::state::{JobRow, JobState, LabelsRow};
@@ -50,7 +50,8 @@ pub fn push(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'_>)
         super::suspension::defer_entity(context, job.process_instance_key, ValueType::Job, job_key);
         return true;
     }
-    let Some(stream) = context.streams.select(job.job_type, job.bpmn_process_id) else {
+    let Some(stream) = context.streams.select(job.job_type, job.bpmn_process_id, !job.lease_token.is_empty())
+    else {
         return false;
     };
     let mut variables = context.buffers.take();
@@ -63,8 +64,18 @@ pub fn push(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'_>)
     let deadline = context.log.timestamp.saturating_add(stream.timeout);
     // Only the client gets the variables; the record does not contain them, as in Zeebe.
     let (worker, without_variables) = (&*stream.worker, Document::EMPTY);
-    let activated =
-        JobValue { tags, business_id, traceparent, worker, deadline, variables: without_variables, ..*job };
+    let token = stream.with_lease.then(|| leases::next_token(job_key, job, context.log.timestamp));
+    let lease_token = token.as_deref().unwrap_or_default();
+    let activated = JobValue {
+        tags,
+        business_id,
+        traceparent,
+        lease_token,
+        worker,
+        deadline,
+        variables: without_variables,
+        ..*job
+    };
     let for_client = JobValue { variables: Document(&variables), ..activated };
     if is_too_large(&for_client, context.config.max_message_bytes) {
         context.buffers.give(variables);
@@ -83,6 +94,7 @@ pub fn push(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'_>)
         job_type: job.job_type,
         worker,
         timeout: stream.timeout,
+        with_lease: stream.with_lease,
         job_keys: keys.as_list(),
         jobs: jobs.as_list(),
         ..JobBatchValue::default()
@@ -91,8 +103,8 @@ pub fn push(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'_>)
     context.effects.frame(FrameKind::Push, &frame);
     let _ = context.log.event(key, ValueType::JobBatch, JobBatchIntent::Activated, &value);
     if context.can_apply(ValueType::JobBatch, JobBatchIntent::Activated, 1) {
-        let place = (job.job_type, deadline);
-        applier::put_encoded_job(context.state, job_key, JobState::Activated, place, &encoded);
+        let indexed = JobValue { deadline, ..*job };
+        applier::put_encoded_job(context.state, job_key, JobState::Activated, &indexed, &encoded);
     }
     context.buffers.give_list(keys);
     context.buffers.give_list(jobs);

@@ -75,7 +75,13 @@ fn terminate_with_children(context: &mut Context<'_, '_, '_>, key: i64) {
         ending.push(key);
     }
     for key in ending.into_iter().rev() {
-        with_instance(context, key, bpmn::terminate_at_once);
+        with_instance(context, key, |context, instance| {
+            // Called instances cannot wait for their cancel listeners, because their callers end in this command.
+            match instance.caller.element_instance_key < 0 && !instance.element.cancel_listeners.is_empty() {
+                true => bpmn::continue_canceling(context, instance),
+                false => bpmn::terminate_at_once(context, instance),
+            }
+        });
     }
 }
 

@@ -77,6 +77,22 @@ pub fn listener_completed(context: &mut Context<'_, '_, '_>, instance: &Instance
     incidents::raise(context, instance, step);
 }
 
+/// Calls the next cancel listener of a terminating process instance whose elements have ended, or ends the instance.
+pub fn continue_canceling(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
+    let step = continue_with_listeners(context, instance, ListenerPhase::Cancel);
+    incidents::raise(context, instance, step);
+}
+
+/// The job of a cancel listener completed with these variables.
+pub fn cancel_listener_completed(
+    context: &mut Context<'_, '_, '_>,
+    instance: &Instance<'_>,
+    document: &[u8],
+) {
+    variables::merge_local(context, &instance.into(), instance.key, document);
+    continue_canceling(context, instance);
+}
+
 /// Creates the job of the next listener. After the last one the element itself starts or completes.
 fn continue_with_listeners(
     context: &mut Context<'_, '_, '_>,
@@ -89,6 +105,10 @@ fn continue_with_listeners(
     match phase {
         ListenerPhase::Start => begin(context, instance),
         ListenerPhase::End => finish(context, instance),
+        ListenerPhase::Cancel => {
+            sub_process::process_terminated(context, instance);
+            Ok(())
+        }
     }
 }
 

@@ -28,6 +28,11 @@ pub fn terminated(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     if instance.flow_scope_key >= 0 {
         return transitions::finish_termination(context, instance);
     }
+    bpmn::continue_canceling(context, instance);
+}
+
+/// The elements and the cancel listeners of a terminating process instance have ended.
+pub fn process_terminated(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     end_process(context, instance, transitions::finish_termination);
     let caller = instance.caller.element_instance_key;
     if context.state.has_element(caller) {

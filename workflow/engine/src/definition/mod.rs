@@ -19,7 +19,7 @@ use tidemill_record::{BpmnElementType, BpmnEventType};
 
 pub use ad_hoc_program::AdHocProgram;
 pub use multi_instance_program::MultiInstanceProgram;
-pub use program::{ElementProgram, JobProgram};
+pub use program::{ElementProgram, JobOptions, JobProgram};
 pub use user_task::UserTaskProgram;
 
 use crate::limits::{COMPILED_BYTES, STEPS_PER_COMPILED_BYTE};
@@ -95,7 +95,12 @@ impl Definition {
     /// any type.
     pub fn may_have_jobs(&self, job_type: &str) -> bool {
         let jobs = self.programs.iter().flat_map(|program| {
-            program.job.iter().chain(&program.start_listeners).chain(&program.end_listeners)
+            program
+                .job
+                .iter()
+                .chain(&program.start_listeners)
+                .chain(&program.end_listeners)
+                .chain(&program.cancel_listeners)
         });
         jobs.into_iter().any(|job| job.job_type.static_text().is_none_or(|text| text == job_type))
     }

@@ -1,6 +1,6 @@
 //! The compiled expressions of elements.
 
-use tidemill_model::graph::{Listener, Mapping};
+use tidemill_model::graph::{LinkedResource, Listener, Mapping};
 use tidemill_model::{Element, ElementType, PropertyText};
 
 use super::{AdHocProgram, MultiInstanceProgram, UserTaskProgram};
@@ -24,6 +24,8 @@ pub struct ElementProgram {
     pub start_listeners: Box<[JobProgram]>,
     /// Execution listeners for the event `end`.
     pub end_listeners: Box<[JobProgram]>,
+    /// Execution listeners for the event `cancel`.
+    pub cancel_listeners: Box<[JobProgram]>,
     /// Assignment and schedule of a user task.
     pub user_task: Option<UserTaskProgram>,
     /// Expression of a script task.
@@ -63,13 +65,43 @@ pub struct JobProgram {
     pub retries: Property,
     /// The retries, if they are static.
     pub static_retries: Option<i32>,
+    /// The priority and the linked resources, which few jobs have.
+    pub options: Option<Box<JobOptions>>,
+}
+
+/// The optional parts of a job definition.
+#[derive(Debug)]
+pub struct JobOptions {
+    /// The priority, if it is an expression.
+    pub priority: Option<Property>,
+    /// The priority otherwise.
+    pub static_priority: i32,
+    /// The linked resources.
+    pub links: Box<[LinkedResource]>,
+}
+
+impl JobOptions {
+    fn of(element: &Element) -> Option<Box<Self>> {
+        let (priority, links) = (element.job_priority.as_ref(), &element.linked_resources);
+        // Earlier releases ignored the priority, so a deployed process may have an invalid one.
+        let expression = priority.filter(|text| text.is_expression() && text.expression_error().is_none());
+        (priority.is_some() || !links.is_empty()).then(|| {
+            let static_priority = priority.and_then(static_number).unwrap_or(0);
+            Box::new(Self { priority: expression.map(Property::new), static_priority, links: links.clone() })
+        })
+    }
 }
 
 impl JobProgram {
     /// Compiles the type and the retries.
     pub fn new(job_type: &PropertyText, retries: &PropertyText) -> Self {
         let static_retries = static_number(retries);
-        Self { job_type: Property::new(job_type), retries: Property::new(retries), static_retries }
+        Self {
+            job_type: Property::new(job_type),
+            retries: Property::new(retries),
+            static_retries,
+            options: None,
+        }
     }
 }
 
@@ -85,9 +117,12 @@ impl ElementProgram {
         Self {
             inputs: mapping(&element.inputs),
             outputs: mapping(&element.outputs),
-            job: job.or_else(|| user_task.is_some().then(of_user)),
+            job: job
+                .or_else(|| user_task.is_some().then(of_user))
+                .map(|job| JobProgram { options: JobOptions::of(element), ..job }),
             start_listeners: listeners(&element.start_listeners),
             end_listeners: listeners(&element.end_listeners),
+            cancel_listeners: listeners(&element.cancel_listeners),
             user_task: user_task.map(UserTaskProgram::new),
             script: element.script.as_ref().map(|script| Property::new(&script.expression)),
             decision_version_tag: element
@@ -136,7 +171,12 @@ impl ElementProgram {
 
     /// All expressions except for mappings and the codes of errors and escalations.
     fn properties(&self) -> impl Iterator<Item = &Property> {
-        let jobs = self.job.iter().chain(&self.start_listeners).chain(&self.end_listeners);
+        let jobs = self
+            .job
+            .iter()
+            .chain(&self.start_listeners)
+            .chain(&self.end_listeners)
+            .chain(&self.cancel_listeners);
         let jobs = jobs.flat_map(|job| [&job.job_type, &job.retries]);
         let message = self.message.iter().flat_map(|(name, key)| std::iter::once(name).chain(key));
         self.condition
@@ -152,6 +192,7 @@ impl ElementProgram {
             .chain(self.multi_instance.iter().flat_map(|program| program.properties()))
             .chain(self.ad_hoc.iter().flat_map(|program| program.properties()))
             .chain(jobs)
+            .chain(self.job.iter().filter_map(|job| job.options.as_ref()?.priority.as_ref()))
             .chain(message)
     }
 }

@@ -4,10 +4,14 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use tidemill_feel::budget;
 
-use tidemill_model::{DecisionRequirements, Definitions, Violation, read_bpmn, read_dmn, render, supported};
+use tidemill_model::graph::ListenerEvent;
+use tidemill_model::{
+    DecisionRequirements, Definitions, Element, Violation, read_bpmn, read_dmn, render, supported,
+};
 use tidemill_record::value::{DeploymentResource, DeploymentValue};
 
 use super::form::{Form, read_form};
+use super::resource::{Resource, read_generic, read_rpa};
 use crate::definition::Definition;
 
 /// The content of a resource.
@@ -18,6 +22,8 @@ pub enum Content {
     Decisions(Arc<DecisionRequirements>),
     /// A form.
     Form(Form),
+    /// An RPA script or a generic resource.
+    Resource(Resource),
 }
 
 impl Content {
@@ -59,6 +65,20 @@ impl Read<'_> {
             _ => false,
         })
     }
+
+    /// Whether a valid deployment has job priorities, linked resources or execution listeners that release 0.2 lacks.
+    pub fn uses_new_job_features(&self) -> bool {
+        let is_new = |element: &Element| {
+            let mut listeners = element.start_listeners.iter().chain(&element.end_listeners);
+            element.job_priority.is_some()
+                || !element.linked_resources.is_empty()
+                || !element.cancel_listeners.is_empty()
+                || listeners.any(|listener| {
+                    listener.event == ListenerEvent::BeforeAll || !listener.headers.is_empty()
+                })
+        };
+        self.error.is_none() && self.has_element(is_new)
+    }
 }
 
 /// The error of a rejected deployment.
@@ -77,6 +97,7 @@ struct DeploymentIds<'r> {
     requirements: HashMap<Arc<str>, &'r str>,
     decisions: HashMap<Arc<str>, &'r str>,
     forms: HashMap<String, &'r str>,
+    resources: HashMap<String, &'r str>,
 }
 
 /// Reads all resources. Parsing and validating them has the budget of one evaluation. That also bounds the time to
@@ -186,7 +207,15 @@ fn read_one<'r>(
         ids.form(name, &form)?;
         return Ok(Content::Form(form));
     }
-    Err(format!("\n'{name}': unknown resource type"))
+    let stored = if kind == "rpa" {
+        read_rpa(name, resource.resource)?
+    } else {
+        read_generic(name, resource.resource)?
+    };
+    match ids.resources.insert(stored.id.clone(), name) {
+        Some(first) => Err(duplicated("resource", &stored.id, first, name)),
+        None => Ok(Content::Resource(stored)),
+    }
 }
 
 fn read_processes(resource: &DeploymentResource<'_>) -> Result<Definitions, String> {

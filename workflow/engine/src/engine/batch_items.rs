@@ -65,6 +65,19 @@ impl Engine {
             let watches = self.state.batch_lifecycle(key).is_some_and(|row| row.lifecycle.watch_ms > 0);
             return self.resolution(item.key, operation.retries, watches);
         }
+        if operation.batch_operation_type == BatchOperationType::UpdateJob {
+            if self.state.job(item.key).is_none() {
+                return Work::none("the job has ended meanwhile");
+            }
+            let value = JobValue {
+                changed_attributes: operation.changed_attributes,
+                retries: operation.retries,
+                timeout: operation.timeout,
+                priority: operation.priority,
+                ..JobValue::default()
+            };
+            return Work::command(ItemCommand::new(item.key, ValueType::Job, JobIntent::Update, &value));
+        }
         if let Some(resource_type) = operation.batch_operation_type.deleted() {
             let value = HistoryDeletionValue { resource_key: item.key, resource_type, ..Default::default() };
             return Work::command(ItemCommand::new(
@@ -120,6 +133,7 @@ impl Engine {
                 self.moves(item.key, &root, &moves)
             }
             BatchOperationType::ResolveIncident
+            | BatchOperationType::UpdateJob
             | BatchOperationType::DeleteProcessInstance
             | BatchOperationType::DeleteDecisionInstance => unreachable!("it was handled before"),
         }

@@ -11,6 +11,7 @@ mod incidents;
 mod instance;
 mod owner;
 mod present;
+mod resources;
 mod timers;
 mod waits;
 
@@ -85,6 +86,7 @@ impl Engine {
     ///   owner        the process or decision that a `key` of any kind belongs to
     ///   place        the process, instance, element instance and job that a `key` of any kind belongs to
     ///   running      whether instances of the process definition `key` run on this partition
+    ///   resource     the RPA script or generic resource `key`, with its content from the offset `from` on
     ///   awaited      the instance whose result the request `key` waits for
     ///   variables    what the element instance `key` sees, by name
     ///   camunda      the `camunda` context of the element instance `key`, or of none; `texts`: the expression that reads it
@@ -131,6 +133,7 @@ impl Engine {
             "owner" => self.query_owner(key),
             "place" => self.query_place(key),
             "running" => self.query_running(key),
+            "resource" => self.query_resource(key, from),
             "awaited" => self.query_awaited_instance(key),
             "listeners" => self.query_global_listeners(),
             "variables" => self.query_variables(key),

@@ -8,11 +8,11 @@ use tidemill_core::level::Level;
 use tidemill_model::encoding;
 use tidemill_record::value::{
     DecisionRequirementsMetadata, DecisionRequirementsValue, DeploymentResource, DeploymentValue,
-    FormMetadata, FormValue, ProcessMetadata, ProcessValue, Value,
+    FormMetadata, FormValue, ProcessMetadata, ProcessValue, ResourceValue, Value,
 };
 use tidemill_record::{
     DecisionIntent, DecisionRequirementsIntent, DeploymentIntent, FormIntent, List, ProcessIntent,
-    RejectionType, ValueType, partition_of_key,
+    RejectionType, ResourceIntent, ValueType, partition_of_key,
 };
 
 use super::decode;
@@ -37,6 +37,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let has_inputs_without_source = read.resources.iter().any(|(_, it)| it.has_inputs_without_source());
     let keys = *context.keys;
     let deployment_key = context.next_key();
+    if read.uses_new_job_features() {
+        context.require(Level::RELEASE_0_3);
+    }
     let planned = plan(context, read.resources);
     let lists = metadata(&planned, deployment_key);
     let decided = DeploymentValue {
@@ -44,6 +47,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         decisions_metadata: lists.decisions.as_list(),
         decision_requirements_metadata: lists.requirements.as_list(),
         form_metadata: lists.forms.as_list(),
+        resource_metadata: lists.resources.as_list(),
         deployment_key,
         ..value
     };
@@ -104,6 +108,8 @@ fn create_resources(context: &mut Context<'_, '_, '_>, value: &DeploymentValue<'
     let graphs = grouped(graphs, |it| (it.resource_name, it.checksum));
     let forms = grouped(forms, |it| (it.resource_name, it.checksum));
     let decisions = grouped(decisions, |it| it.decision_requirements_key);
+    let stored = value.resource_metadata.iter().filter(|it| !it.is_duplicate);
+    let stored = grouped(stored, |it| (it.resource_name, it.checksum));
     let mut changes = Vec::new();
     for resource in value.resources.iter() {
         let checksum = checksum(&resource);
@@ -119,6 +125,10 @@ fn create_resources(context: &mut Context<'_, '_, '_>, value: &DeploymentValue<'
         }
         for metadata in forms.get(&origin).into_iter().flatten() {
             create_form(context, metadata, &resource);
+        }
+        for metadata in stored.get(&origin).into_iter().flatten() {
+            let value = ResourceValue { resource: resource.resource, ..*metadata };
+            context.event(value.resource_key, ValueType::Resource, ResourceIntent::Created, &value);
         }
     }
     changes
@@ -213,7 +223,11 @@ fn create_distributed(
     let mut new_forms = value.form_metadata.iter().filter(|metadata| !metadata.is_duplicate);
     let is_known = new.any(|metadata| context.state.process(metadata.process_definition_key).is_some())
         || new_graphs.any(|new| context.state.requirements(new.decision_requirements_key).is_some())
-        || new_forms.any(|new| context.state.form(new.form_key).is_some());
+        || new_forms.any(|new| context.state.form(new.form_key).is_some())
+        || value
+            .resource_metadata
+            .iter()
+            .any(|it| !it.is_duplicate && context.state.resource(it.resource_key).is_some());
     if is_known {
         distribute::acknowledge(context, key);
         let reason = format!("Expected to create deployment with key '{key}', but it exists already");
@@ -224,7 +238,8 @@ fn create_distributed(
     let has_processes = value.processes_metadata.iter().all(|of| has_resource(of.resource_name));
     let has_graphs = value.decision_requirements_metadata.iter().all(|of| has_resource(of.resource_name));
     let has_forms = value.form_metadata.iter().all(|of| has_resource(of.resource_name));
-    if !(has_processes && has_graphs && has_forms) {
+    let has_others = value.resource_metadata.iter().all(|of| has_resource(of.resource_name));
+    if !(has_processes && has_graphs && has_forms && has_others) {
         let reason = "Expected the resources of a distributed deployment, but not all are there";
         return context.reject(RejectionType::InvalidArgument, reason, body);
     }

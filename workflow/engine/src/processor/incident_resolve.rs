@@ -57,6 +57,10 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     match row.element_state() {
         ElementState::Activating => with_instance(context, element_instance_key, bpmn::activate),
         ElementState::Completing => with_instance(context, element_instance_key, bpmn::go_on_completing),
+        // A cancel listener has failed.
+        ElementState::Terminating if row.flow_scope_key < 0 && row.child_count == 0 && row.job_key < 0 => {
+            with_instance(context, element_instance_key, bpmn::continue_canceling);
+        }
         ElementState::Activated | ElementState::Terminating => {}
     }
     Ok(())

@@ -7,12 +7,14 @@ use tidemill_record::{JobIntent, JobKind, RejectionType, ValueType};
 use super::{ad_hoc_job, decoded, job, task_listener_result};
 use crate::applier::{self, IndexEntry};
 use crate::behavior::{business_ids, events, transitions};
+use crate::bpmn;
 use crate::context::{Context, Outcome};
 use crate::instance::Instance;
-use crate::state::JobState;
+use crate::state::{ElementState, JobState};
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
-    let JobCompletion { variables, business_id, result, .. } = decoded(context, JobCompletion::take(body))?;
+    let JobCompletion { variables, business_id, lease_token, result } =
+        decoded(context, JobCompletion::take(body))?;
     let key = context.header.key;
     let Some((job_state, place)) = context.state.job_place(key) else {
         return job::reject_missing(context, "complete", body);
@@ -24,6 +26,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     }
     let (element_instance_key, kind) = (place.element_instance_key, place.job_kind);
     let index_entry = IndexEntry::new(job_state, &place);
+    if !place.lease_token.is_empty() {
+        job::check_lease(context, "complete", lease_token, body)?;
+    }
     if !result.is_none() {
         check_result(context, kind, result, body)?;
     }
@@ -61,6 +66,10 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     }
     if kind == JobKind::AdHocSubProcess {
         ad_hoc_job::completed(context, &instance, variables, result);
+        return Ok(());
+    }
+    if kind == JobKind::ExecutionListener && row.element_state() == ElementState::Terminating {
+        bpmn::cancel_listener_completed(context, &instance, variables.0);
         return Ok(());
     }
     events::triggering(context, &(&instance).into(), instance.key, instance.element.index, variables.0);

@@ -20,6 +20,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
             format!("Expected to fail job with key '{key}', but it is in state '{}'", job_state.name());
         return context.reject(RejectionType::InvalidState, &reason, body);
     }
+    job::check_lease(context, "fail", value.lease_token, body)?;
     let row = context.state.job(key).expect("the guard checked that the job exists");
     let retries = value.retries;
     let has_backoff = value.retry_backoff > 0 && retries > 0;

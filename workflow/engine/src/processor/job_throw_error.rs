@@ -26,6 +26,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
             format!("Expected to throw an error for job with key '{key}', but it is in state '{state}'");
         return context.reject(RejectionType::InvalidState, &reason, body);
     }
+    job::check_lease(context, "throw an error for", value.lease_token, body)?;
     let row = context.state.job(key).expect("the guard checked that the job exists");
     if matches!(row.job.job_kind, JobKind::ExecutionListener | JobKind::TaskListener) {
         let kind = row.job.job_kind.name();

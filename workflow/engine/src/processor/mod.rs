@@ -26,8 +26,7 @@ mod job_fail;
 mod job_recur_after_backoff;
 mod job_throw_error;
 mod job_time_out;
-mod job_update_retries;
-mod job_update_timeout;
+mod job_update;
 mod job_yield;
 mod message_correlate;
 mod message_expire;
@@ -169,8 +168,9 @@ fn processor(context: &Context<'_, '_, '_>) -> Option<Processor> {
             JobIntent::Complete => Some(job_complete::process),
             JobIntent::Fail => Some(job_fail::process),
             JobIntent::ThrowError => Some(job_throw_error::process),
-            JobIntent::UpdateRetries => Some(job_update_retries::process),
-            JobIntent::UpdateTimeout => Some(job_update_timeout::process),
+            JobIntent::UpdateRetries => Some(job_update::retries),
+            JobIntent::Update => Some(job_update::process),
+            JobIntent::UpdateTimeout => Some(job_update::timeout),
             JobIntent::TimeOut => Some(job_time_out::process),
             JobIntent::RecurAfterBackoff => Some(job_recur_after_backoff::process),
             JobIntent::Cancel => Some(job_cancel::process),

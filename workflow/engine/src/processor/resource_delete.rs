@@ -54,6 +54,8 @@ pub(super) fn delete(context: &mut Context<'_, '_, '_>, key: i64) {
         deletions::process(context, key);
     } else if context.state.form(key).is_some() {
         deletions::form(context, key);
+    } else if context.state.resource(key).is_some() {
+        deletions::resource(context, key);
     } else {
         deletions::decisions(context, key);
     }
@@ -61,7 +63,10 @@ pub(super) fn delete(context: &mut Context<'_, '_, '_>, key: i64) {
 
 /// Whether a resource is deployed.
 pub(super) fn exists(state: &State, key: i64) -> bool {
-    state.is_available(key) || state.form(key).is_some() || state.requirements(key).is_some()
+    state.is_available(key)
+        || state.form(key).is_some()
+        || state.requirements(key).is_some()
+        || state.resource(key).is_some()
 }
 
 /// Why a resource cannot be deleted now. If its deployment were still being distributed, other partitions would create
@@ -74,7 +79,10 @@ pub(super) fn obstacle(context: &Context<'_, '_, '_>, resource_key: i64) -> Opti
     let deployment_key = match (state.process(resource_key), state.form(resource_key)) {
         (Some(process), _) => process.deployment_key,
         (None, Some(form)) => form.deployment_key,
-        (None, None) => state.decision(*state.decisions_in(resource_key).first()?)?.deployment_key,
+        (None, None) => match state.resource(resource_key) {
+            Some(resource) => resource.deployment_key,
+            None => state.decision(*state.decisions_in(resource_key).first()?)?.deployment_key,
+        },
     };
     state.distributions.contains(&deployment_key).then_some("it is still being deployed")
 }

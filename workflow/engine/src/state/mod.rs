@@ -17,6 +17,7 @@ mod list_items;
 mod messages;
 mod processes;
 mod purge;
+mod resources;
 mod rows;
 mod signals;
 mod states;
@@ -30,8 +31,9 @@ pub use catalog::FIRST_ROSTER;
 pub use changes::StateSavepoint;
 pub use cluster_variables::{ClusterVariableRow, cluster_variable_key};
 pub use counters::{Counter, ShownTime};
-pub use jobs::timer_owner;
+pub use jobs::{JobPosition, prioritized_type, timer_owner};
 pub use messages::{retention_slot, texts_hash};
+pub use resources::resource_hashes;
 pub use rows::{
     BatchFailureRow, BatchLifecycleRow, BatchProgressRow, BytesRow, ElementRow, JobRow, LabelsRow,
     LatestDecisionRow, LatestFormRow, LatestProcessRow, MessageSubscriptionRow, MultiInstanceRow, NumberRow,
@@ -69,7 +71,7 @@ tables! {
         10 => triggers: Table<(i64, i64)> = Table::ordered;
         /// Jobs.
         11 => jobs: Table<i64> = Table::spilling;
-        /// Activatable jobs by type.
+        /// Activatable jobs by the hash of their type; those with a priority by its [`prioritized_type`].
         12 => activatable: Ordered<(u128, i64)> = Ordered::new;
         /// Activated jobs by deadline.
         13 => deadlines: Ordered<(i64, i64)> = Ordered::new;
@@ -230,6 +232,14 @@ tables! {
         115 => task_transitions: Table<i64> = Table::spilling;
         /// The global listeners from the API, in a single row: `GlobalListenerBatchValue`.
         116 => global_listeners: Table<u8> = Table::new;
+        /// Activatable jobs whose priority is not 0: hash of the type, negated priority, key.
+        125 => prioritized: Ordered<(u128, i64, i64)> = Ordered::new;
+        /// RPA scripts and generic resources: `ResourceValue`.
+        126 => resources: Table<i64> = Table::ordered;
+        /// Keys of these resources by each of their [`resource_hashes`].
+        127 => resource_index: Ordered<(u128, i64)> = Ordered::new;
+        /// The highest version of a resource so far, by hash of the id. It is removed with the last version.
+        128 => resource_versions: Table<u128> = Table::new;
         /// Suspended process instances.
         155 => suspended: Ordered<i64> = Ordered::new;
         /// Work that waits for a resumption, by process instance and key of the deferral: `DeferralValue`.

@@ -157,3 +157,9 @@ pub fn expect(caused: &[Value], lines: &str) {
     let actual: Vec<String> = caused.iter().map(line).collect();
     assert_eq!(actual, expected, "\n{}", actual.join("\n"));
 }
+
+/// The reason why a command was rejected; empty if it was not.
+pub fn rejection(caused: &[Value]) -> &str {
+    let rejection = caused.iter().find(|record| record["recordType"] == "COMMAND_REJECTION");
+    rejection.map_or("", |record| record["rejectionReason"].as_str().unwrap())
+}

@@ -192,12 +192,14 @@ pub struct UserTask {
 /// An execution or task listener.
 #[derive(Debug, Clone)]
 pub struct Listener {
-    /// `start`, `end`; for task listeners `creating`, `assigning`, `updating`, `completing`, `canceling`.
+    /// The event at which it is called.
     pub event: ListenerEvent,
     /// Job type.
     pub job_type: PropertyText,
     /// Retries, by default `3`.
     pub retries: PropertyText,
+    /// The listener's own headers.
+    pub headers: super::TaskHeaders,
 }
 
 /// The event of a listener.
@@ -206,6 +208,8 @@ pub struct Listener {
 pub enum ListenerEvent {
     Start,
     End,
+    BeforeAll,
+    Cancel,
     Creating,
     Assigning,
     Updating,

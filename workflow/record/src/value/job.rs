@@ -88,6 +88,10 @@ record_value! {
         newer process_ids: List<'a, &'a str> = List::EMPTY, "processIds";
         /// Key of the first job to look at; in an answer, where a search among many jobs of other processes continues.
         newer from_key: i64 = i64::MIN, "fromKey";
+        /// The priority of the job at `from_key`.
+        newest from_priority: i32 = 0, "fromPriority";
+        /// Whether each job gets a lease token.
+        newest with_lease: bool = false, "withLease";
     }
 }
 
@@ -175,6 +179,10 @@ pub struct JobPlace<'a> {
     pub element_instance_key: i64,
     /// What the job was created for.
     pub job_kind: JobKind,
+    /// The priority.
+    pub priority: i32,
+    /// The token of the latest lease; empty if the job was never leased.
+    pub lease_token: &'a str,
 }
 
 impl<'a> JobPlace<'a> {
@@ -201,7 +209,24 @@ impl<'a> JobPlace<'a> {
         input.skip::<&str>()?;
         let element_instance_key = take_or(&mut input, -1)?;
         let job_kind = take_or(&mut input, JobKind::BpmnElement)?;
-        Ok(Self { deadline, recurring_time, job_type, element_instance_key, job_kind })
+        let (priority, lease_token) =
+            if input.rest() == Self::DEFAULT_REST { (0, "") } else { Self::take_optional(input)? };
+        Ok(Self { deadline, recurring_time, job_type, element_instance_key, job_kind, priority, lease_token })
+    }
+
+    /// The encoding of the fields after the kind, if all of them have their defaults.
+    const DEFAULT_REST: &'static [u8] = b"\0\0\0\x09<default>";
+
+    /// Reads the priority and the lease token from the fields after the kind.
+    #[inline(never)]
+    fn take_optional(mut input: Input<'a>) -> Result<(i32, &'a str), Malformed> {
+        input.skip::<JobListenerEventType>()?;
+        input.skip::<List<'_, &str>>()?;
+        input.skip::<&str>()?;
+        input.skip::<List<'_, &str>>()?;
+        input.skip::<&str>()?;
+        input.skip::<&str>()?;
+        Ok((take_or(&mut input, 0)?, take_or(&mut input, "")?))
     }
 }
 
@@ -306,8 +331,16 @@ mod tests {
             job_type: "ship",
             element_instance_key: 1 << 52,
             job_kind: JobKind::ExecutionListener,
+            priority: 0,
+            lease_token: "",
         };
         assert_eq!(JobPlace::take(&encoded(&job)), Ok(place));
+        assert!(encoded(&job).ends_with(JobPlace::DEFAULT_REST));
+        let leased = JobValue { business_id: "b", priority: -7, lease_token: "t", ..job };
+        assert_eq!(
+            JobPlace::take(&encoded(&leased)),
+            Ok(JobPlace { priority: -7, lease_token: "t", ..place })
+        );
         let mut keys = ListBuffer::default();
         [7i64, 1 << 52, -1].iter().for_each(|key| keys.push(key));
         let mut jobs = ListBuffer::default();
@@ -331,6 +364,8 @@ mod tests {
             job_type: "",
             element_instance_key: -1,
             job_kind: JobKind::BpmnElement,
+            priority: 0,
+            lease_token: "",
         };
         assert_eq!(JobPlace::take(&[]), Ok(nothing));
         assert_eq!(JobBatchValue::take_type_and_count(&[]), Ok(("", 0)));

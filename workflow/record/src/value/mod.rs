@@ -28,6 +28,7 @@ mod process_instance;
 mod process_instance_migration;
 mod process_instance_modification;
 mod purge;
+mod resource;
 mod resource_deletion;
 mod runtime_instruction;
 mod signal;
@@ -74,6 +75,7 @@ pub use process_instance_modification::{
     VariableInstruction,
 };
 pub use purge::PurgeValue;
+pub use resource::ResourceValue;
 pub use resource_deletion::{HistoryDeletionValue, ResourceDeletionValue};
 pub use runtime_instruction::{RuntimeInstruction, RuntimeInstructionValue};
 pub use signal::{SignalSubscriptionValue, SignalValue};

@@ -22,6 +22,8 @@ pub struct ActivateJobs {
     pub tenant_ids: Vec<String>,
     /// Whether the request is for all of the caller's tenants. `tenant_ids` is then ignored.
     pub uses_assigned_tenants: bool,
+    /// Whether each job gets a lease token.
+    pub with_lease: bool,
     /// Not used by streams.
     pub max_jobs_to_activate: i32,
     /// How long a poll waits, in ms: 0 for the default, negative for not at all. Not used by streams.
@@ -44,6 +46,8 @@ impl Command for ActivateJobs {
             variables: scratch.list.as_list(),
             process_ids: scratch.process_ids.as_list(),
             from_key: scratch.from_key,
+            from_priority: scratch.from_priority,
+            with_lease: self.with_lease,
             ..Default::default()
         };
         put_value(&value, &mut scratch.value);
@@ -204,6 +208,51 @@ impl Command for UpdateJobTimeout {
     fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
         put_value(&JobValue { timeout: self.timeout, ..with_token(&self.lease_token)? }, &mut scratch.value);
         let header = Header::for_key(ValueType::Job, JobIntent::UpdateTimeout, self.job_key, Lane::Normal);
+        Ok(header.with_reference(self.operation_reference))
+    }
+
+    fn subject(&self) -> Option<Subject<'_>> {
+        Subject::key(self.job_key)
+    }
+}
+
+/// New attributes of a job. `None` leaves an attribute unchanged.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct JobChanges {
+    pub retries: Option<i32>,
+    pub timeout: Option<i64>,
+    pub priority: Option<i32>,
+}
+
+impl JobChanges {
+    /// The names that records use for the changed attributes.
+    pub(super) fn names(self) -> impl Iterator<Item = &'static str> {
+        let retries = self.retries.map(|_| "retries");
+        [retries, self.timeout.map(|_| "timeout"), self.priority.map(|_| "priority")].into_iter().flatten()
+    }
+}
+
+/// Applies all changes or none.
+#[derive(Clone, Debug, Default)]
+pub struct UpdateJob {
+    pub job_key: i64,
+    pub changes: JobChanges,
+    pub operation_reference: Option<u64>,
+    pub lease_token: String,
+}
+
+impl Command for UpdateJob {
+    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
+        scratch.list.extend(self.changes.names());
+        let value = JobValue {
+            changed_attributes: scratch.list.as_list(),
+            retries: self.changes.retries.unwrap_or(-1),
+            timeout: self.changes.timeout.unwrap_or(-1),
+            priority: self.changes.priority.unwrap_or(0),
+            ..with_token(&self.lease_token)?
+        };
+        put_value(&value, &mut scratch.value);
+        let header = Header::for_key(ValueType::Job, JobIntent::Update, self.job_key, Lane::Normal);
         Ok(header.with_reference(self.operation_reference))
     }
 

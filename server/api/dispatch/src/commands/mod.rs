@@ -109,6 +109,8 @@ pub struct Scratch {
     pub(crate) process_ids: ListBuffer,
     /// The first job that an activation considers.
     pub(crate) from_key: i64,
+    /// The priority of that job.
+    pub(crate) from_priority: i32,
     /// The tenant of the command's topic; empty if it has none.
     pub(crate) tenant: String,
     /// The trace context for a new instance.
@@ -131,7 +133,7 @@ impl Scratch {
         self.tenant.clear();
         self.trace = None;
         self.process_ids.clear();
-        self.from_key = i64::MIN;
+        (self.from_key, self.from_priority) = (i64::MIN, 0);
         for list in [&mut self.list, &mut self.other_list] {
             if list.byte_count() > Self::RETAINED_BYTES_MAX {
                 *list = ListBuffer::default()

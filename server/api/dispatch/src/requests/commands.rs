@@ -224,7 +224,7 @@ impl PendingRequests {
         }
         // Release 0.1 always starts at the first job.
         if self.config.topics.level() >= Level::RELEASE_0_2 {
-            self.scratch.from_key = filter.from_key;
+            (self.scratch.from_key, self.scratch.from_priority) = (filter.from_key, filter.from_priority);
         }
         let header = request.encode(&mut self.scratch)?;
         self.check_level(&header)?;

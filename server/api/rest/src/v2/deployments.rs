@@ -23,13 +23,8 @@ pub(super) fn routes(routes: &mut Routes) {
     routes.tag = "Resource";
     routes.add("POST /v2/deployments", Full(ProcessDeploy), deploy, "Deploy resources atomically")
         .audit(AuditKind::new(EntityType::Resource, Create));
-    routes.add("GET /v2/resources/{resourceKey}", Full(ProcessRead), resource, "Get a generic resource")
-        .description().response(404, None);
-    routes.add("GET /v2/resources/{resourceKey}/content", Full(ProcessRead), resource,
-        "Get the content of a generic resource")
-        .description().response(404, None);
     routes.add("POST /v2/resources/{resourceKey}/deletion", Full(ProcessDeploy), delete_resource,
-        "Delete a process, decision or form").audit(AuditKind::new(EntityType::Resource, Delete));
+        "Delete a deployed resource").audit(AuditKind::new(EntityType::Resource, Delete));
 }
 
 /// Parts named `resources`, each with a file name, and an optional `tenantId`.
@@ -73,7 +68,7 @@ impl<S: Send + Sync> FromRequest<S> for Files {
     }
 }
 
-/// The BPMN, DMN and form files to deploy. Each part must have a file name.
+/// The BPMN, DMN, form, RPA and other files to deploy. Each part must have a file name.
 #[derive(ToSchema)]
 #[allow(dead_code, reason = "only its description is used")]
 struct DeploymentForm {
@@ -189,10 +184,18 @@ fn deployed(event: &Event) -> ApiResult<Vec<Deployed>> {
         tenant_id: tenant_id(),
         form_key: Key(form.form_key),
     });
+    let resources = value.resource_metadata.iter().map(|resource| DeployedResource {
+        resource_id: resource.resource_id.to_owned(),
+        version: resource.version,
+        resource_name: resource.resource_name.to_owned(),
+        tenant_id: tenant_id(),
+        resource_key: Key(resource.resource_key),
+    });
     let all = (processes.map(|it| Deployed { process_definition: Some(it), ..Deployed::default() }))
         .chain(decisions.map(|it| Deployed { decision_definition: Some(it), ..Deployed::default() }))
         .chain(graphs.map(|it| Deployed { decision_requirements: Some(it), ..Deployed::default() }))
-        .chain(forms.map(|it| Deployed { form: Some(it), ..Deployed::default() }));
+        .chain(forms.map(|it| Deployed { form: Some(it), ..Deployed::default() }))
+        .chain(resources.map(|it| Deployed { resource: Some(it), ..Deployed::default() }));
     Ok(all.collect())
 }
 
@@ -210,15 +213,6 @@ async fn deploy(Context(context): Context, Files(files): Files) -> ApiResult<Jso
         tenant_id: event.tenant_id().to_owned(),
         deployments: deployed(&event)?,
     }))
-}
-
-/// Camunda's clients fetch processes, decisions and forms from other routes, and no other resources are supported.
-async fn resource(KeyOf(key): KeyOf) -> Problem {
-    let detail = format!(
-        "Resource with key '{key}' not found. For processes, decisions and forms, use /v2/process-definitions, \
-         /v2/decision-requirements and /v2/forms"
-    );
-    Problem::new(404, "NOT_FOUND", detail)
 }
 
 /// Options for deleting a resource.

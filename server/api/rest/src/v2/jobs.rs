@@ -9,7 +9,8 @@ use tidemill_auth::declare::*;
 use tidemill_dispatch::JobPoll;
 use tidemill_dispatch::call;
 use tidemill_dispatch::commands::{
-    self, ActivateJobs, CompleteJob, FailJob, ThrowError, UpdateJobRetries, UpdateJobTimeout, UserTaskChanges,
+    self, ActivateJobs, CompleteJob, FailJob, JobChanges, ThrowError, UpdateJob, UpdateJobRetries,
+    UpdateJobTimeout, UserTaskChanges,
 };
 use tidemill_dispatch::listener_job::ListenerTask;
 use tidemill_dispatch::variables::{document_text, job_headers_text};
@@ -19,7 +20,7 @@ use utoipa::ToSchema;
 use super::{Done, non_empty, raw};
 use crate::Routes;
 use crate::extract::Context;
-use crate::fields::{NotOffered, Variables, words};
+use crate::fields::{Variables, words};
 use crate::json_body::{Body, Optional};
 use crate::key::{Key, KeyOf};
 use crate::problem::ApiResult;
@@ -33,7 +34,7 @@ pub(super) fn routes(routes: &mut Routes) {
     routes.add("POST /v2/jobs/{jobKey}/failure", ById(ProcessWork), fail,
         "Fail a job, which raises an incident if no retries are left");
     routes.add("POST /v2/jobs/{jobKey}/error", ById(ProcessWork), throw_error, "Throw a BPMN error");
-    routes.add("PATCH /v2/jobs/{jobKey}", ById(ProcessWork), update, "Update the retries or timeout of a job");
+    routes.add("PATCH /v2/jobs/{jobKey}", ById(ProcessWork), update, "Update the retries, timeout or priority of a job");
 }
 
 /// Above this size, no further partition's jobs are added. Clients fail beyond 5 MB.
@@ -60,8 +61,8 @@ struct ActivationRequest {
     tenant_ids: Option<Vec<String>>,
     /// `ASSIGNED` activates jobs of all of the caller's tenants and ignores `tenantIds`.
     tenant_filter: Option<TenantChoice>,
-    #[serde(default, rename = "withLease")]
-    _with_lease: NotOffered,
+    /// Gives each job a token, which is then required to complete or fail it.
+    with_lease: Option<bool>,
 }
 
 impl ActivationRequest {
@@ -75,6 +76,7 @@ impl ActivationRequest {
             fetch_variables: self.fetch_variable.unwrap_or_default(),
             request_timeout: self.request_timeout.unwrap_or_default(),
             tenant_ids: self.tenant_ids.unwrap_or_default(),
+            with_lease: self.with_lease.unwrap_or_default(),
             uses_assigned_tenants: self.tenant_filter == Some(TenantChoice::Assigned),
         };
         checks.finish()?;
@@ -175,9 +177,9 @@ fn activated((key, job): (i64, JobValue<'_>)) -> ApiResult<ActivatedJob> {
         root_process_instance_key: None,
         physical_tenant_id: "default",
         business_id: non_empty(job.business_id),
-        priority: 0,
-        job_lease_token: None,
-        lease_token: None,
+        priority: job.priority,
+        job_lease_token: non_empty(job.lease_token),
+        lease_token: non_empty(job.lease_token),
     })
 }
 
@@ -381,14 +383,29 @@ struct UpdateRequest {
     job_lease_token: Option<String>,
 }
 
+/// The new attributes of a job. At least one is required.
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct JobChangeset {
+pub(super) struct JobChangeset {
     #[schema(minimum = 1)]
     retries: Option<i32>,
     timeout: Option<i64>,
-    #[serde(default, rename = "priority")]
-    _priority: NotOffered,
+    priority: Option<i32>,
+}
+
+pub(super) fn changes(changeset: Option<JobChangeset>) -> ApiResult<JobChanges> {
+    let mut checks = Checks::default();
+    let JobChangeset { retries, timeout, priority } = checks.required("changeset", changeset);
+    checks.finish()?;
+    let mut checks = Checks::default();
+    if retries.is_none() && timeout.is_none() && priority.is_none() {
+        checks.fail("At least one of [retries, timeout, priority] is required".to_owned());
+    }
+    if retries.is_some() {
+        checks.above_zero("retries", retries);
+    }
+    checks.finish()?;
+    Ok(JobChanges { retries, timeout, priority })
 }
 
 async fn update(
@@ -398,18 +415,13 @@ async fn update(
 ) -> ApiResult<Done> {
     let (operation_reference, lease_token) =
         (request.operation_reference, request.job_lease_token.unwrap_or_default());
-    let mut checks = Checks::default();
-    let JobChangeset { retries, timeout, .. } = checks.required("changeset", request.changeset);
-    checks.finish()?;
-    let mut checks = Checks::default();
-    if retries.is_none() && timeout.is_none() {
-        checks.fail("At least one of [retries, timeout] is required".to_owned());
+    let changes = changes(request.changeset)?;
+    if changes.priority.is_some() {
+        call(UpdateJob { job_key, changes, operation_reference, lease_token }, &context).await?;
+        return Ok(Done);
     }
-    // This takes two commands. The one more likely to be rejected goes first, so that both apply or neither.
-    if retries.is_some() {
-        checks.above_zero("retries", retries);
-    }
-    checks.finish()?;
+    // Earlier releases need two commands. The one more likely to be rejected goes first, so that both apply or neither.
+    let JobChanges { retries, timeout, .. } = changes;
     if let Some(timeout) = timeout {
         let message =
             UpdateJobTimeout { job_key, timeout, operation_reference, lease_token: lease_token.clone() };

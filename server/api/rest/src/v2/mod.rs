@@ -14,6 +14,7 @@ mod jobs;
 mod messages;
 mod not_implemented;
 mod process_instances;
+mod resources;
 mod search;
 mod system;
 mod user_tasks;
@@ -36,6 +37,7 @@ pub(crate) fn routes(routes: &mut Routes) {
     cluster_variables::routes(routes);
     decisions::routes(routes);
     deployments::routes(routes);
+    resources::routes(routes);
     expressions::routes(routes);
     global_listeners::routes(routes);
     history_deletion::routes(routes);

@@ -10,12 +10,10 @@ use crate::problem::Problem;
 /// These already have a permission, so that callers who lack it get 403.
 #[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
-    use EntityType::{Job, Resource};
+    use EntityType::Resource;
     let audit = |entity, operation| Some(AuditKind::new(entity, operation));
     for (route, requirement, audit) in [
         ("POST /v2/tenants/{tenantId}/roles/search", Full(SystemRead), None),
-        ("POST /v2/resources/search", Full(ProcessRead), None),
-        ("POST /v2/jobs/batch-update", Full(ProcessChange), audit(Job, Update)),
         ("POST /v2/conditionals/evaluation", Full(ProcessStart), None),
         ("POST /v2/documents", Full(ProcessStart), None),
         ("POST /v2/documents/batch", Full(ProcessStart), None),

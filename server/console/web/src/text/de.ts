@@ -127,6 +127,7 @@ export const german = ({ number, count }: Words): Text => ({
     FAILED: "Fehlgeschlagen",
     TIMED_OUT: "Zeitüberschreitung",
     RETRIES_UPDATED: "Wartet",
+    PRIORITY_UPDATED: "Wartet",
     COMPLETED: "Abgeschlossen",
     CANCELED: "Abgebrochen",
     ERROR_THROWN: "BPMN-Fehler",
@@ -438,6 +439,7 @@ export const german = ({ number, count }: Words): Text => ({
     action: "Aktion",
     types: {
       RESOLVE_INCIDENT: "Störungen wiederholen",
+      UPDATE_JOB: "Jobs ändern",
       CANCEL_PROCESS_INSTANCE: "Instanzen abbrechen",
       SUSPEND_PROCESS_INSTANCE: "Instanzen aussetzen",
       RESUME_PROCESS_INSTANCE: "Instanzen fortsetzen",
@@ -528,9 +530,11 @@ export const german = ({ number, count }: Words): Text => ({
     done: "Job aktualisiert.",
     result: "Ergebnisvariablen",
     code: "Fehlercode",
+    priority: "Priorität",
     actions: {
       complete: "Abschließen",
       retries: "Versuche festlegen",
+      priority: "Priorität festlegen",
       timeout: "Freigeben",
       fail: "Fehlschlag melden",
       error: "BPMN-Fehler auslösen",
@@ -538,6 +542,7 @@ export const german = ({ number, count }: Words): Text => ({
     hints: {
       complete: "Die Instanz läuft weiter, als hätte ein Worker den Job abgeschlossen.",
       retries: "Legt fest, wie oft der Job noch versucht werden darf.",
+      priority: "Abfragende Worker erhalten Jobs mit höherer Priorität zuerst.",
       timeout: "Der Job läuft sofort ab, sodass ein anderer Worker ihn aktivieren kann.",
       fail: "Sind keine Versuche mehr übrig, entsteht eine Störung.",
       error: "Die Instanz läuft beim Fehlerereignis für diesen Code weiter. Gibt es keines, entsteht eine Störung.",

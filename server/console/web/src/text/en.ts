@@ -126,6 +126,7 @@ export const english = ({ number, count }: Words) => ({
     FAILED: "Failed",
     TIMED_OUT: "Timed out",
     RETRIES_UPDATED: "Waiting",
+    PRIORITY_UPDATED: "Waiting",
     COMPLETED: "Completed",
     CANCELED: "Canceled",
     ERROR_THROWN: "BPMN error",
@@ -439,6 +440,7 @@ export const english = ({ number, count }: Words) => ({
     action: "Operation",
     types: {
       RESOLVE_INCIDENT: "Retry incidents",
+      UPDATE_JOB: "Update jobs",
       CANCEL_PROCESS_INSTANCE: "Cancel instances",
       SUSPEND_PROCESS_INSTANCE: "Suspend instances",
       RESUME_PROCESS_INSTANCE: "Resume instances",
@@ -529,9 +531,11 @@ export const english = ({ number, count }: Words) => ({
     done: "Job updated.",
     result: "Result variables",
     code: "Error code",
+    priority: "Priority",
     actions: {
       complete: "Complete",
       retries: "Set retries",
+      priority: "Set priority",
       timeout: "Release",
       fail: "Fail",
       error: "Throw BPMN error",
@@ -539,6 +543,7 @@ export const english = ({ number, count }: Words) => ({
     hints: {
       complete: "The instance continues as if a worker had completed the job.",
       retries: "Sets how many more times the job can be attempted.",
+      priority: "Workers that poll get jobs with a higher priority first.",
       timeout: "The job times out immediately, so that another worker can activate it.",
       fail: "If no retries are left, an incident is created.",
       error: "The instance continues at the error event that catches this code. If there is none, an incident is created.",

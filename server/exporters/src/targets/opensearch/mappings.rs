@@ -99,6 +99,14 @@ const FORM: Fields = &[
     (Stored, "resource checksum"),
 ];
 
+const RESOURCE: Fields = &[
+    (Keyword, "resourceId versionTag tenantId"),
+    (Text, "resourceName"),
+    (Long, "version resourceKey deploymentKey"),
+    (Boolean, "duplicate"),
+    (Stored, "resource checksum"),
+];
+
 const MATCHED_RULE: Fields = &[
     (Keyword, "ruleId"),
     (Long, "ruleIndex"),
@@ -140,6 +148,8 @@ const VALUES: &[(ValueType, Fields)] = &[
     ]),
     (ValueType::BatchOperationChunk, &[(Long, "batchOperationKey firstIndex itemKeys processInstanceKeys")]),
     (ValueType::BatchOperationCreation, &[
+        (Keyword, "changedAttributes"),
+        (Long, "timeout priority"),
         (Keyword, "batchOperationType actorType actorId tenantId"),
         (Text, "entityFilter"),
         (Long, "batchOperationKey targetProcessDefinitionKey retries operationReference"),
@@ -186,6 +196,7 @@ const VALUES: &[(ValueType, Fields)] = &[
         (Object(DECISION), "decisionsMetadata"),
         (Object(DECISION_REQUIREMENTS), "decisionRequirementsMetadata"),
         (Object(FORM), "formMetadata"),
+        (Object(RESOURCE), "resourceMetadata"),
     ]),
     (ValueType::DeploymentDistribution, &[(Integer, "partitionId")]),
     (ValueType::Error, &[(Text, "exceptionMessage stacktrace"), (Long, "errorEventPosition processInstanceKey")]),
@@ -196,6 +207,7 @@ const VALUES: &[(ValueType, Fields)] = &[
     (ValueType::Form, FORM),
     (ValueType::GlobalListener, GLOBAL_LISTENER),
     (ValueType::GlobalListenerBatch, &[(Long, "globalListenerBatchKey"), (Object(GLOBAL_LISTENER), "listeners")]),
+    (ValueType::Resource, RESOURCE),
     (ValueType::HistoryDeletion, &[(Keyword, "resourceType tenantId"), (Long, "resourceKey")]),
     (ValueType::Incident, &[
         (Keyword, "errorType bpmnProcessId elementId tenantId"),
@@ -206,6 +218,8 @@ const VALUES: &[(ValueType, Fields)] = &[
     ]),
     (ValueType::Job, &job(Long)),
     (ValueType::JobBatch, &[
+        (Integer, "fromPriority"),
+        (Boolean, "withLease"),
         (Keyword, "type worker tenantIds processIds"),
         (Long, "timeout jobKeys fromKey"),
         (Integer, "maxJobsToActivate"),

@@ -114,6 +114,7 @@ pub static SCHEMA: LazyLock<Vec<Table>> = LazyLock::new(|| vec![
         ("deadline", Time), ("error_code", Text), ("error_message", Text), ("headers custom_headers", Json),
         ("created created_at", Time), ("updated updated_at", Time), ("ended ended_at", Time),
         ("denied", Integer), ("denied_reason", Text),
+        ("priority", Integer),
     ]),
     table("user_task", "user_tasks", &[], &[
         ("state", names(&USER_TASKS, "state")), ("assignee", Text), ("candidate_groups", Json),

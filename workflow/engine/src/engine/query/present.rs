@@ -153,6 +153,9 @@ impl Engine {
         for (_, key, value) in state.forms.rows_from(0) {
             events.bytes(ValueType::Form, FormIntent::Created.into(), key, value);
         }
+        for (_, key, value) in state.resources.rows_from(0) {
+            events.bytes(ValueType::Resource, tidemill_record::ResourceIntent::Created.into(), key, value);
+        }
         for (_, row) in state.message_starts.range_from((i64::MIN, 0)) {
             let row = StartSubscriptionRow::take(row).expect("rows contain valid values");
             let intent = MessageStartEventSubscriptionIntent::Created.into();

@@ -53,6 +53,11 @@ impl Builder<'_> {
             model.attribute(node, "isForCompensation") == Some("true");
         let inner = self.activity(node, kind, body)?;
         self.elements[body.index()].children = Box::new([inner]);
+        let before_all = self.execution_listeners(node, "beforeAll");
+        if !before_all.is_empty() {
+            self.elements[body.index()].start_listeners = before_all;
+            self.elements[body.index()].task_headers = self.elements[inner.index()].task_headers.clone();
+        }
         Ok(body)
     }
 

@@ -68,6 +68,11 @@ impl Checker<'_> {
                 self.date_time(node, attribute("followUpDate"));
             }
             "priorityDefinition" => self.priority(node, attribute("priority")),
+            "jobPriorityDefinition" => self.job_priority(node),
+            "linkedResource" => {
+                self.required(node, &["resourceId", "resourceType"]);
+                self.binding(node);
+            }
             "taskHeaders" => self.task_headers(node),
             "adHoc" => {
                 self.dynamic(node, attribute("activeElementsCollection").unwrap_or_default(), false);
@@ -89,6 +94,8 @@ impl Checker<'_> {
             "assignmentDefinition",
             "taskSchedule",
             "priorityDefinition",
+            "jobPriorityDefinition",
+            "linkedResources",
             "userTask",
             "executionListeners",
             "taskListeners",
@@ -115,6 +122,18 @@ impl Checker<'_> {
         self.mandatory(node, model.attribute(node, "type").unwrap_or_default());
         if let Some(retries) = model.attribute(node, "retries") {
             self.optional(node, retries);
+        }
+    }
+
+    fn job_priority(&mut self, node: NodeId) {
+        let Some(text) = self.model.filled(node, "priority") else { return };
+        if crate::PropertyText::new(text).is_expression() {
+            self.optional(node, text);
+        } else if text.trim().parse::<i32>().is_err() {
+            self.report(
+                node,
+                format!("Expected the job priority to be a 32-bit integer, but found '{text}'."),
+            );
         }
     }
 

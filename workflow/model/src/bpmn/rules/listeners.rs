@@ -57,7 +57,7 @@ impl Checker<'_> {
             );
             self.report(node, message);
         }
-        self.listeners(node, &["start", "end"]);
+        self.listeners(node, &["start", "end", "beforeAll", "cancel"]);
         self.listener_events(owner, node);
     }
 
@@ -74,6 +74,12 @@ impl Checker<'_> {
                 .any(|listener| model.attribute(*listener, "eventType") == Some(event))
         };
         let (starts, ends) = (listens("start"), listens("end"));
+        if listens("cancel") && model.kind(owner) != "process" {
+            self.unsupported_listener(owner, "'cancel'", "elements other than the process");
+        }
+        if listens("beforeAll") && model.bpmn(owner, "multiInstanceLoopCharacteristics").next().is_none() {
+            self.unsupported_listener(owner, "'beforeAll'", "elements other than multi-instance activities");
+        }
         match (model.kind(owner), definition) {
             ("boundaryEvent", "compensateEventDefinition") if starts || ends => {
                 self.unsupported_listener(owner, "'start' and 'end'", "[compensation] boundary events");

@@ -34,6 +34,9 @@ pub(super) fn routes(routes: &mut Routes) {
     routes.tag = "Decision instance";
     routes.add("POST /v2/decision-instances/deletion", Full(ProcessChange), creation::delete_decision_instances,
         "Delete matching decision instances from the history").audit(AuditKind::batch(BatchType::DeleteDecisionInstance));
+    routes.tag = "Job";
+    routes.add("POST /v2/jobs/batch-update", Full(ProcessChange), creation::update_jobs,
+        "Update all matching jobs").audit(AuditKind::batch(BatchType::UpdateJob));
     routes.tag = "Process instance";
     routes.add("POST /v2/process-instances/deletion", Full(ProcessChange), creation::delete_process_instances,
         "Delete matching finished instances from the history").audit(AuditKind::batch(BatchType::DeleteProcessInstance));

@@ -44,7 +44,7 @@ const EXAMPLES: usize = 20;
 pub(super) struct Criteria {
     /// It determines the kind of the items.
     pub(super) operation: BatchOperationType,
-    /// Filter of process instances, or of decision instances for their deletion.
+    /// Filter of process instances, of decision instances for their deletion, or of jobs for their update.
     pub(super) instances: Map<String, Value>,
     /// Filter of incidents.
     pub(super) incidents: Map<String, Value>,
@@ -160,7 +160,8 @@ impl Selection {
         let instance = item.process_instance_key.map_or(-1, |key| key.0);
         let is_incident = item.incident_key.is_some();
         self.items.push((
-            item.incident_key.or(item.decision_evaluation_key).map_or(instance, |key| key.0),
+            // An incident also has the key of its job.
+            item.incident_key.or(item.job_key).or(item.decision_evaluation_key).map_or(instance, |key| key.0),
             instance,
         ));
         let text = |text: &Option<Cow<'_, str>>| text.as_deref().unwrap_or_default().to_owned();
@@ -187,6 +188,7 @@ impl Selection {
 #[serde(rename_all = "camelCase")]
 struct Found<'a> {
     incident_key: Option<Key>,
+    job_key: Option<Key>,
     decision_evaluation_key: Option<Key>,
     /// A decision can be evaluated without an instance.
     process_instance_key: Option<Key>,
@@ -250,6 +252,10 @@ impl Search<'_> {
             }
             BatchOperationType::DeleteDecisionInstance => {
                 add("decision-instances/search", &json!(instances))?
+            }
+            BatchOperationType::UpdateJob => {
+                let open = json!({"$notIn": ["COMPLETED", "CANCELED", "ERROR_THROWN"]});
+                add("jobs/search", &json!({"state": open, "$or": [instances]}))?;
             }
             BatchOperationType::ResolveIncident if instances.is_empty() => {
                 add("incidents/search", &running(json!({}), incidents))?;
