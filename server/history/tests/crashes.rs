@@ -43,7 +43,8 @@ fn existing_files_gain_appended_columns() {
     // One history loses the last column of some tables, and the other one only its values.
     for (file, table) in [("open.db", "instance"), ("open.db", "user_task"), ("definitions.db", "process")] {
         let [older, whole] = [&older, &whole].map(|it| Connection::open(it.0.join("1").join(file)).unwrap());
-        let last = "SELECT name, iif(type = 'TEXT', , '0') FROM pragma_table_info(?) ORDER BY cid DESC";
+        let last =
+            "SELECT name, iif(type = 'TEXT', quote(''), '0') FROM pragma_table_info(?) ORDER BY cid DESC";
         let (column, empty): (String, String) =
             older.query_row(last, [table], |row| Ok((row.get(0)?, row.get(1)?))).unwrap();
         let mut indexes =
