@@ -132,6 +132,9 @@ def late_assignment():
     deploy("late")
     for business_id, assign in [("by-route", by_route), ("by-rpc", by_rpc), ("by-job", None)]:
         instance, job = create("late"), take("late")
+        rest(f"process-instances/{instance}/suspension", {}, status=204)
+        rest(f"process-instances/{instance}/business-id-assignment", {"businessId": "suspended"}, status=409)
+        rest(f"process-instances/{instance}/resumption", {}, status=204)
         if assign:
             assign(job, business_id)
         rest(f"jobs/{job['jobKey']}/completion", {} if assign else {"businessId": business_id}, status=204)
@@ -152,6 +155,7 @@ def uniqueness():
     instances = {business_id: create("unique", businessId=business_id) for business_id in "ABC"}
     for _ in instances:
         take("unique")
+    rest(f"process-instances/{instances['A']}/suspension", {}, status=204)
     rest("cluster-variables/global", {"name": "durable", "value": 7})
     broker.kill()
     broker.flags.append("--unique-business-ids")
