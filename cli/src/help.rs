@@ -15,7 +15,17 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Run a broker", &["dev", "start", "init", "doctor"]),
     (
         "Run processes",
-        &["deploy", "create", "worker", "complete", "activate", "publish", "signal", "cluster-variable"],
+        &[
+            "deploy",
+            "create",
+            "worker",
+            "complete",
+            "activate",
+            "publish",
+            "signal",
+            "document",
+            "cluster-variable",
+        ],
     ),
     ("Inspect processes", &["processes", "instance", "incidents", "search", "records"]),
     (

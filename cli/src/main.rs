@@ -18,6 +18,7 @@ mod deploy;
 mod dev;
 mod dmn;
 mod doctor;
+mod document;
 mod ended_instance;
 mod environment;
 mod error;
@@ -117,6 +118,8 @@ enum Verb {
     ///
     /// Expressions read a cluster variable as `camunda.vars.env.NAME`. Running instances see a change immediately.
     ClusterVariable(cluster_variable::Arguments),
+    /// Upload, download, list and delete documents
+    Document(document::Arguments),
     /// List deployed processes and their active instances
     Processes(processes::Arguments),
     /// Show the elements, variables and incidents of a process instance
@@ -250,6 +253,7 @@ fn main() -> ExitCode {
         Verb::Status(arguments) => status::run(&arguments),
         Verb::Cluster(arguments) => cluster::run(&arguments),
         Verb::ClusterVariable(arguments) => cluster_variable::run(&arguments),
+        Verb::Document(arguments) => document::run(&arguments),
         Verb::Topic(arguments) => topic::run(&arguments),
         Verb::Listeners(arguments) => listeners::run(&arguments),
         Verb::Login(arguments) => login::run(&arguments),

@@ -99,6 +99,7 @@ UNOWNED = "backupRuntime backups clients console documents global global-task-li
 # Reading routes whose responses have no names or values of users, so that not even the administrator gets a marker.
 WITHOUT_DATA = re.compile(
     r"/|/console/.*|(/actuator)?/health.*|/operations|/stages|/sinks|/backups|/query/digest"
+    r"|/v2/documents/.*/links"
     r"|/actuator/(partitions|loggers|backup|clock).*|/v2/jobs/statistics/(global|time-series)"
     r"|/v2/cluster-variables/global/.*"
     r"|/v2/(status|license|openapi.json|topology|authentication/.*|system/configuration)"
@@ -286,6 +287,9 @@ class World:
         expect(refused[0] == 403, f"{refused}")
         self.rest(f"users/{TENANT}-worker", {"name": f"{TENANT} worker"}, method="PUT")
         self.collect_keys()
+        file = pathlib.Path(self.broker.folder.name, f"{TENANT}.txt")
+        file.write_text(TENANT)
+        self.document = json.loads(self.broker.run("document", "upload", str(file), "--id", "1", "--topic", TENANT).stdout)
 
     def work_on(self, name, tenant, instance):
         user = f"{TENANT}-user" if name == TENANT else "root"
@@ -410,6 +414,8 @@ class World:
                 path += "?startTime=2000-01-01T00:00:00Z&endTime=2200-01-01T00:00:00Z&withTenants=true"
             elif path.startswith("/v2/") and path.endswith("/records"):
                 path += "?limit=1000"
+            elif path.startswith("/v2/documents/1"):
+                path += f"?storeId={self.document['storeId']}&contentHash={self.document['contentHash']}" * rule.is_read()
             elif path == "/records/tail" and not topic:
                 path += "?type=TOPIC&after=1:1:1"
             elif topic and not path.startswith("/v2/"):

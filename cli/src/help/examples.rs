@@ -28,6 +28,11 @@ pub const EXAMPLES: &[Example] = &[
     ("Publish a message, and buffer it for up to an hour",
         "tidemill publish payment-received --correlation-key A-17 --time-to-live 3600"),
     ("Notify all instances that are waiting for a signal", r#"tidemill signal price-changed --variables '{"price": 12}'"#),
+    ("Store a file under an ID of your choice", "tidemill document upload invoice.pdf --id invoice-17"),
+    ("Download a document by its reference", "tidemill document download @reference.json copy.pdf"),
+    ("List documents with their sizes", "tidemill document list"),
+    ("Create a link that is valid for ten minutes", "tidemill document link @reference.json --time-to-live 600"),
+    ("Delete a document by its ID", "tidemill document delete invoice-17"),
 
     ("List every deployed version", "tidemill processes --all"),
     ("See what an instance is waiting for", "tidemill instance 2251799813685251"),

@@ -125,6 +125,7 @@ pub fn upload(
         snapshot,
         log,
         files: Vec::new(),
+        documents: Vec::new(),
         sent_bytes: progress.sent_bytes.load(Ordering::Relaxed) - before,
     })
 }

@@ -35,6 +35,9 @@ permissions! {
     ProcessChange = "process:change", "Cancel, modify and migrate instances, set variables, resolve incidents";
     DecisionRead = "decision:read", "View decisions and their evaluation results";
     DecisionEvaluate = "decision:evaluate", "Evaluate decisions";
+    DocumentRead = "document:read", "Download documents and create links to them";
+    DocumentCreate = "document:create", "Upload documents";
+    DocumentDelete = "document:delete", "Delete documents";
     TopicRead = "topic:read", "List topics";
     TopicCreate = "topic:create", "Create topics";
     TenantAll = "tenant:all", "Access all tenants without being assigned to them";
@@ -45,7 +48,10 @@ permissions! {
 impl Permission {
     /// Whether it only allows to look.
     pub fn is_read(self) -> bool {
-        matches!(self, Self::ProcessRead | Self::DecisionRead | Self::TopicRead | Self::SystemRead)
+        matches!(
+            self,
+            Self::ProcessRead | Self::DecisionRead | Self::DocumentRead | Self::TopicRead | Self::SystemRead
+        )
     }
 
     /// Whether a role may have it for some processes or decisions alone.
@@ -54,13 +60,14 @@ impl Permission {
             Self::ProcessRead | Self::ProcessStart | Self::ProcessWork | Self::ProcessChange => true,
             Self::DecisionRead | Self::DecisionEvaluate => true,
             Self::ProcessDeploy | Self::TopicRead | Self::TopicCreate => false,
+            Self::DocumentRead | Self::DocumentCreate | Self::DocumentDelete => false,
             Self::TenantAll | Self::SystemRead | Self::SystemChange => false,
         }
     }
 
     /// Whether it is used all the time: by workers and applications, rather than by people.
     pub fn is_everyday(self) -> bool {
-        matches!(self, Self::ProcessStart | Self::ProcessWork | Self::DecisionEvaluate)
+        matches!(self, Self::ProcessStart | Self::ProcessWork | Self::DecisionEvaluate | Self::DocumentCreate)
     }
 }
 

@@ -7,6 +7,8 @@ import { topicHeader } from "./topic";
 
 /** The time after which a request is given up. */
 const REQUEST_MS_MAX = 20_000;
+/** The same for a request that uploads files. */
+const UPLOAD_MS_MAX = 300_000;
 
 /** What went wrong, in the broker's words where it has any. */
 export class Problem extends Error {
@@ -67,7 +69,8 @@ async function send(method: string, path: string, body?: BodyInit, type?: string
     const headers = new Headers({ ...topicHeader(path), ...(type && { "content-type": type }) });
     let response: Response;
     try {
-      response = await fetch(urlOf(path), { method, headers, body, signal: AbortSignal.timeout(REQUEST_MS_MAX) });
+      const timeout = AbortSignal.timeout(body instanceof FormData ? UPLOAD_MS_MAX : REQUEST_MS_MAX);
+      response = await fetch(urlOf(path), { method, headers, body, signal: timeout });
     } catch (error) {
       isConnected.value = false;
       throw error;
@@ -103,10 +106,14 @@ export async function getText(path: string): Promise<string> {
   return (await checked(await send("GET", path))).text();
 }
 
+export async function postForm(path: string, form: FormData): Promise<string> {
+  return (await checked(await send("POST", path, form))).text();
+}
+
 export async function deploy(files: File[]): Promise<Deployment> {
   const form = new FormData();
   files.forEach((file) => form.append("resources", file, file.name));
-  return (await (await checked(await send("POST", "deployments", form))).json()) as Deployment;
+  return JSON.parse(await postForm("deployments", form)) as Deployment;
 }
 
 /** The completeness of a search response. */
@@ -163,6 +170,7 @@ export interface Definition {
   name: string | null;
   version: number;
   resourceName: string;
+  tenantId?: string;
 }
 
 export interface Instance {

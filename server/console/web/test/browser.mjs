@@ -10,6 +10,7 @@ import assert from "node:assert/strict";
 import { atProvider } from "./at-provider.mjs";
 import { clerk } from "./clerk.mjs";
 import { developer } from "./developer.mjs";
+import { documents } from "./documents.mjs";
 import { lists } from "./lists.mjs";
 import { models } from "./models.mjs";
 import { night } from "./night.mjs";
@@ -156,6 +157,6 @@ async function withoutHistory() {
   });
 }
 
-const TESTS = { operator, withoutHistory, night, targets, developer, models, lists, clerk, people, atProvider };
+const TESTS = { operator, withoutHistory, night, targets, developer, models, lists, clerk, documents, people, atProvider };
 const chosen = process.env.ONLY?.split(",") ?? Object.keys(TESTS);
 await run(chosen.map((name) => TESTS[name]));

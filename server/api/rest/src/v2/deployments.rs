@@ -2,8 +2,7 @@
 
 use crate::openapi::{Describe, Description};
 use axum::Json;
-use axum::extract::{DefaultBodyLimit, FromRequest, Multipart, Request};
-use http::header::CONTENT_TYPE;
+use axum::extract::{FromRequest, Request};
 use serde::{Deserialize, Serialize};
 use tidemill_auth::declare::*;
 use tidemill_dispatch::commands::{DeleteResource, DeployResource};
@@ -16,6 +15,7 @@ use crate::Routes;
 use crate::extract::Context;
 use crate::json_body::Optional;
 use crate::key::{Key, KeyOf};
+use crate::multipart::{self, Part};
 use crate::problem::{ApiResult, Problem};
 
 #[rustfmt::skip]
@@ -33,23 +33,9 @@ struct Files(DeployResource);
 impl<S: Send + Sync> FromRequest<S> for Files {
     type Rejection = Problem;
 
-    async fn from_request(mut request: Request, state: &S) -> ApiResult<Self> {
-        let media_type =
-            request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or("null");
-        if !media_type.to_ascii_lowercase().starts_with("multipart/form-data") {
-            let detail = format!("Content-Type '{media_type}' is not supported.");
-            return Err(Problem::new(415, "Unsupported Media Type", detail));
-        }
-        // The middleware has applied the limits.
-        DefaultBodyLimit::disable().apply(&mut request);
-        let unreadable = |error: String| Problem::bad_request(format!("Failed to read request: {error}"));
-        let form = Multipart::from_request(request, state).await;
-        let mut form = form.map_err(|error| unreadable(error.body_text()))?;
+    async fn from_request(request: Request, _: &S) -> ApiResult<Self> {
         let mut files = DeployResource::default();
-        while let Some(part) = form.next_field().await.map_err(|error| unreadable(error.body_text()))? {
-            let (name, file_name) =
-                (part.name().unwrap_or_default().to_owned(), part.file_name().map(str::to_owned));
-            let content = part.bytes().await.map_err(|error| unreadable(error.body_text()))?;
+        for Part { name, file_name, content, .. } in multipart::read(request).await? {
             match (&*name, file_name) {
                 ("resources", Some(name)) if !name.is_empty() => {
                     files.resources.push((name, content.into()));

@@ -6,6 +6,7 @@ mod clock;
 mod cluster_variables;
 mod decisions;
 mod deployments;
+pub(crate) mod documents;
 mod expressions;
 mod global_listeners;
 mod history_deletion;
@@ -38,6 +39,7 @@ pub(crate) fn routes(routes: &mut Routes) {
     decisions::routes(routes);
     deployments::routes(routes);
     resources::routes(routes);
+    documents::routes(routes);
     expressions::routes(routes);
     global_listeners::routes(routes);
     history_deletion::routes(routes);

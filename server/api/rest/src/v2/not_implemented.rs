@@ -10,19 +10,12 @@ use crate::problem::Problem;
 /// These already have a permission, so that callers who lack it get 403.
 #[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
-    use EntityType::Resource;
-    let audit = |entity, operation| Some(AuditKind::new(entity, operation));
-    for (route, requirement, audit) in [
-        ("POST /v2/tenants/{tenantId}/roles/search", Full(SystemRead), None),
-        ("POST /v2/conditionals/evaluation", Full(ProcessStart), None),
-        ("POST /v2/documents", Full(ProcessStart), None),
-        ("POST /v2/documents/batch", Full(ProcessStart), None),
-        ("GET /v2/documents/{key}", Full(ProcessRead), None),
-        ("DELETE /v2/documents/{key}", Full(ProcessChange), audit(Resource, Delete)),
-        ("POST /v2/documents/{key}/links", Full(ProcessRead), None),
+    for (route, requirement) in [
+        ("POST /v2/tenants/{tenantId}/roles/search", Full(SystemRead)),
+        ("POST /v2/conditionals/evaluation", Full(ProcessStart)),
     ] {
         let handler = async |method: Method, uri: Uri| no_route(&method, &uri);
-        routes.add_undocumented(route, requirement, handler, "Not implemented").operation.audit = audit;
+        routes.add_undocumented(route, requirement, handler, "Not implemented");
     }
 }
 

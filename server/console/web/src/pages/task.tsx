@@ -2,9 +2,10 @@
 
 import { useEffect, useRef, useState } from "preact/hooks";
 
-import { type Call, ask } from "../api";
+import { type Call, type Json, ask } from "../api";
 import { draftOf, dropDraft, keepDraft } from "../draft";
 import { Fields, type Written } from "../fields";
+import { uploaded } from "../documents";
 import { type Answer, TaskForm } from "../form";
 import type { FormData } from "../form-data";
 import { useData } from "../live";
@@ -75,14 +76,15 @@ function Work({ task, content, isReadOnly, onDone }: {
   const { schema, loaded } = content;
   const key = task.userTaskKey;
   const answer: Answer = useRef(() => ({}));
-  const completion = (): Call => ({
+  const completion = (variables: Json = answer.current() ?? {}): Call => ({
     method: "POST",
     path: `${task.job ? "jobs" : "user-tasks"}/${key}/completion`,
-    body: { variables: answer.current() ?? {} },
+    body: { variables },
   });
   const complete = async () => {
-    if (!answer.current()) return tell(text.tasks.incomplete);
-    await ask(completion());
+    const variables = answer.current();
+    if (!variables) return tell(text.tasks.incomplete);
+    await ask(completion(await uploaded(variables, task)));
     dropDraft(key);
     onDone();
   };

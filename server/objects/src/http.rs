@@ -12,7 +12,7 @@ use object_store::client::{
 };
 use rustls::crypto::ring::default_provider;
 
-use crate::limits::OBJECT_BYTES_MAX;
+use crate::OBJECT_BYTES_MAX;
 
 /// Time until a connection is there.
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(10);
@@ -83,7 +83,7 @@ fn send(agent: &ureq::Agent, request: http::Request<Vec<u8>>) -> Result<HttpResp
 /// Decides whether `object_store` retries after a transport error.
 ///
 /// It retries `Request` errors for every method, `Timeout` and `Interrupted` only for requests that it considers idempotent,
-/// and `Unknown` never. All our requests are safe to repeat, including deletes and conditional puts (see `Store::create`).
+/// and `Unknown` never. All our requests are safe to repeat, including deletes and conditional puts (see `Objects::create`).
 fn classify(error: ureq::Error) -> HttpError {
     let is_transient = match &error {
         // TLS failures, such as an untrusted certificate, arrive as I/O errors.

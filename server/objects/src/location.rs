@@ -6,9 +6,7 @@ use std::str::FromStr;
 
 use url::Url;
 
-use crate::BackupError;
-
-/// A place for backups.
+/// The location of a store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Location {
     /// A folder that all brokers see.
@@ -23,16 +21,12 @@ pub enum Location {
 }
 
 impl FromStr for Location {
-    type Err = BackupError;
+    type Err = String;
 
-    fn from_str(text: &str) -> Result<Self, BackupError> {
+    fn from_str(text: &str) -> Result<Self, String> {
         let text = text.trim();
         // What is wrong is not repeated: it may hold a password.
-        let wrong = |why: &str| {
-            BackupError::Setting(format!(
-                "the backup store must be file:///DIRECTORY or s3://BUCKET/PREFIX: {why}"
-            ))
-        };
+        let wrong = |why: &str| format!("the store must be file:///DIRECTORY or s3://BUCKET/PREFIX: {why}");
         if text.starts_with('/') {
             return Ok(Self::Folder(PathBuf::from(text)));
         }
@@ -101,7 +95,7 @@ mod tests {
             "s3://me:secret@mine/x",
             "s3://mine?x=1",
         ] {
-            let error = text.parse::<Location>().unwrap_err().to_string();
+            let error = text.parse::<Location>().unwrap_err();
             assert!(error.contains("file:///DIRECTORY") && !error.contains("secret"), "{text}: {error}");
         }
     }

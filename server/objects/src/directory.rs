@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
 use std::path::Path;
+use std::time::UNIX_EPOCH;
 
 /// Creates a file durably unless it exists; `false` if it does. The parent directory must exist.
 ///
@@ -18,21 +19,31 @@ pub(crate) fn create_new(path: &Path, bytes: &[u8]) -> std::io::Result<bool> {
         let _ = fs::remove_file(path);
         return Err(error);
     }
-    File::open(path.parent().expect("objects are inside the store's directory"))?.sync_all()?;
+    sync_parent(path)?;
     Ok(true)
 }
 
-/// Removes staging files, which are named `NAME#1` until they are complete, and returns their size. Links are not followed.
-pub(crate) fn remove_half_written(folder: &Path) -> std::io::Result<u64> {
+/// Makes the creation or removal of a file durable.
+pub(crate) fn sync_parent(path: &Path) -> std::io::Result<()> {
+    File::open(path.parent().expect("objects are inside the store's directory"))?.sync_all()
+}
+
+/// Removes staging files that were last written before `before_ms`, and returns their size. They are named `NAME#1` until
+/// they are complete. Links are not followed.
+pub(crate) fn remove_half_written(folder: &Path, before_ms: i64) -> std::io::Result<u64> {
     let mut bytes = 0;
     for entry in unless_gone(fs::read_dir(folder))?.into_iter().flatten() {
         let entry = entry?;
         let name = entry.file_name();
         let number = name.to_str().and_then(|name| name.rsplit_once('#')?.1.parse::<u32>().ok());
         if entry.file_type()?.is_dir() {
-            bytes += remove_half_written(&entry.path())?;
-        } else if number.is_some() {
-            bytes += unless_gone(entry.metadata())?.map_or(0, |metadata| metadata.len());
+            bytes += remove_half_written(&entry.path(), before_ms)?;
+        } else if number.is_some()
+            && let Some(metadata) = unless_gone(entry.metadata())?
+            && metadata.modified()?.duration_since(UNIX_EPOCH).map_or(0, |age| age.as_millis() as i64)
+                < before_ms
+        {
+            bytes += metadata.len();
             unless_gone(fs::remove_file(entry.path()))?;
         }
     }

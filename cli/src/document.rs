@@ -1,0 +1,267 @@
+//! `tidemill document`: uploads, downloads, lists and deletes documents.
+
+use std::fs;
+use std::hash::{BuildHasher, RandomState};
+use std::io::{Read, Write};
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use serde_json::{Value, json};
+use tonic::Code;
+
+use super::connection::{Connection, in_query};
+use super::{CliError, json, output};
+
+/// Command-line options.
+#[derive(Args, Debug)]
+pub struct Arguments {
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Subcommand, Debug)]
+enum Verb {
+    /// Store a file, and print its reference as JSON
+    ///
+    /// Pass the reference to a process as a variable. It is also needed to download the document.
+    Upload(Upload),
+    /// Save a document to a file
+    Download(Download),
+    /// List the stored documents
+    List(List),
+    /// Print a temporary download URL. This requires an S3 document store
+    Link(Link),
+    /// Delete a document
+    Delete(Target),
+}
+
+#[derive(Args, Debug)]
+struct Upload {
+    /// File to upload
+    file: PathBuf,
+    /// ID of the document [default: a random UUID]
+    #[arg(long)]
+    id: Option<String>,
+    /// Media type [default: derived from the file extension]
+    #[arg(long, value_name = "TYPE")]
+    content_type: Option<String>,
+    /// Time at which the document is deleted, such as 2030-01-31T00:00:00Z [default: the broker's --document-days]
+    #[arg(long, value_name = "TIME")]
+    expires_at: Option<String>,
+    /// Store of a tenant, such as tenant-acme [default: the store of the topic's or the user's tenant]
+    #[arg(long, value_name = "ID")]
+    store_id: Option<String>,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+#[derive(Args, Debug)]
+struct Target {
+    /// ID of the document, its reference as JSON, or @FILE with the reference
+    document: String,
+    /// Store of the document, if you specify only its ID [default: the store of the topic's or the user's tenant]
+    #[arg(long, value_name = "ID")]
+    store_id: Option<String>,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+#[derive(Args, Debug)]
+struct Download {
+    #[command(flatten)]
+    target: Target,
+    /// File to write, or - for standard output
+    file: PathBuf,
+    /// Content hash of the document, if you specify only its ID
+    #[arg(long)]
+    hash: Option<String>,
+}
+
+#[derive(Args, Debug)]
+struct Link {
+    #[command(flatten)]
+    target: Target,
+    /// Content hash of the document, if you specify only its ID
+    #[arg(long)]
+    hash: Option<String>,
+    /// Lifetime of the link in seconds
+    #[arg(long, default_value_t = 3600, value_name = "SECONDS")]
+    time_to_live: u32,
+}
+
+#[derive(Args, Debug)]
+struct List {
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// Runs the subcommand.
+pub fn run(arguments: &Arguments) -> Result<(), CliError> {
+    match &arguments.verb {
+        Verb::Upload(upload) => upload.run(),
+        Verb::Download(download) => download.run(),
+        Verb::List(list) => list.run(),
+        Verb::Link(Link { target, hash, time_to_live }) => {
+            let (_, path) = target.path("/links", hash.as_deref())?;
+            let link = target
+                .connection
+                .post_body(&path, &json!({"timeToLive": u64::from(*time_to_live) * 1000}))?;
+            output::result(link.clone(), link["url"].as_str().unwrap_or_default());
+            Ok(())
+        }
+        Verb::Delete(target) => {
+            let (id, path) = target.path("", None)?;
+            target.connection.delete_in_topic(&path)?;
+            output::result(json!({"documentId": id}), &format!("deleted document {id}"));
+            Ok(())
+        }
+    }
+}
+
+/// Prints references unchanged, because custom properties can have any name.
+fn print_json(data: Value) {
+    if json::is_envelope() { json::print_verbatim(data) } else { output::write_line(&data.to_string()) }
+}
+
+fn file_error(doing: &str, path: &Path, error: &std::io::Error) -> CliError {
+    CliError::Other(format!("cannot {doing} {}: {error}", path.display()))
+}
+
+/// A query string with the parameters that are set.
+fn query(parameters: [(&str, Option<&str>); 2]) -> String {
+    let pairs =
+        parameters.into_iter().filter_map(|(name, value)| Some(format!("{name}={}", in_query(value?))));
+    pairs.collect::<Vec<_>>().join("&")
+}
+
+fn media_type(path: &Path) -> &'static str {
+    match path.extension().unwrap_or_default().to_string_lossy().to_ascii_lowercase().as_str() {
+        "pdf" => "application/pdf",
+        "json" => "application/json",
+        "xml" => "application/xml",
+        "zip" => "application/zip",
+        "txt" => "text/plain",
+        "csv" => "text/csv",
+        "png" => "image/png",
+        "jpg" | "jpeg" => "image/jpeg",
+        "gif" => "image/gif",
+        "webp" => "image/webp",
+        _ => "application/octet-stream",
+    }
+}
+
+impl Upload {
+    fn run(&self) -> Result<(), CliError> {
+        let mut content = Vec::new();
+        let limit = tidemill_broker::config::DOCUMENT_BYTES_MAX;
+        let read = fs::File::open(&self.file).and_then(|file| file.take(limit + 1).read_to_end(&mut content));
+        if read.map_err(|error| file_error("read", &self.file, &error))? as u64 > limit {
+            let message =
+                format!("{} is larger than {limit} bytes, which no broker accepts", self.file.display());
+            return Err(CliError::Coded(Code::InvalidArgument, message));
+        }
+        let metadata = json!({
+            "fileName": self.file.file_name().map(|name| name.to_string_lossy()),
+            "contentType": self.content_type.as_deref().unwrap_or(media_type(&self.file)),
+            "expiresAt": self.expires_at,
+        });
+        let boundary = format!("tidemill-{:016x}", RandomState::new().hash_one(&self.file));
+        let part =
+            |name: &str| format!("--{boundary}\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\n");
+        let (start, end) = (
+            format!("{}{metadata}\r\n{}", part("metadata"), part("file")),
+            format!("\r\n--{boundary}--\r\n"),
+        );
+        let body = [start.as_bytes(), &content[..], end.as_bytes()].concat();
+        let query = query([("documentId", self.id.as_deref()), ("storeId", self.store_id.as_deref())]);
+        let content_type = format!("multipart/form-data; boundary={boundary}");
+        let reference = self.connection.post_bytes(&format!("/v2/documents?{query}"), &content_type, body)?;
+        print_json(reference);
+        Ok(())
+    }
+}
+
+impl Target {
+    fn reference(&self) -> Result<Value, CliError> {
+        let text = match self.document.strip_prefix('@').map(Path::new) {
+            Some(path) => fs::read_to_string(path).map_err(|error| file_error("read", path, &error))?,
+            None if self.document.starts_with('{') => self.document.clone(),
+            None => return Ok(json!({"documentId": self.document})),
+        };
+        serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| {
+            CliError::Coded(Code::InvalidArgument, format!("the reference is not valid JSON: {error}"))
+        })
+    }
+
+    /// The document's id, and the path of a request for it.
+    fn path(&self, suffix: &str, hash: Option<&str>) -> Result<(String, String), CliError> {
+        let reference = self.reference()?;
+        let id = reference["documentId"].as_str().filter(|id| !id.is_empty());
+        let id = id.ok_or_else(|| {
+            CliError::Coded(Code::InvalidArgument, "the reference has no documentId".to_owned())
+        })?;
+        let query = query([
+            ("storeId", self.store_id.as_deref().or(reference["storeId"].as_str())),
+            ("contentHash", hash.or(reference["contentHash"].as_str())),
+        ]);
+        Ok((id.to_owned(), format!("/v2/documents/{}{suffix}?{query}", in_query(id))))
+    }
+}
+
+impl Download {
+    fn run(&self) -> Result<(), CliError> {
+        let is_piped = self.file == Path::new("-");
+        if is_piped && json::is_requested() {
+            return Err(CliError::Coded(
+                Code::InvalidArgument,
+                "JSON output requires a file to write to".to_owned(),
+            ));
+        }
+        let (id, path) = self.target.path("", self.hash.as_deref())?;
+        let content = self.target.connection.get_bytes(&path)?;
+        if is_piped {
+            let mut out = std::io::stdout().lock();
+            let written = out.write_all(&content).and_then(|()| out.flush());
+            return written
+                .map_err(|error| CliError::Other(format!("cannot write to standard output: {error}")));
+        }
+        fs::write(&self.file, &content).map_err(|error| file_error("write", &self.file, &error))?;
+        let (file, size) = (self.file.to_string_lossy(), content.len());
+        output::result(
+            json!({"documentId": id, "file": file, "size": size}),
+            &format!("wrote {size} bytes to {file}"),
+        );
+        Ok(())
+    }
+}
+
+impl List {
+    fn run(&self) -> Result<(), CliError> {
+        let (mut references, mut after) = (Vec::new(), Some(String::new()));
+        while let Some(cursor) = after {
+            let page = self.connection.get_json(&format!("/documents?after={}", in_query(&cursor)))?;
+            references.extend_from_slice(json::items(&page["documents"]));
+            after = page["next"].as_str().map(str::to_owned);
+        }
+        if json::is_requested() {
+            print_json(json!({"items": references}));
+            return Ok(());
+        }
+        let row = |reference: &Value| {
+            let metadata = &reference["metadata"];
+            let cells = [
+                &reference["documentId"],
+                &reference["storeId"],
+                &metadata["fileName"],
+                &metadata["size"],
+                &metadata["expiresAt"],
+            ];
+            cells.map(output::cell).to_vec()
+        };
+        output::table(
+            &["DOCUMENT", "STORE", "FILE", "BYTES", "EXPIRES"],
+            &references.iter().map(row).collect::<Vec<_>>(),
+        );
+        Ok(())
+    }
+}

@@ -1,0 +1,92 @@
+//! The documents in a backup. They are stored with partition 1, in groups whose bytes this crate does not interpret.
+
+use std::sync::atomic::Ordering;
+
+use tidemill_journal::checksum;
+
+use crate::chunk::{Cutter, Progress, send_all};
+use crate::content::{chunk, manifest_of};
+use crate::limits::CHUNK_BYTES_MIN;
+use crate::manifest::StoredFile;
+use crate::moment::CATALOG_PARTITION;
+use crate::upload::has_all;
+use crate::{BackupError, Moment, PartitionManifest, Store};
+
+impl PartitionManifest {
+    /// Whether the documents belong in this manifest.
+    pub fn holds_documents(&self) -> bool {
+        self.cut.partition == CATALOG_PARTITION
+    }
+
+    /// Uploads a group of documents and adds it. `records` is not read if `earlier` has a group with the same name and
+    /// fingerprint.
+    ///
+    /// # Errors
+    /// The first error of `records`, or the store fails.
+    pub fn add_documents(
+        &mut self,
+        (store, earlier): (&Store, Option<&Self>),
+        (name, fingerprint): (&str, u64),
+        records: impl Iterator<Item = Result<Vec<u8>, BackupError>>,
+        progress: &Progress,
+    ) -> Result<(), BackupError> {
+        let fingerprint = Some(fingerprint);
+        let mut known = earlier.into_iter().flat_map(|manifest| &manifest.documents);
+        if let Some(known) = known.find(|group| group.fingerprint == fingerprint && group.name == name)
+            && has_all(store, &known.chunks)?
+        {
+            self.documents.push(known.clone());
+            return Ok(());
+        }
+        let before = progress.sent_bytes.load(Ordering::Relaxed);
+        let chunks = send_all(store, progress, |sender| {
+            let mut cutter = Cutter::default();
+            for record in records {
+                progress.check()?;
+                for part in record?.chunks(CHUNK_BYTES_MIN) {
+                    progress.read_bytes.fetch_add(part.len() as u64, Ordering::Relaxed);
+                    cutter.push(&[part], checksum(part)).map_or(Ok(()), |full| sender.send(full))?;
+                }
+            }
+            cutter.rest().map_or(Ok(()), |rest| sender.send(rest))
+        })?;
+        self.sent_bytes += progress.sent_bytes.load(Ordering::Relaxed) - before;
+        if !chunks.is_empty() {
+            self.documents.push(StoredFile { name: name.to_owned(), fingerprint, chunks });
+        }
+        Ok(())
+    }
+}
+
+impl Moment {
+    fn document_groups(&self, store: &Store) -> Result<Vec<StoredFile>, BackupError> {
+        if self.begun.cuts.iter().all(|cut| cut.partition != CATALOG_PARTITION) {
+            return Ok(Vec::new());
+        }
+        Ok(manifest_of(store, self.begun.id, &self.complete, CATALOG_PARTITION)?.documents)
+    }
+
+    /// Whether the backup contains documents.
+    ///
+    /// # Errors
+    /// The store is corrupt or fails.
+    pub fn has_documents(&self, store: &Store) -> Result<bool, BackupError> {
+        Ok(!self.document_groups(store)?.is_empty())
+    }
+
+    /// Reads and checks the records of all documents. `each` gets their bytes in order, in chunks that may split a record.
+    ///
+    /// # Errors
+    /// The first error of `each`, or the store is corrupt or fails.
+    pub fn read_documents(
+        &self,
+        store: &Store,
+        each: &mut dyn FnMut(&[u8]) -> Result<(), BackupError>,
+        progress: &Progress,
+    ) -> Result<(), BackupError> {
+        for listed in self.document_groups(store)?.iter().flat_map(|group| &group.chunks) {
+            each(&chunk(store, listed, progress)?)?;
+        }
+        Ok(())
+    }
+}

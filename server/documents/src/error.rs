@@ -1,0 +1,43 @@
+//! The errors of document operations.
+
+use tidemill_objects::ObjectError;
+
+/// The reason why an operation on a document failed.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum DocumentError {
+    /// The request is invalid.
+    #[error("{0}")]
+    Invalid(String),
+    /// The document with this id does not exist, or has expired.
+    #[error("Document with id '{0}' not found")]
+    NotFound(String),
+    /// This id is in use.
+    #[error("Document with id '{0}' already exists")]
+    AlreadyExists(String),
+    /// The document exceeds the size limit.
+    #[error("The document has {bytes} bytes, but at most {limit} are allowed; see --document-bytes")]
+    TooLarge {
+        /// Its size.
+        bytes: u64,
+        /// The limit.
+        limit: u64,
+    },
+    /// The quota or the disk is exhausted.
+    #[error("{0}")]
+    Full(String),
+    /// The cluster's upgrade is not finished.
+    #[error("{}", tidemill_core::level::UPGRADE_UNFINISHED)]
+    UpgradeUnfinished,
+    /// The store cannot be used at the moment.
+    #[error("The document store is unavailable: {0}")]
+    Unavailable(String),
+    /// An object differs from what was written.
+    #[error("The document store is corrupt: {0}")]
+    Corrupt(String),
+}
+
+impl From<ObjectError> for DocumentError {
+    fn from(error: ObjectError) -> Self {
+        Self::Unavailable(error.to_string())
+    }
+}

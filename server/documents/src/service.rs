@@ -1,0 +1,369 @@
+//! The operations of a broker's API on documents, with their limits.
+
+use std::collections::HashSet;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use ring::rand::{SecureRandom, SystemRandom};
+use tidemill_cluster::{BrokerId, ClusterView};
+use tidemill_core::level::Level;
+use tidemill_core::metrics::{Gauge, Registry};
+use tidemill_core::time::Clock;
+use tidemill_objects::Location;
+
+use crate::layout::{description_name, hex, sha256};
+use crate::limits::{DOCUMENT_COUNT_MAX, LINK_MS_MAX};
+use crate::quota::{Ledger, Usage};
+use crate::{Document, DocumentError, DocumentStore, NewDocument, Page};
+
+/// The time between two sweeps.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
+/// The delay after a sweep has failed.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// A listing that took longer than this is not repeated for an upload until ten times its duration has passed.
+const SLOW_LISTING_NS: u64 = 250_000_000;
+
+/// The configuration of a broker's documents.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// The store.
+    pub location: Location,
+    /// Whether the store is in the data directory, where it must leave space for the log.
+    pub is_in_data_directory: bool,
+    /// The size limit of one document.
+    pub document_bytes: u64,
+    /// The size limit of all documents together.
+    pub quota_bytes: u64,
+    /// The lifetime of documents that specify no expiry; `None` for no limit.
+    pub lifetime_ms: Option<i64>,
+    /// The id of the cluster.
+    pub cluster_id: u64,
+}
+
+/// The documents of a cluster, as one broker serves them.
+pub struct Documents {
+    store: DocumentStore,
+    settings: Settings,
+    view: Arc<ClusterView>,
+    clock: Clock,
+    ledger: Mutex<Ledger>,
+    /// Held while an upload lists the store.
+    listing: Mutex<()>,
+    /// Uploads do not list the store before this time, on the monotonic clock.
+    next_listing_ns: AtomicU64,
+    /// The peers that are known to use the same store.
+    sharing: Mutex<HashSet<BrokerId>>,
+    count_gauge: Gauge,
+    bytes_gauge: Gauge,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn random<const N: usize>() -> Result<[u8; N], DocumentError> {
+    let mut bytes = [0; N];
+    let filled = SystemRandom::new().fill(&mut bytes);
+    filled
+        .map(|()| bytes)
+        .map_err(|_| DocumentError::Unavailable("the system provides no random numbers".to_owned()))
+}
+
+/// A UUID of version 4.
+fn random_id() -> Result<String, DocumentError> {
+    let mut bytes = random::<16>()?;
+    (bytes[6], bytes[8]) = ((bytes[6] & 0x0f) | 0x40, (bytes[8] & 0x3f) | 0x80);
+    Ok([0..4, 4..6, 6..8, 8..10, 10..16].map(|range| hex(&bytes[range])).join("-"))
+}
+
+fn not_found(id: &str) -> DocumentError {
+    DocumentError::NotFound(id.chars().take(crate::limits::ID_BYTES_MAX).collect())
+}
+
+impl Documents {
+    /// Opens the store, and sweeps it periodically until the result is dropped.
+    ///
+    /// # Errors
+    /// The location or the credentials cannot be used, or a thread cannot be started.
+    pub fn start(
+        settings: Settings,
+        view: Arc<ClusterView>,
+        clock: Clock,
+        registry: &Registry,
+    ) -> Result<Arc<Self>, DocumentError> {
+        let quota =
+            registry.gauge("tidemill_documents_quota_bytes", "Size limit of all documents together.", &[]);
+        quota.set(i64::try_from(settings.quota_bytes).unwrap_or(i64::MAX));
+        let documents = Arc::new(Self {
+            store: DocumentStore::open(&settings.location)?,
+            settings,
+            view,
+            clock,
+            ledger: Mutex::default(),
+            listing: Mutex::default(),
+            next_listing_ns: AtomicU64::new(0),
+            sharing: Mutex::default(),
+            count_gauge: registry.gauge("tidemill_documents", "Documents in the document store.", &[]),
+            bytes_gauge: registry.gauge(
+                "tidemill_documents_bytes",
+                "Size of all documents in the document store.",
+                &[],
+            ),
+        });
+        let weak = Arc::downgrade(&documents);
+        let maintain = move || {
+            let mut is_failing = false;
+            while let Some(result) = weak.upgrade().map(|documents| documents.maintain()) {
+                match &result {
+                    Err(error) if !is_failing => {
+                        tracing::warn!("cannot maintain the document store: {error}")
+                    }
+                    Ok(()) if is_failing => tracing::info!("the document store is available again"),
+                    _ => {}
+                }
+                is_failing = result.is_err();
+                std::thread::sleep(if is_failing { RETRY_INTERVAL } else { SWEEP_INTERVAL });
+            }
+        };
+        let thread = std::thread::Builder::new().name("document-sweep".to_owned()).spawn(maintain);
+        thread.map_err(|error| DocumentError::Unavailable(format!("cannot start a thread: {error}")))?;
+        Ok(documents)
+    }
+
+    /// The size limit of one document.
+    pub fn document_bytes(&self) -> u64 {
+        self.settings.document_bytes
+    }
+
+    /// The store, for backups.
+    pub fn store(&self) -> &DocumentStore {
+        &self.store
+    }
+
+    fn now_ms(&self) -> i64 {
+        self.clock.wall().ms()
+    }
+
+    fn registration(&self, broker: BrokerId) -> String {
+        format!("brokers/{:016x}-{broker}", self.settings.cluster_id)
+    }
+
+    fn maintain(&self) -> Result<(), DocumentError> {
+        let name = self.registration(self.view.broker_id());
+        if !self.settings.is_in_data_directory && self.store.objects.find(&name)?.is_none() {
+            self.store
+                .objects
+                .overwrite(&name, Bytes::from_static(b"This broker uses this document store.\n"))?;
+        }
+        self.list_with(DocumentStore::sweep)
+    }
+
+    fn update_ledger<T>(&self, update: impl FnOnce(&mut Ledger) -> T) -> T {
+        let mut ledger = lock(&self.ledger);
+        let result = update(&mut ledger);
+        self.count_gauge.set(ledger.stored.count as i64);
+        self.bytes_gauge.set(ledger.stored.bytes as i64);
+        result
+    }
+
+    fn list_with(
+        &self,
+        list: fn(&DocumentStore, i64) -> Result<Usage, DocumentError>,
+    ) -> Result<(), DocumentError> {
+        let uploaded = lock(&self.ledger).uploaded;
+        let usage = list(&self.store, self.now_ms())?;
+        self.update_ledger(|ledger| ledger.set_measured(usage, uploaded));
+        Ok(())
+    }
+
+    /// The other members of the cluster.
+    fn peers(&self) -> Vec<BrokerId> {
+        let brokers = self.view.map().placement().brokers().to_vec();
+        brokers.into_iter().map(BrokerId).filter(|broker| *broker != self.view.broker_id()).collect()
+    }
+
+    /// Refuses to store a document that a running broker could not serve, or that a backup would not include.
+    fn check_cluster(&self, peers: &[BrokerId]) -> Result<(), DocumentError> {
+        if self.view.level().get() < Level::RELEASE_0_3 {
+            return Err(DocumentError::UpgradeUnfinished);
+        }
+        for peer in peers.iter().filter(|peer| self.view.is_reachable_broker(peer.node())) {
+            let is_known = lock(&self.sharing).contains(peer);
+            if !is_known && self.store.objects.find(&self.registration(*peer))?.is_none() {
+                return Err(DocumentError::Unavailable(format!(
+                    "broker {peer} has not registered in it; all brokers need the same --document-store, and a directory \
+                     must be shared between their machines"
+                )));
+            }
+            lock(&self.sharing).insert(*peer);
+        }
+        Ok(())
+    }
+
+    /// Reserves space for an upload. It lists the store first if the estimate could be wrong.
+    fn reserve(&self, bytes: u64, broker_count: u64) -> Result<(), DocumentError> {
+        if self.settings.is_in_data_directory && self.view.is_disk_full() {
+            return Err(DocumentError::Full("The disk of the data directory is nearly full".to_owned()));
+        }
+        let quota_bytes = self.settings.quota_bytes;
+        let is_certain = || lock(&self.ledger).is_certain(bytes, quota_bytes, broker_count);
+        if !is_certain() {
+            let _listing = lock(&self.listing);
+            let start_ns = self.clock.monotonic_ns();
+            if start_ns >= self.next_listing_ns.load(Ordering::Relaxed) && !is_certain() {
+                self.list_with(DocumentStore::measure)?;
+                let duration_ns = self.clock.monotonic_ns() - start_ns;
+                if duration_ns > SLOW_LISTING_NS {
+                    self.next_listing_ns.store(start_ns + 10 * duration_ns, Ordering::Relaxed);
+                }
+            }
+        }
+        let mut ledger = lock(&self.ledger);
+        if !ledger.has_space(bytes, quota_bytes) {
+            return Err(DocumentError::Full(format!(
+                "The document store is full: its limits are {quota_bytes} bytes and {DOCUMENT_COUNT_MAX} documents. Delete \
+                 documents, or raise --document-store-bytes"
+            )));
+        }
+        ledger.reserved.add(Usage::of(bytes));
+        Ok(())
+    }
+
+    /// Stores a document durably.
+    ///
+    /// # Errors
+    /// It is invalid or too large, its id is in use, or the store is full or unavailable.
+    pub fn create(&self, new: NewDocument) -> Result<Document, DocumentError> {
+        let (now_ms, bytes, limit) = (self.now_ms(), new.content.len() as u64, self.settings.document_bytes);
+        new.validate(now_ms)?;
+        if bytes > limit {
+            return Err(DocumentError::TooLarge { bytes, limit });
+        }
+        let peers = self.peers();
+        self.check_cluster(&peers)?;
+        let NewDocument { tenant, id, mut metadata, content } = new;
+        if let Some(id) = &id {
+            self.store.remove_if(&description_name(&tenant, id), |document| document.is_expired(now_ms))?;
+        }
+        let id = id.map_or_else(random_id, Ok)?;
+        if metadata.file_name.is_empty() {
+            metadata.file_name.clone_from(&id);
+        }
+        metadata.expires_ms =
+            metadata.expires_ms.or(self.settings.lifetime_ms.map(|lifetime_ms| now_ms + lifetime_ms));
+        let nonce = u64::from_le_bytes(random()?);
+        let document = Document { tenant, id, content_hash: sha256(&content), bytes, nonce, metadata };
+
+        self.reserve(bytes, peers.len() as u64 + 1)?;
+        let inserted = self.store.insert(&document, content);
+        self.update_ledger(|ledger| {
+            ledger.reserved.subtract(Usage::of(bytes));
+            if matches!(inserted, Ok(true)) {
+                ledger.stored.add(Usage::of(bytes));
+                ledger.uploaded.add(Usage::of(bytes));
+            }
+        });
+        if inserted? { Ok(document) } else { Err(DocumentError::AlreadyExists(document.id)) }
+    }
+
+    /// Finds a document. The hash proves that the caller has its reference, and has not just guessed its id.
+    ///
+    /// # Errors
+    /// It does not exist, the hash is missing or wrong, or the store fails.
+    pub fn find(
+        &self,
+        tenant: &str,
+        id: &str,
+        content_hash: Option<&str>,
+    ) -> Result<Document, DocumentError> {
+        let document = self.store.describe(&description_name(tenant, id))?;
+        let document =
+            document.filter(|document| !document.is_expired(self.now_ms())).ok_or_else(|| not_found(id))?;
+        let fault = match content_hash.filter(|hash| !hash.is_empty()) {
+            // Hashes of both are compared, so that the response time does not reveal a matching prefix.
+            Some(hash) if sha256(hash.as_bytes()) == sha256(document.content_hash.as_bytes()) => {
+                return Ok(document);
+            }
+            Some(_) => "The contentHash does not match",
+            None => "No contentHash provided for",
+        };
+        Err(DocumentError::Invalid(format!(
+            "{fault} the document with id '{id}'; use the one in its reference"
+        )))
+    }
+
+    /// Reads and verifies a document's content.
+    ///
+    /// # Errors
+    /// It was deleted or is corrupt, or the store fails.
+    pub fn read(&self, document: &Document) -> Result<Bytes, DocumentError> {
+        self.store.content(document)?.ok_or_else(|| not_found(&document.id))
+    }
+
+    /// Creates a download URL whose response has these two headers. Returns it with its expiry, in epoch milliseconds.
+    ///
+    /// # Errors
+    /// The lifetime is out of range, or the store is not a bucket.
+    pub fn link(
+        &self,
+        document: &Document,
+        lifetime_ms: i64,
+        (content_type, disposition): (&str, &str),
+    ) -> Result<(String, i64), DocumentError> {
+        if !(1..=LINK_MS_MAX).contains(&lifetime_ms) {
+            return Err(DocumentError::Invalid(format!(
+                "The timeToLive must be between 1 and {LINK_MS_MAX} milliseconds"
+            )));
+        }
+        let now_ms = self.now_ms();
+        let remaining_ms = document.metadata.expires_ms.map_or(i64::MAX, |expires_ms| expires_ms - now_ms);
+        // S3 counts in seconds.
+        let seconds = (lifetime_ms.min(remaining_ms) / 1000).max(1);
+        let query = [("response-content-type", content_type), ("response-content-disposition", disposition)];
+        let url = self.store.objects.signed_url(
+            &document.content_name(),
+            Duration::from_secs(seconds as u64),
+            &query,
+        )?;
+        let no_links =
+            "Links are available only if --document-store is an S3 bucket; download the document instead";
+        let url = url.ok_or_else(|| DocumentError::Invalid(no_links.to_owned()))?;
+        Ok((url, (now_ms / 1000 + seconds) * 1000))
+    }
+
+    /// Deletes a document, even a corrupt one.
+    ///
+    /// # Errors
+    /// It does not exist, or the store fails.
+    pub fn delete(&self, tenant: &str, id: &str) -> Result<(), DocumentError> {
+        let name = description_name(tenant, id);
+        let removed = match self.store.remove_if(&name, |_| true) {
+            // The sweep removes the content.
+            Err(DocumentError::Corrupt(_)) => return Ok(self.store.objects.remove_durably(&name)?),
+            removed => removed?,
+        };
+        let document =
+            removed.filter(|document| !document.is_expired(self.now_ms())).ok_or_else(|| not_found(id))?;
+        self.update_ledger(|ledger| ledger.stored.subtract(Usage::of(document.bytes)));
+        Ok(())
+    }
+
+    /// Lists the documents of all tenants after a cursor, which is empty for the first page.
+    ///
+    /// # Errors
+    /// The store fails.
+    pub fn list(&self, after: &str) -> Result<Page, DocumentError> {
+        self.store.page(after, self.now_ms())
+    }
+
+    /// Deletes the documents of all tenants.
+    ///
+    /// # Errors
+    /// The store fails.
+    pub fn purge(&self) -> Result<(), DocumentError> {
+        self.store.clear()?;
+        self.list_with(DocumentStore::measure)
+    }
+}

@@ -1,0 +1,269 @@
+//! The operations on objects.
+
+use std::io::ErrorKind;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{StreamExt, TryStreamExt};
+use object_store::local::LocalFileSystem;
+use object_store::path::Path as ObjectPath;
+use object_store::signer::{SignedUrlOptions, Signer};
+use object_store::{Error, ObjectMeta, ObjectStore, ObjectStoreExt, PutMode};
+use tokio::runtime::Runtime;
+
+use crate::bucket::{self, RETRY_PAUSE_MIN};
+use crate::{Location, directory};
+
+/// Attempts to create an object while other requests for the same name interfere.
+const CREATE_ATTEMPTS_MAX: u32 = 10;
+
+/// The reason why an operation failed.
+#[derive(Debug, thiserror::Error)]
+pub enum ObjectError {
+    /// The store cannot be reached, or reported an error.
+    #[error("{0}")]
+    Failed(String),
+    /// Other requests kept interfering with the creation of this object.
+    #[error("{0} is being written by other processes; try again")]
+    Contended(String),
+}
+
+/// An object in a listing.
+#[derive(Clone, Debug)]
+pub struct Listed {
+    /// Its name, relative to the store.
+    pub name: String,
+    /// Its size.
+    pub bytes: u64,
+    /// When it was written, in epoch milliseconds by the clock of the store.
+    pub changed_ms: i64,
+}
+
+/// The resources of a store's client.
+#[derive(Clone, Copy, Debug)]
+pub struct Options {
+    /// The name of its threads.
+    pub thread_name: &'static str,
+    /// The limit for concurrent operations.
+    pub thread_count: usize,
+    /// How long a failed S3 request is retried.
+    pub retry_time: Duration,
+}
+
+enum Kind {
+    Directory(PathBuf),
+    Bucket(Arc<dyn Signer>),
+}
+
+/// Named objects in a directory or a bucket. Every method fails if the store does.
+pub struct Objects {
+    store: Arc<dyn ObjectStore>,
+    prefix: ObjectPath,
+    kind: Kind,
+    /// `None` only while it is dropped.
+    runtime: Option<Runtime>,
+}
+
+/// Whether a failed write was caused by an I/O error of one of these kinds.
+fn is_caused_by(error: &Error, kinds: &[ErrorKind]) -> bool {
+    let mut causes = std::iter::successors(std::error::Error::source(error), |cause| cause.source());
+    causes.any(|cause| cause.downcast_ref::<std::io::Error>().is_some_and(|io| kinds.contains(&io.kind())))
+}
+
+impl From<Error> for ObjectError {
+    fn from(error: Error) -> Self {
+        let mut message = error.to_string();
+        if is_caused_by(&error, &[ErrorKind::ReadOnlyFilesystem]) {
+            message += "; if the broker runs under systemd, add the directory to ReadWritePaths= with \
+                        `systemctl edit tidemill`";
+        }
+        Self::Failed(message)
+    }
+}
+
+fn failed_locally(name: &str, error: &std::io::Error) -> ObjectError {
+    ObjectError::Failed(format!("{name}: {error}"))
+}
+
+fn unless_missing<T>(result: Result<T, Error>) -> Result<Option<T>, ObjectError> {
+    match result {
+        Err(Error::NotFound { .. }) => Ok(None),
+        result => Ok(Some(result?)),
+    }
+}
+
+impl Objects {
+    /// Prepares access to a store, without contacting it.
+    pub fn open(location: &Location, options: Options) -> Result<Self, ObjectError> {
+        let (store, prefix, kind) = match location {
+            Location::Folder(path) => {
+                let prefix = ObjectPath::from_absolute_path(path);
+                let prefix = prefix.map_err(|error| ObjectError::Failed(error.to_string()))?;
+                let store = Arc::new(LocalFileSystem::new().with_fsync(true));
+                (store as Arc<dyn ObjectStore>, prefix, Kind::Directory(path.clone()))
+            }
+            Location::S3 { bucket: name, prefix } => {
+                let client =
+                    Arc::new(bucket::connect(name, options.retry_time).map_err(ObjectError::Failed)?);
+                let prefix =
+                    bucket::decoded_prefix(prefix).unwrap_or_else(|| ObjectPath::from(prefix.as_str()));
+                (Arc::clone(&client) as Arc<dyn ObjectStore>, prefix, Kind::Bucket(client))
+            }
+        };
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(1)
+            .max_blocking_threads(options.thread_count)
+            .thread_name(options.thread_name)
+            .enable_time()
+            .build()
+            .map_err(|error| ObjectError::Failed(error.to_string()))?;
+        Ok(Self { store, prefix, kind, runtime: Some(runtime) })
+    }
+
+    /// Release 0.2 percent-encoded the path of an `s3://` URL again instead of decoding it. Switches to that prefix if the
+    /// object `marker` exists there.
+    pub fn or_legacy_prefix(mut self, location: &Location, marker: &str) -> Result<Self, ObjectError> {
+        let Location::S3 { prefix, .. } = location else { return Ok(self) };
+        let decoded = std::mem::replace(&mut self.prefix, ObjectPath::from(prefix.as_str()));
+        if decoded != self.prefix {
+            let found = self.wait(self.store.head(&self.path(marker)));
+            match found {
+                Ok(_) => {}
+                // An access policy may deny requests for other prefixes than its own.
+                Err(Error::NotFound { .. } | Error::PermissionDenied { .. }) => self.prefix = decoded,
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(self)
+    }
+
+    fn wait<T>(&self, operation: impl Future<Output = T>) -> T {
+        self.runtime.as_ref().expect("only `drop` takes it").block_on(operation)
+    }
+
+    fn path(&self, name: &str) -> ObjectPath {
+        self.prefix.parts().chain(ObjectPath::from(name).parts()).collect()
+    }
+
+    /// Reads an object; `None` if it does not exist.
+    pub fn read(&self, name: &str) -> Result<Option<Bytes>, ObjectError> {
+        let path = self.path(name);
+        unless_missing(self.wait(async { self.store.get(&path).await?.bytes().await }))
+    }
+
+    /// Creates or replaces an object.
+    pub fn overwrite(&self, name: &str, bytes: Bytes) -> Result<(), ObjectError> {
+        self.wait(self.store.put(&self.path(name), bytes.into()))?;
+        Ok(())
+    }
+
+    /// Writes an object unless it exists; `false` if it does. The content must be unique to the caller, because that is how
+    /// a retried request recognizes its own object.
+    pub fn create(&self, name: &str, bytes: &[u8]) -> Result<bool, ObjectError> {
+        // What link(2) returns on filesystems without hard links: EOPNOTSUPP, ENOSYS, EPERM or EMLINK.
+        const NO_HARD_LINKS: [ErrorKind; 3] =
+            [ErrorKind::Unsupported, ErrorKind::PermissionDenied, ErrorKind::TooManyLinks];
+        let path = self.path(name);
+        for attempt in 1..=CREATE_ATTEMPTS_MAX {
+            let put = self.store.put_opts(&path, bytes.to_vec().into(), PutMode::Create.into());
+            match (self.wait(put), &self.kind) {
+                (Ok(_), _) => return Ok(true),
+                (Err(Error::AlreadyExists { .. }), Kind::Directory(_)) => return Ok(false),
+                (Err(Error::AlreadyExists { .. }), Kind::Bucket(_)) => match self.read(name)? {
+                    // If a response is lost, the retried request finds the object that the first one wrote.
+                    Some(found) => return Ok(found[..] == *bytes),
+                    // S3 reports a concurrent request with 409, which the client library does not tell from 412.
+                    None => std::thread::sleep(RETRY_PAUSE_MIN * attempt),
+                },
+                (Err(error), Kind::Directory(root)) if is_caused_by(&error, &NO_HARD_LINKS) => {
+                    return directory::create_new(&root.join(name), bytes)
+                        .map_err(|error| failed_locally(name, &error));
+                }
+                (Err(error), _) => return Err(error.into()),
+            }
+        }
+        Err(ObjectError::Contended(name.to_owned()))
+    }
+
+    /// The size and age of an object; `None` if it does not exist.
+    pub fn find(&self, name: &str) -> Result<Option<Listed>, ObjectError> {
+        let found = unless_missing(self.wait(self.store.head(&self.path(name))))?;
+        Ok(found.map(|meta| Listed {
+            name: name.to_owned(),
+            bytes: meta.size,
+            changed_ms: meta.last_modified.timestamp_millis(),
+        }))
+    }
+
+    /// All objects below a directory, in no particular order.
+    pub fn list(&self, directory: &str) -> Result<Vec<Listed>, ObjectError> {
+        let start = self.prefix.parts().count();
+        let listed = |meta: ObjectMeta| {
+            let parts: Vec<String> =
+                meta.location.parts().skip(start).map(|part| part.as_ref().to_owned()).collect();
+            Listed {
+                name: parts.join("/"),
+                bytes: meta.size,
+                changed_ms: meta.last_modified.timestamp_millis(),
+            }
+        };
+        let path = self.path(directory);
+        Ok(self.wait(self.store.list(Some(&path)).map_ok(listed).try_collect::<Vec<_>>())?)
+    }
+
+    /// Removes an object if it exists.
+    pub fn remove(&self, name: &str) -> Result<(), ObjectError> {
+        unless_missing(self.wait(self.store.delete(&self.path(name)))).map(drop)
+    }
+
+    /// Like [`Self::remove`], and the object does not reappear after a power failure.
+    pub fn remove_durably(&self, name: &str) -> Result<(), ObjectError> {
+        self.remove(name)?;
+        let Kind::Directory(root) = &self.kind else { return Ok(()) };
+        directory::sync_parent(&root.join(name)).map_err(|error| failed_locally(name, &error))
+    }
+
+    /// Removes many objects.
+    pub fn remove_all(&self, names: Vec<String>) -> Result<(), ObjectError> {
+        let paths: Vec<_> = names.iter().map(|name| Ok(self.path(name))).collect();
+        let mut removed = self.store.delete_stream(futures_util::stream::iter(paths).boxed());
+        self.wait(async {
+            while let Some(result) = removed.next().await {
+                unless_missing(result)?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Removes the files below `name` that killed writers have left before `before_ms`, and returns their size. Listings do
+    /// not show these files.
+    pub fn remove_half_written(&self, name: &str, before_ms: i64) -> Result<u64, ObjectError> {
+        let Kind::Directory(root) = &self.kind else { return Ok(0) };
+        directory::remove_half_written(&root.join(name), before_ms)
+            .map_err(|error| failed_locally(name, &error))
+    }
+
+    /// A URL for downloading an object without credentials, with these query parameters. A directory has none.
+    pub fn signed_url(
+        &self,
+        name: &str,
+        lifetime: Duration,
+        query: &[(&str, &str)],
+    ) -> Result<Option<String>, ObjectError> {
+        let Kind::Bucket(signer) = &self.kind else { return Ok(None) };
+        let (path, options) = (self.path(name), SignedUrlOptions::new().with_query(query.iter().copied()));
+        let url = self.wait(signer.signed_url_opts(::http::Method::GET, &path, lifetime, &options))?;
+        Ok(Some(url.into()))
+    }
+}
+
+/// The last owner may be an async task, which must not wait for threads.
+impl Drop for Objects {
+    fn drop(&mut self) {
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
+    }
+}
