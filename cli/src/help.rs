@@ -23,6 +23,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "activate",
             "publish",
             "signal",
+            "trigger",
             "document",
             "cluster-variable",
         ],

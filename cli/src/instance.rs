@@ -146,6 +146,7 @@ fn wait_text(wait: &Value) -> String {
         }
         "TIMER" => format!("timer due at {}", text("dueDateText")),
         "SIGNAL" => format!("signal '{}'", text("signalName")),
+        "CONDITION" => format!("condition '{}'", text("condition")),
         "CALLED_PROCESS_INSTANCE" => {
             format!("instance {} of {}", text("processInstanceKey"), text("bpmnProcessId"))
         }

@@ -52,6 +52,7 @@ mod start;
 mod status;
 mod suspend;
 mod topic;
+mod trigger;
 mod user;
 mod variables;
 mod version;
@@ -120,6 +121,10 @@ enum Verb {
     ClusterVariable(cluster_variable::Arguments),
     /// Upload, download, list and delete documents
     Document(document::Arguments),
+    /// Start the processes whose start conditions are true
+    ///
+    /// Evaluates the conditional start events of the latest process versions, and starts an instance for each true condition.
+    Trigger(trigger::Arguments),
     /// List deployed processes and their active instances
     Processes(processes::Arguments),
     /// Show the elements, variables and incidents of a process instance
@@ -267,6 +272,7 @@ fn main() -> ExitCode {
         Verb::Complete(arguments) => complete::run(&arguments),
         Verb::Signal(arguments) => signal::run(&arguments),
         Verb::Activate(arguments) => activate::run(&arguments),
+        Verb::Trigger(arguments) => trigger::run(&arguments),
         Verb::SetVariables(arguments) => set_variables::run(&arguments),
         Verb::Modify(arguments) => modify::run(&arguments),
         Verb::Migrate(arguments) => migrate::run(&arguments),

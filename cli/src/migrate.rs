@@ -76,8 +76,9 @@ impl Plan {
         };
         plan.elements = own().filter(needs_mapping).filter_map(&mut add).collect();
         if !arguments.reset_events {
-            let is_event =
-                |wait: &&Value| matches!(wait["type"].as_str(), Some("TIMER" | "MESSAGE" | "SIGNAL"));
+            let is_event = |wait: &&Value| {
+                matches!(wait["type"].as_str(), Some("TIMER" | "MESSAGE" | "SIGNAL" | "CONDITION"))
+            };
             plan.events = own()
                 .flat_map(|element| items(&element["waitsFor"]))
                 .filter(is_event)

@@ -397,6 +397,8 @@ class World:
             r"global-task-listeners(/{\w+})?": [{"id": "1", "type": "unused", "eventTypes": ["updating"]}],
             r"messages/.*": [{"name": "shared", "correlationKey": "key", "tenantId": tenant} for _, tenant in owners],
             r"signals/broadcast": [{"signalName": "shared", "tenantId": tenant} for _, tenant in owners],
+            r"conditionals/evaluation": [{"variables": {}, "tenantId": tenant} for _, tenant in owners]
+            + [{"variables": {}, "processDefinitionKey": key} for key in self.keys["process-definitions"]],
             r"definitions/evaluation": [{"decisionDefinitionKey": key} for key in self.keys["decision-definitions"]],
         }
         if rule.method in ("GET", "DELETE"):
@@ -464,7 +466,7 @@ class World:
         if name == "AssignProcessInstanceBusinessId":
             # The client's protocol predates the RPC. Its request has the same two fields as this message.
             return [protocol.SetVariablesRequest(elementInstanceKey=key, variables="late") for key in instances]
-        # These have no parameters, or are not implemented.
+        # The first three have no parameters. The client's protocol predates the last, whose empty request is valid.
         if name in ("Topology", "Check", "List", "EvaluateConditional"):
             return [protocol.TopologyRequest()]
         expect(name in samples, f"{name} needs a sample request")

@@ -28,6 +28,7 @@ pub const EXAMPLES: &[Example] = &[
     ("Publish a message, and buffer it for up to an hour",
         "tidemill publish payment-received --correlation-key A-17 --time-to-live 3600"),
     ("Notify all instances that are waiting for a signal", r#"tidemill signal price-changed --variables '{"price": 12}'"#),
+    ("Start each process whose condition is true for these variables", r#"tidemill trigger --variables '{"stock": 3}'"#),
     ("Store a file under an ID of your choice", "tidemill document upload invoice.pdf --id invoice-17"),
     ("Download a document by its reference", "tidemill document download @reference.json copy.pdf"),
     ("List documents with their sizes", "tidemill document list"),

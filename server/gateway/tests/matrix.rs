@@ -53,6 +53,7 @@ async fn all_rpcs(world: &World, login: &str, key: i64) -> BTreeMap<&'static str
         "DeleteResource" DeleteResourceRequest { resource_key: key, ..Default::default() };
         "DeployProcess" DeployProcessRequest { processes: vec![old_file] };
         "DeployResource" DeployResourceRequest { resources: vec![file], ..Default::default() };
+        "EvaluateConditional" EvaluateConditionalRequest { process_definition_key: Some(key), ..Default::default() };
         "EvaluateDecision" EvaluateDecisionRequest { decision_id: process(), ..Default::default() };
         "FailJob" FailJobRequest { job_key: key, ..Default::default() };
         "MigrateProcessInstance" MigrateProcessInstanceRequest {
@@ -103,6 +104,7 @@ async fn all_routes(world: &World, login: &str, key: i64) -> BTreeMap<String, u1
         ("POST", "messages/publication".into(), json!({"name": "order", "correlationKey": "a"})),
         ("POST", "messages/correlation".into(), json!({"name": "order", "correlationKey": "a"})),
         ("POST", "signals/broadcast".into(), json!({"signalName": "a"})),
+        ("POST", "conditionals/evaluation".into(), json!({"processDefinitionKey": key, "variables": {}})),
         ("POST", "decision-definitions/evaluation".into(), json!({"decisionDefinitionId": "order"})),
         ("POST", format!("resources/{key}/deletion"), json!({})),
     ];
@@ -137,7 +139,7 @@ async fn only_authorized_commands_reach_a_partition() {
     let key = compose_key(1, 7);
 
     let rpcs = all_rpcs(&world, &login("ann"), key).await;
-    let reads = ["Topology", "ActivateJobs", "StreamActivatedJobs", "EvaluateConditional"];
+    let reads = ["Topology", "ActivateJobs", "StreamActivatedJobs"];
     let operations = tidemill_grpc::operations();
     let names = operations
         .iter()

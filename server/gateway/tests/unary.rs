@@ -118,9 +118,6 @@ async fn errors_have_codes_and_texts_of_zeebe() {
                 .to_owned()
         )
     );
-    let (code, message) = text(client.evaluate_conditional(EvaluateConditionalRequest::default()).await);
-    assert_eq!(code, Code::Unimplemented);
-    assert_eq!(message, "The RPC EvaluateConditional is not implemented by this broker");
 
     let world = World::start(Setup { request_timeout_ms: 100, ..Default::default() });
     world.shards[0].state().silent = true;

@@ -127,6 +127,25 @@ pub fn boolean(
     evaluate(context, property, scope_key, &[ResultType::Boolean], |value| value.as_bool())
 }
 
+/// Whether the result is `true`. A result of another type is no failure, because a condition may wait for its variables.
+pub fn is_true(
+    context: &mut Context<'_, '_, '_>,
+    property: &Property,
+    scope_key: i64,
+) -> Result<bool, Failure> {
+    evaluate(context, property, scope_key, &[], |value| Some(value.as_bool() == Some(true)))
+}
+
+/// Like [`is_true`], with the variables of a document.
+pub fn is_true_for(
+    context: &mut Context<'_, '_, '_>,
+    property: &Property,
+    document: &[u8],
+) -> Result<bool, Failure> {
+    let variables = tidemill_feel::MessagePackMap(document);
+    evaluate_over(context, property, |_| variables, &[], |value| Some(value.as_bool() == Some(true)))
+}
+
 /// Evaluates to any value and appends it to `out`.
 pub fn any(
     context: &mut Context<'_, '_, '_>,

@@ -130,6 +130,11 @@ pub const MESSAGE_TEXT_CHARS_MAX: usize = 10_000;
 /// The maximal number of subscriptions that a SIGNAL BROADCAST command triggers. A further command continues with the
 /// rest.
 pub const SIGNALLED_PER_COMMAND_MAX: usize = 500;
+/// The maximal number of conditional subscriptions of a process instance that one command evaluates. A further command
+/// continues with the rest.
+pub const CONDITIONS_PER_COMMAND_MAX: usize = 200;
+/// The maximal number of process instances that one evaluation of conditional start events starts.
+pub const STARTED_BY_EVALUATION_MAX: usize = 1_000;
 /// The maximal number of children that a PROCESS_INSTANCE_BATCH TERMINATE command terminates. A further command
 /// continues with the rest.
 pub const CHILDREN_IN_TERMINATE_BATCH: usize = 1_000;

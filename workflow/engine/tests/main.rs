@@ -13,6 +13,7 @@ mod cold_rows;
 mod common;
 mod compensation;
 mod compensation_migration;
+mod conditional_events;
 mod decisions;
 mod draining;
 mod endless_timers;

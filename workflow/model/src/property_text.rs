@@ -61,6 +61,12 @@ impl PropertyText {
         if self.is_expression() { None } else { Some(&self.source) }
     }
 
+    /// The names of the variables that an expression refers to. Of a path, this is its first name.
+    pub fn variable_names(&self) -> impl Iterator<Item = &str> {
+        let expression = self.property().ok().and_then(Property::as_expression);
+        expression.into_iter().flat_map(|expression| expression.references())
+    }
+
     /// The error that makes a deployment fail: a syntax error, or a doubled `=`. Processes that were deployed before
     /// this check may have the latter.
     pub fn expression_error(&self) -> Option<String> {

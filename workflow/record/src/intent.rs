@@ -146,6 +146,13 @@ intents! {
     EscalationIntent of Escalation {
         Escalated = 0 "ESCALATED", NotEscalated = 1 "NOT_ESCALATED",
     }
+    ConditionalSubscriptionIntent of ConditionalSubscription {
+        Created = 0 "CREATED", Trigger = 1 "TRIGGER", Triggered = 2 "TRIGGERED", Deleted = 3 "DELETED",
+        Migrated = 4 "MIGRATED",
+    }
+    ConditionalEvaluationIntent of ConditionalEvaluation {
+        Evaluate = 0 "EVALUATE", Evaluated = 1 "EVALUATED",
+    }
     SignalSubscriptionIntent of SignalSubscription {
         Created = 0 "CREATED", Deleted = 1 "DELETED", Migrated = 2 "MIGRATED",
     }

@@ -173,6 +173,14 @@ macro_rules! with_value {
                 type $view<'v> = value::DecisionEvaluationValue<'v>;
                 $use
             }
+            ValueType::ConditionalSubscription => {
+                type $view<'v> = value::ConditionalSubscriptionValue<'v>;
+                $use
+            }
+            ValueType::ConditionalEvaluation => {
+                type $view<'v> = value::ConditionalEvaluationValue<'v>;
+                $use
+            }
             ValueType::SignalSubscription => {
                 type $view<'v> = value::SignalSubscriptionValue<'v>;
                 $use

@@ -181,6 +181,7 @@ impl ValueType {
         match self {
             Self::ClusterVariable | Self::ProcessInstanceBusinessId => Level::RELEASE_0_3,
             Self::Deferral | Self::RuntimeInstruction => Level::RELEASE_0_3,
+            Self::ConditionalSubscription | Self::ConditionalEvaluation => Level::RELEASE_0_3,
             Self::BatchOperationCreation
             | Self::BatchOperationChunk
             | Self::BatchOperationExecution

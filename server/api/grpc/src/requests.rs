@@ -24,6 +24,7 @@ same_fields! {
     assign_business_id: AssignProcessInstanceBusinessIdRequest => AssignBusinessId { process_instance_key, business_id }
     broadcast_signal: BroadcastSignalRequest => BroadcastSignal { signal_name, variables, tenant_id }
     cancel: CancelProcessInstanceRequest => CancelProcessInstance { process_instance_key, operation_reference }
+    evaluate_conditional: EvaluateConditionalRequest => EvaluateConditional { process_definition_key, variables, tenant_id }
     evaluate_decision: EvaluateDecisionRequest => EvaluateDecision { decision_key, decision_id, variables, tenant_id }
     resolve_incident: ResolveIncidentRequest => ResolveIncident { incident_key, operation_reference }
     set_variables: SetVariablesRequest => SetVariables { element_instance_key, variables, local, operation_reference }

@@ -30,6 +30,19 @@ pub(crate) fn signal(event: &Event) -> Result<BroadcastSignalResponse, ApiError>
     Ok(BroadcastSignalResponse { key: event.key, tenant_id: event.tenant_id().to_owned() })
 }
 
+pub(crate) fn conditionals(event: &Event) -> Result<EvaluateConditionalResponse, ApiError> {
+    let value: value::ConditionalEvaluationValue<'_> = event.value()?;
+    let instances = value.started_process_instances.iter().map(|started| ProcessInstanceReference {
+        process_definition_key: started.process_definition_key,
+        process_instance_key: started.process_instance_key,
+    });
+    Ok(EvaluateConditionalResponse {
+        process_instances: instances.collect(),
+        conditional_evaluation_key: event.key,
+        tenant_id: event.tenant_id().to_owned(),
+    })
+}
+
 pub(crate) fn created(event: &Event) -> Result<CreateProcessInstanceResponse, ApiError> {
     let value: ProcessInstanceCreationValue<'_> = event.value()?;
     Ok(CreateProcessInstanceResponse {

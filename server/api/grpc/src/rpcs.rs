@@ -7,7 +7,6 @@ use prost::Message;
 use tidemill_auth::Operation;
 use tidemill_auth::declare::*;
 use tidemill_dispatch::commands::Command;
-use tidemill_dispatch::error::unimplemented;
 use tidemill_dispatch::tenant::Tenants;
 use tidemill_dispatch::{ApiError, Event, call, hints, topics};
 use tidemill_identity::Requirement;
@@ -50,7 +49,7 @@ fn declarations() -> Vec<Rpc> {
 
         Rpc::unary(&gateway("PublishMessage"), ById(ProcessStart), publish_message),
         command("BroadcastSignal", ById(ProcessStart), requests::broadcast_signal, responses::signal),
-        Rpc::unary(&gateway("EvaluateConditional"), Full(ProcessStart), evaluate_conditional),
+        command("EvaluateConditional", ById(ProcessStart), requests::evaluate_conditional, responses::conditionals),
         command("EvaluateDecision", ById(DecisionEvaluate), requests::evaluate_decision, responses::evaluation),
 
         command("DeployResource", Full(ProcessDeploy), requests::deploy_resource, responses::deployment)
@@ -115,10 +114,6 @@ async fn publish_message(
         response.metadata_mut().insert(UNKNOWN_NAME_METADATA, "message".try_into().expect("it is ASCII"));
     }
     Ok(response)
-}
-
-async fn evaluate_conditional(_: EvaluateConditionalRequest, _: Call) -> Reply<()> {
-    Err(unimplemented("The RPC EvaluateConditional"))
 }
 
 /// The topology of the topic that the metadata names, or of the default topic.

@@ -11,6 +11,7 @@ mod clock;
 mod cluster_changed;
 mod cluster_variable;
 mod compensation_subscription;
+mod conditional_subscription;
 mod decision_created;
 mod decision_deleted;
 mod decision_requirements_created;
@@ -87,6 +88,7 @@ use tidemill_record::{
     SignalIntent, SignalSubscriptionIntent, TimerIntent, TopicIntent, UserTaskIntent, ValueType,
     VariableDocumentIntent, VariableIntent, VariableItemIntent,
 };
+use tidemill_record::{ConditionalEvaluationIntent, ConditionalSubscriptionIntent};
 use tidemill_record::{DeferralIntent, RuntimeInstructionIntent};
 use tidemill_record::{GlobalListenerBatchIntent, GlobalListenerIntent};
 
@@ -217,6 +219,12 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
             SignalSubscriptionIntent::Deleted => Some(signal_subscription::apply_deleted),
             SignalSubscriptionIntent::Migrated => Some(migrated::apply_signal),
         },
+        (ValueType::ConditionalSubscription, 1) => {
+            conditional_subscription::applier(ConditionalSubscriptionIntent::from_intent(intent)?)
+        }
+        (ValueType::ConditionalEvaluation, 1) if intent == ConditionalEvaluationIntent::Evaluated.into() => {
+            Some(none)
+        }
         (ValueType::CompensationSubscription, 1) => {
             match CompensationSubscriptionIntent::from_intent(intent)? {
                 CompensationSubscriptionIntent::Created

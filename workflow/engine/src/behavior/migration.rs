@@ -8,7 +8,7 @@ use tidemill_record::value::{IncidentValue, JobValue, Value, VariableValue};
 use tidemill_record::{IncidentIntent, JobIntent, PackedValue, ValueType, VariableIntent};
 
 use super::{
-    ad_hoc, signals, subscriptions, timers, transitions, user_task_migration, user_tasks, waiting,
+    ad_hoc, conditions, signals, subscriptions, timers, transitions, user_task_migration, user_tasks, waiting,
     waiting_tokens,
 };
 use crate::context::Context;
@@ -70,6 +70,7 @@ pub fn migrate(
     subscriptions::migrate_all(context, instance, |id| plan.target_of(id));
     timers::migrate_all(context, instance, |id| plan.target_of(id));
     signals::migrate_all(context, instance, |id| plan.target_of(id));
+    conditions::migrate_all(context, instance, |id| plan.target_of(id));
     Ok(())
 }
 

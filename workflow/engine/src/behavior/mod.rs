@@ -8,6 +8,8 @@ pub mod calls;
 pub mod catchers;
 pub mod compensation_migration;
 pub mod compensations;
+pub mod condition_triggers;
+pub mod conditions;
 pub mod correlation_clients;
 pub mod decisions;
 pub mod deletions;

@@ -1,4 +1,4 @@
-//! Message, signal and timer start events. Only those of the latest version are active.
+//! Message, signal, conditional and timer start events. Only those of the latest version are active.
 
 use tidemill_model::{ElementIndex, EventType};
 use tidemill_record::message_pack::EMPTY_DOCUMENT;
@@ -12,7 +12,9 @@ use tidemill_record::{
 
 use super::messages::{self, Subscriber};
 use super::variables::Owner;
-use super::{business_id_claims, business_ids, correlation_clients, events, signals, timers, transitions};
+use super::{
+    business_id_claims, business_ids, conditions, correlation_clients, events, signals, timers, transitions,
+};
 use crate::context::{Context, Outcome};
 use crate::definition::Definition;
 use crate::expression;
@@ -53,7 +55,7 @@ pub fn change_timers(context: &mut Context<'_, '_, '_>, change: VersionChange) -
     set_timers(context, change.to)
 }
 
-/// Replaces the message and signal subscriptions of the old version by those of the new one.
+/// Replaces the message, signal and conditional subscriptions of the old version by those of the new one.
 pub fn change_subscriptions(context: &mut Context<'_, '_, '_>, change: VersionChange) -> StartEventErrors {
     close(context, change.from);
     open(context, change.to)
@@ -126,7 +128,7 @@ pub fn on_timer(context: &mut Context<'_, '_, '_>, key: i64, timer: &TimerValue<
     }
 }
 
-/// Creates the message and signal subscriptions of a version.
+/// Creates the message, signal and conditional subscriptions of a version.
 fn open(context: &mut Context<'_, '_, '_>, process_definition_key: i64) -> StartEventErrors {
     let Some(definition) = context.definition(process_definition_key) else { return StartEventErrors::new() };
     let starts = definition.process.root().start_events.iter().rev().copied();
@@ -134,6 +136,10 @@ fn open(context: &mut Context<'_, '_, '_>, process_definition_key: i64) -> Start
         let outcome = match definition.element(start).event_type {
             EventType::Message => open_message(context, &definition, start),
             EventType::Signal => open_signal(context, &definition, start),
+            EventType::Conditional => {
+                conditions::open(context, &start_instance(&definition), definition.element(start));
+                Ok(())
+            }
             _ => Ok(()),
         };
         describe_failure(&definition, start, outcome)
@@ -173,7 +179,7 @@ fn open_message(
     Ok(())
 }
 
-/// Deletes the message and signal subscriptions of a version.
+/// Deletes the message, signal and conditional subscriptions of a version.
 fn close(context: &mut Context<'_, '_, '_>, process_definition_key: i64) {
     let first = |context: &Context<'_, '_, '_>| {
         let mut rows = context.state.message_starts.range_from((process_definition_key, 0));
@@ -186,6 +192,7 @@ fn close(context: &mut Context<'_, '_, '_>, process_definition_key: i64) {
         context.event(row.key, ValueType::MessageStartEventSubscription, Intent::Deleted, &value);
     }
     signals::close_all(context, process_definition_key, |_| true);
+    conditions::close_all(context, process_definition_key, |_| true);
 }
 
 /// Starts a process instance at a start event. The key of the instance is given.

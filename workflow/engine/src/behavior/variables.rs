@@ -5,7 +5,7 @@ use tidemill_record::message_pack::{put_map_header, put_text};
 use tidemill_record::value::{VariableDocumentValue, VariableValue};
 use tidemill_record::{List, PackedValue, ValueType, VariableDocumentUpdateSemantic, VariableIntent};
 
-use super::events;
+use super::{condition_triggers, events};
 use crate::applier;
 use crate::context::Context;
 use crate::definition::Definition;
@@ -38,6 +38,7 @@ pub fn set(context: &mut Context<'_, '_, '_>, owner: &Owner<'_>, scope_key: i64,
         None => (context.next_key(), VariableIntent::Created),
     };
     context.input_collections.invalidate_variable(scope_key, name);
+    condition_triggers::variable_changed(context, owner, scope_key, name, found.is_none());
     let record = VariableValue {
         name,
         value: PackedValue(value),

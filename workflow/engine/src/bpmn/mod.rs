@@ -56,6 +56,10 @@ pub fn activate(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
 
 /// Completes an active element instance.
 pub fn complete(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
+    if instance.definition.has_conditions {
+        // A condition that failed no longer matters.
+        incidents::resolve_of(context, instance);
+    }
     transitions::completing(context, instance);
     go_on_completing(context, instance);
 }

@@ -35,6 +35,8 @@ pub struct Definition {
     pub version: i32,
     /// The graph.
     pub process: Process,
+    /// Whether the process has conditional events.
+    pub has_conditions: bool,
     /// The compiled expressions of each element, by index.
     programs: Box<[ElementProgram]>,
     types: Box<[(BpmnElementType, BpmnEventType)]>,
@@ -47,7 +49,9 @@ impl Definition {
     pub fn new(key: i64, version: i32, process: Process) -> Self {
         let programs = process.elements.iter().map(ElementProgram::new).collect();
         let types = process.elements.iter().map(record_types).collect();
-        let mut definition = Self { key, version, process, programs, types, templates: Box::default() };
+        let has_conditions = process.has_conditional_events();
+        let mut definition =
+            Self { key, version, process, has_conditions, programs, types, templates: Box::default() };
         let indexes = definition.process.elements.iter().map(|element| element.index);
         definition.templates =
             indexes.map(|index| ElementTemplate::new(&definition.value(index, -1, -1))).collect();

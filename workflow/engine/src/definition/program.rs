@@ -34,7 +34,7 @@ pub struct ElementProgram {
     pub decision: Option<Property>,
     /// Version tag of the called decision, if it is an expression.
     pub decision_version_tag: Option<Property>,
-    /// Condition of a sequence flow.
+    /// Condition of a sequence flow or of a conditional event.
     pub condition: Option<Property>,
     /// The timer.
     pub timer: Option<Property>,
@@ -109,6 +109,7 @@ impl ElementProgram {
     /// Compiles the expressions, which were parsed with the model.
     pub fn new(element: &Element) -> Self {
         let message = element.message.as_ref();
+        let condition = element.flow.as_ref().and_then(|flow| flow.condition.as_ref());
         let user_task =
             element.user_task.as_deref().filter(|_| element.element_type == ElementType::UserTask);
         let job = element.task_definition.as_ref().map(|job| JobProgram::new(&job.job_type, &job.retries));
@@ -131,7 +132,9 @@ impl ElementProgram {
                 .and_then(|called| called.version_tag.as_ref())
                 .map(Property::new),
             decision: element.called_decision.as_ref().map(|called| Property::new(&called.decision_id)),
-            condition: element.flow.as_ref().and_then(|flow| flow.condition.as_ref()).map(Property::new),
+            condition: condition
+                .or(element.conditional.as_ref().map(|event| &event.condition))
+                .map(Property::new),
             timer: element.timer.as_ref().map(|timer| Property::new(&timer.text)),
             error: element.error.as_ref().and_then(|error| error.code.as_ref()).map(Property::new),
             escalation: element

@@ -42,6 +42,11 @@ impl Content {
                 || element.called_decision.as_ref().is_some_and(|called| called.version_tag.is_some())
         })
     }
+
+    /// Whether an executable process has conditional events.
+    pub fn has_conditional_events(&self) -> bool {
+        matches!(self, Self::Processes(all) if all.executable_processes().any(|process| process.has_conditional_events()))
+    }
 }
 
 /// A resource and its content.

@@ -35,6 +35,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         context.require(Level::RELEASE_0_3);
     }
     let has_inputs_without_source = read.resources.iter().any(|(_, it)| it.has_inputs_without_source());
+    let has_conditions = read.resources.iter().any(|(_, content)| content.has_conditional_events());
     let keys = *context.keys;
     let deployment_key = context.next_key();
     if read.uses_new_job_features() {
@@ -64,7 +65,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     if !value.resources.iter().all(|resource| encoding::is_known_to_release_0_1(resource.resource)) {
         context.require(Level::RELEASE_0_2);
     }
-    if planned.iter().any(Planned::has_task_listeners) {
+    if planned.iter().any(Planned::has_task_listeners) || has_conditions {
         context.require(Level::RELEASE_0_3);
     }
     if has_inputs_without_source {

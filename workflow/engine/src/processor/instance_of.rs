@@ -1,8 +1,9 @@
 //! The process instance of a command, which is banned if processing fails.
 
 use tidemill_record::value::{
-    IncidentValue, JobValue, MessageSubscriptionValue, ProcessInstanceBatchValue, ProcessInstanceValue,
-    ProcessMessageSubscriptionValue, TimerValue, Value, VariableDocumentValue,
+    ConditionalSubscriptionValue, IncidentValue, JobValue, MessageSubscriptionValue,
+    ProcessInstanceBatchValue, ProcessInstanceValue, ProcessMessageSubscriptionValue, TimerValue, Value,
+    VariableDocumentValue,
 };
 use tidemill_record::{BusinessIdIntent, RecordView, ValueType};
 
@@ -40,6 +41,9 @@ pub fn instance_of_parts(state: &State, header: &CommandHeader, body: &[u8]) -> 
         ValueType::UserTask => state.user_task(header.key).map(|task| task.process_instance_key),
         ValueType::AdHocSubProcessInstruction => by_element(header.key),
         ValueType::Timer => Some(TimerValue::take(body).ok()?.process_instance_key),
+        ValueType::ConditionalSubscription => {
+            Some(ConditionalSubscriptionValue::take(body).ok()?.process_instance_key)
+        }
         ValueType::Incident => {
             let incident: IncidentValue<'_> = state.incidents.row(&header.key)?;
             Some(incident.process_instance_key)

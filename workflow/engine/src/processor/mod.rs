@@ -11,6 +11,7 @@ mod cluster_move;
 mod cluster_recover;
 mod cluster_variable;
 mod command_distribution_acknowledge;
+mod conditional;
 mod decision_evaluate;
 mod deployment_create;
 mod element;
@@ -66,18 +67,19 @@ use tidemill_record::{
     PurgeIntent, RejectionType, ResourceDeletionIntent, SignalIntent, TimerIntent, TopicIntent,
     UserTaskIntent, ValueType, VariableDocumentIntent,
 };
+use tidemill_record::{ConditionalEvaluationIntent, ConditionalSubscriptionIntent};
 use tidemill_record::{GlobalListenerBatchIntent, GlobalListenerIntent};
 
 pub use batch_operation::remove as remove_batch_operation;
 pub use instance_of::{instance_of, instance_of_parts};
 
-use crate::behavior::joins;
+use crate::behavior::{condition_triggers, joins};
 use crate::context::{Context, Outcome, Rejected};
 
 /// A processor. It gets the context and the encoded value of the command.
 type Processor = fn(&mut Context<'_, '_, '_>, &[u8]) -> Outcome;
 
-/// Processes the current command, then activates the joins that have become ready.
+/// Processes the current command, then evaluates the conditions that it affects and activates the joins that have become ready.
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     if !context.state.banned.is_empty() && is_banned(context, body) {
         if context.header.intent == ProcessMessageSubscriptionIntent::Correlate.into()
@@ -99,10 +101,14 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return outcome;
     }
     context.changed_scopes.clear();
+    context.buffers.condition_causes.clear();
     match processor(context) {
         Some(process) => {
             let outcome = process(context, body);
             if !matches!(outcome, Err(Rejected::RollBack(..))) {
+                if !context.buffers.condition_causes.is_empty() {
+                    condition_triggers::evaluate_affected(context);
+                }
                 joins::activate_ready_joins(context);
             }
             outcome
@@ -238,6 +244,12 @@ fn processor(context: &Context<'_, '_, '_>) -> Option<Processor> {
             Some(resource_delete::process)
         }
         ValueType::Signal if intent == SignalIntent::Broadcast.into() => Some(signal_broadcast::process),
+        ValueType::ConditionalSubscription if intent == ConditionalSubscriptionIntent::Trigger.into() => {
+            Some(conditional::trigger)
+        }
+        ValueType::ConditionalEvaluation if intent == ConditionalEvaluationIntent::Evaluate.into() => {
+            Some(conditional::evaluate)
+        }
         ValueType::Cluster => match ClusterIntent::from_intent(intent)? {
             ClusterIntent::Change => Some(cluster_change::process),
             ClusterIntent::Move => Some(cluster_move::process),

@@ -8,6 +8,7 @@ mod catalog;
 mod changes;
 mod cluster_variables;
 mod compensations;
+mod conditions;
 mod counters;
 mod decisions;
 mod elements;
@@ -30,6 +31,7 @@ pub use business_ids::{PendingStartRow, business_id_hash};
 pub use catalog::FIRST_ROSTER;
 pub use changes::StateSavepoint;
 pub use cluster_variables::{ClusterVariableRow, cluster_variable_key};
+pub use conditions::{ConditionId, condition_owner, condition_variable_hash};
 pub use counters::{Counter, ShownTime};
 pub use jobs::{JobPosition, prioritized_type, timer_owner};
 pub use messages::{retention_slot, texts_hash};
@@ -240,6 +242,12 @@ tables! {
         127 => resource_index: Ordered<(u128, i64)> = Ordered::new;
         /// The highest version of a resource so far, by hash of the id. It is removed with the last version.
         128 => resource_versions: Table<u128> = Table::new;
+        /// Conditional subscriptions by owner and key: `ConditionalSubscriptionValue`.
+        145 => conditional_subscriptions: Table<(i64, i64)> = Table::ordered_spilling;
+        /// These subscriptions by each scope around them and each of their variables: scope, hash of the name, owner, key.
+        146 => condition_variables: Ordered<(i64, i64, i64, i64)> = Ordered::spilling;
+        /// The subscriptions of conditional start events: process definition, key.
+        147 => conditional_starts: Ordered<(i64, i64)> = Ordered::new;
         /// Suspended process instances.
         155 => suspended: Ordered<i64> = Ordered::new;
         /// Work that waits for a resumption, by process instance and key of the deferral: `DeferralValue`.

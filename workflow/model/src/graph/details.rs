@@ -88,8 +88,6 @@ pub struct Compensation {
 pub struct Conditional {
     /// The condition.
     pub condition: PropertyText,
-    /// The variables that trigger an evaluation; empty for all.
-    pub variable_names: Box<[Arc<str>]>,
     /// `create`, `update`; empty for both.
     pub variable_events: Box<[Arc<str>]>,
 }

@@ -12,6 +12,7 @@ mod clock;
 mod cluster;
 mod cluster_variable;
 mod compensation;
+mod conditional;
 mod decision;
 mod decision_evaluation;
 mod deferral;
@@ -47,6 +48,9 @@ pub use clock::ClockValue;
 pub use cluster::ClusterValue;
 pub use cluster_variable::ClusterVariableValue;
 pub use compensation::CompensationSubscriptionValue;
+pub use conditional::{
+    ConditionCause, ConditionalEvaluationValue, ConditionalSubscriptionValue, StartedProcessInstance,
+};
 pub use decision::{DecisionRequirementsMetadata, DecisionRequirementsValue, DecisionValue};
 pub use decision_evaluation::{
     DecisionEvaluationValue, EvaluatedDecisionValue, EvaluatedInputValue, EvaluatedOutputValue,

@@ -127,7 +127,10 @@ impl PendingRequests {
                 let start = match attempt.start {
                     Some(start) => start,
                     None => {
-                        let is_creation = header.value_type == ValueType::ProcessInstanceCreation;
+                        let is_creation = matches!(
+                            header.value_type,
+                            ValueType::ProcessInstanceCreation | ValueType::ConditionalEvaluation
+                        );
                         let key = options.placement_key.as_deref();
                         let preferred =
                             if let Route::BusinessId(hash) = header.route { Some(hash) } else { None };

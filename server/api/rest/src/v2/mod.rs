@@ -4,6 +4,7 @@ mod ad_hoc;
 mod batch_operations;
 mod clock;
 mod cluster_variables;
+mod conditionals;
 mod decisions;
 mod deployments;
 pub(crate) mod documents;
@@ -36,6 +37,7 @@ pub(crate) fn routes(routes: &mut Routes) {
     batch_operations::routes(routes);
     clock::routes(routes);
     cluster_variables::routes(routes);
+    conditionals::routes(routes);
     decisions::routes(routes);
     deployments::routes(routes);
     resources::routes(routes);

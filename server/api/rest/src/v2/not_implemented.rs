@@ -12,7 +12,6 @@ use crate::problem::Problem;
 pub(super) fn routes(routes: &mut Routes) {
     for (route, requirement) in [
         ("POST /v2/tenants/{tenantId}/roles/search", Full(SystemRead)),
-        ("POST /v2/conditionals/evaluation", Full(ProcessStart)),
     ] {
         let handler = async |method: Method, uri: Uri| no_route(&method, &uri);
         routes.add_undocumented(route, requirement, handler, "Not implemented");

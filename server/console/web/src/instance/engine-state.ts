@@ -15,6 +15,7 @@ export interface Wait {
   messageName?: string;
   correlationKey?: string;
   signalName?: string;
+  condition?: string;
   assignee?: string;
   bpmnProcessId?: string;
   processInstanceKeyText?: string;

@@ -49,6 +49,8 @@ function reason(wait: Wait) {
       return waits.message(wait.messageName ?? "", wait.correlationKey ?? "");
     case "SIGNAL":
       return waits.signal(wait.signalName ?? "");
+    case "CONDITION":
+      return waits.condition(wait.condition ?? "");
     case "TIMER":
       return (
         <>

@@ -283,6 +283,7 @@ export const german = ({ number, count }: Words): Text => ({
     job: "wartet auf einen Worker für den Job",
     worker: (name: string) => `wird von ${name ? `Worker ${name}` : "einem Worker"} bearbeitet:`,
     message: (name: string, key: string) => `wartet auf die Nachricht „${name}“${key && ` mit dem Korrelationsschlüssel „${key}“`}`,
+    condition: (condition: string) => `wartet auf die Bedingung „${condition}“`,
     signal: (name: string) => `wartet auf das Signal „${name}“`,
     timer: "ist fällig",
     task: (assignee: string) => (assignee ? `ist ${assignee} zugewiesen` : "wartet auf Bearbeitung (nicht zugewiesen)"),

@@ -282,6 +282,7 @@ export const english = ({ number, count }: Words) => ({
     job: "is waiting for a worker to pick up its job:",
     worker: (name: string) => `is being handled by ${name ? `worker ${name}` : "a worker"}:`,
     message: (name: string, key: string) => `is waiting for the message “${name}”${key && ` with correlation key “${key}”`}`,
+    condition: (condition: string) => `is waiting for the condition “${condition}”`,
     signal: (name: string) => `is waiting for the signal “${name}”`,
     timer: "is due",
     task: (assignee: string) => (assignee ? `is assigned to ${assignee}` : "is waiting for a user (unassigned)"),

@@ -179,6 +179,18 @@ const VALUES: &[(ValueType, Fields)] = &[
         (Long, "compensableActivityScopeKey compensableActivityInstanceKey"),
         (Stored, "variables"),
     ]),
+    (ValueType::ConditionalEvaluation, &[
+        (Keyword, "tenantId"),
+        (Long, "processDefinitionKey"),
+        (Stored, "variables"),
+        (Object(&[(Long, "processDefinitionKey processInstanceKey")]), "startedProcessInstances"),
+    ]),
+    (ValueType::ConditionalSubscription, &[
+        (Keyword, "bpmnProcessId catchEventId variableNames variableEvents tenantId"),
+        (Text, "condition"),
+        (Long, "scopeKey elementInstanceKey processInstanceKey processDefinitionKey"),
+        (Boolean, "interrupting"),
+    ]),
     (ValueType::Decision, DECISION),
     (ValueType::DecisionEvaluation, &[
         (Keyword, "decisionId decisionName decisionRequirementsId bpmnProcessId elementId tenantId"),

@@ -21,6 +21,7 @@ const CALLED_INSTANCE: &str = "CALLED_PROCESS_INSTANCE";
 const MESSAGE: &str = "MESSAGE";
 const TIMER: &str = "TIMER";
 const SIGNAL: &str = "SIGNAL";
+const CONDITION: &str = "CONDITION";
 const JOIN: &str = "JOIN";
 const AD_HOC_ACTIVATION: &str = "AD_HOC_ACTIVATION";
 
@@ -59,6 +60,15 @@ impl Engine {
             let signal = self.state.signal_subscription(key).expect("an indexed subscription exists");
             let texts = [("elementId", signal.catch_event_id), ("signalName", signal.signal_name)];
             waits.add(|out| put_wait(SIGNAL, &texts, out));
+        }
+        for (_, subscription) in self.state.conditions_of(entry.key) {
+            let texts = [("elementId", subscription.catch_event_id), ("condition", subscription.condition)];
+            waits.add(|out| {
+                begin_wait(CONDITION, &texts, out);
+                out.push_str(",\"variableEvents\":");
+                tidemill_record::Field::print(&subscription.variable_events, out);
+                out.push('}');
+            });
         }
         let tokens = self.state.taken_flows.keys().range_from((entry.key, 0, 0));
         for (_, gateway, flow) in tokens.take_while(|(scope, ..)| *scope == entry.key) {

@@ -1,0 +1,224 @@
+//! Evaluation of conditional subscriptions.
+//!
+//! A command collects causes: new subscriptions, and changes of variables that a subscription refers to. When the command
+//! ends, each affected subscription is evaluated once, from the outside in. A true condition triggers its event at once, so
+//! that an interruption precedes the steps that the command has requested.
+//!
+//! An event continues with follow-up commands. A condition that triggers itself is therefore throttled like any other
+//! loop. A TRIGGER command continues an evaluation that does not fit into one command, or that has to wait for the
+//! resumption of its process instance.
+
+use tidemill_model::{Element, ElementType, PropertyText};
+use tidemill_record::message_pack::EMPTY_DOCUMENT;
+use tidemill_record::value::{ConditionCause, ConditionalSubscriptionValue, Value};
+use tidemill_record::{ConditionalSubscriptionIntent as Intent, List, ValueType};
+
+use super::variables::Owner;
+use super::{events, incidents};
+use crate::bpmn;
+use crate::context::Context;
+use crate::expression::{self, Property};
+use crate::failure::Failure;
+use crate::instance::Instance;
+use crate::limits::{BATCH_BYTES_SOFT, CONDITIONS_PER_COMMAND_MAX};
+use crate::state::{ConditionId, ElementState, State};
+
+const FIRST: ConditionId = (i64::MIN, i64::MIN);
+
+/// The evaluation of the subscriptions of one process instance.
+#[derive(Clone, Copy, Debug)]
+pub struct Evaluation<'a> {
+    /// The process instance.
+    pub process_instance_key: i64,
+    /// The causes. Those of other process instances are ignored.
+    pub causes: List<'a, ConditionCause<'a>>,
+    /// The next subscription to evaluate.
+    pub from: ConditionId,
+    /// In a TRIGGER command: subscriptions from this key on are newer than the causes.
+    pub end_key: Option<i64>,
+}
+
+/// Records that a variable was created or updated.
+#[inline]
+pub fn variable_changed(
+    context: &mut Context<'_, '_, '_>,
+    owner: &Owner<'_>,
+    scope_key: i64,
+    name: &str,
+    is_created: bool,
+) {
+    if owner.definition.has_conditions && context.state.next_condition_on(scope_key, name, FIRST).is_some() {
+        let process_instance_key = owner.process_instance_key;
+        let cause = ConditionCause {
+            process_instance_key,
+            scope_key,
+            variable_name: name,
+            is_created,
+            subscription_key: -1,
+        };
+        context.buffers.condition_causes.push(&cause);
+    }
+}
+
+/// Records that a subscription was created.
+pub fn subscription_opened(
+    context: &mut Context<'_, '_, '_>,
+    instance: &Instance<'_>,
+    subscription_key: i64,
+) {
+    context.buffers.condition_causes.push(&ConditionCause {
+        process_instance_key: instance.process_instance_key,
+        scope_key: instance.key,
+        subscription_key,
+        ..ConditionCause::default()
+    });
+}
+
+/// Evaluates the subscriptions that the current command has affected.
+pub fn evaluate_affected(context: &mut Context<'_, '_, '_>) {
+    while !context.buffers.condition_causes.is_empty() && !context.log.overflowed() {
+        let empty = context.buffers.take_list();
+        let list = std::mem::replace(&mut context.buffers.condition_causes, empty);
+        let causes: List<'_, ConditionCause<'_>> = list.as_list();
+        let mut last = i64::MIN;
+        while let Some(key) =
+            causes.iter().map(|cause| cause.process_instance_key).filter(|key| *key > last).min()
+        {
+            evaluate(context, Evaluation { process_instance_key: key, causes, from: FIRST, end_key: None });
+            last = key;
+        }
+        context.buffers.give_list(list);
+    }
+}
+
+/// Evaluates a limited number of subscriptions, and writes a TRIGGER command for the rest.
+pub fn evaluate(context: &mut Context<'_, '_, '_>, mut evaluation: Evaluation<'_>) {
+    let mut count = 0;
+    let is_suspended = context.state.is_suspended(evaluation.process_instance_key);
+    while let Some(id) = evaluation.next(context.state) {
+        let bytes = context.state.conditional_subscriptions.get(&id).expect("an indexed subscription exists");
+        let bytes = context.buffers.copy(bytes);
+        let value = ConditionalSubscriptionValue::take(&bytes).expect("rows contain valid values");
+        let has_full_budget = count == 0 && evaluation.end_key.is_some();
+        let is_full = count == CONDITIONS_PER_COMMAND_MAX || context.log.end() >= BATCH_BYTES_SOFT;
+        let is_done = !is_suspended
+            && (has_full_budget || !is_full)
+            && (!evaluation.affects(context.state, id.1, &value)
+                || evaluate_one(context, id.1, &value, has_full_budget));
+        if !is_done {
+            let end_key = evaluation.end_key.unwrap_or_else(|| context.next_key());
+            let rest = ConditionalSubscriptionValue { causes: evaluation.causes, end_key, ..value };
+            context.command(id.1, ValueType::ConditionalSubscription, Intent::Trigger, &rest);
+            return context.buffers.give(bytes);
+        }
+        context.buffers.give(bytes);
+        evaluation.from = (id.0, id.1 + 1);
+        count += 1;
+    }
+}
+
+impl<'a> Evaluation<'a> {
+    fn own_causes(self) -> impl Iterator<Item = ConditionCause<'a>> {
+        self.causes.iter().filter(move |cause| cause.process_instance_key == self.process_instance_key)
+    }
+
+    /// The next subscription that a cause may affect.
+    fn next(self, state: &State) -> Option<ConditionId> {
+        let candidates = self.own_causes().filter_map(|cause| match cause.subscription_key {
+            ..0 => state.next_condition_on(cause.scope_key, cause.variable_name, self.from),
+            key => Some((cause.scope_key, key))
+                .filter(|id| *id >= self.from && state.conditional_subscriptions.contains(id)),
+        });
+        candidates.min()
+    }
+
+    /// Whether a subscription is new, or its filter accepts the change of a variable that it can see.
+    fn affects(self, state: &State, key: i64, value: &ConditionalSubscriptionValue<'_>) -> bool {
+        let accepts = |cause: &ConditionCause<'_>| {
+            let (name, event) = (cause.variable_name, if cause.is_created { "create" } else { "update" });
+            value.variable_names.iter().any(|other| other == name)
+                && (value.variable_events.is_empty()
+                    || value.variable_events.iter().any(|other| other == event))
+                && state
+                    .variable(value.scope_key, name)
+                    .is_some_and(|(scope_key, _)| scope_key == cause.scope_key)
+        };
+        self.end_key.is_none_or(|end_key| key < end_key)
+            && self.own_causes().any(|cause| cause.subscription_key == key || accepts(&cause))
+    }
+}
+
+/// Evaluates a subscription and triggers its event. Returns false if the evaluation has to be repeated in a command of its
+/// own, because other expressions may have used up the budget.
+fn evaluate_one(
+    context: &mut Context<'_, '_, '_>,
+    key: i64,
+    value: &ConditionalSubscriptionValue<'_>,
+    has_full_budget: bool,
+) -> bool {
+    let row = context.state.element(value.scope_key).expect("the owner of a subscription exists");
+    let definition =
+        context.definition(row.process_definition_key).expect("the definition of an instance exists");
+    let instance = Instance::from_row(&definition, value.scope_key, &row);
+    let event = definition
+        .process
+        .find(value.catch_event_id)
+        .expect("the process contains the event of the subscription");
+    let is_too_late = event.element_type == ElementType::StartEvent && row.interrupted_by >= 0;
+    if is_too_late || !events::can_trigger(context, instance.key) || is_ending(context.state, instance.key) {
+        return true;
+    }
+    match holds(context, &instance, event, value.condition) {
+        Ok(false) => {}
+        Ok(true) => {
+            context.event(key, ValueType::ConditionalSubscription, Intent::Triggered, value);
+            trigger(context, &instance, event);
+        }
+        Err(_) if !has_full_budget => return false,
+        Err(_) if context.state.element_incidents.contains(&instance.key) => {}
+        Err(failure) => {
+            let message = format!(
+                "Expected to evaluate the condition of '{}', but it failed: {}",
+                event.id, failure.message
+            );
+            incidents::raise(context, &instance, Err(Failure::new(failure.error_type, message)));
+        }
+    }
+    true
+}
+
+/// Whether an enclosing scope or a runtime instruction is about to terminate this element instance.
+fn is_ending(state: &State, element_instance_key: i64) -> bool {
+    let mut inner = state.element(element_instance_key).expect("the caller checked that the instance exists");
+    while let Some(scope) = state.element(inner.flow_scope_key) {
+        let is_interrupted = scope.interrupted_by >= 0 && scope.interrupted_by != inner.element_index;
+        if is_interrupted || scope.element_state() != ElementState::Activated {
+            return true;
+        }
+        inner = scope;
+    }
+    state.is_interrupted(inner.process_instance_key)
+}
+
+fn holds(
+    context: &mut Context<'_, '_, '_>,
+    instance: &Instance<'_>,
+    event: &Element,
+    condition: &str,
+) -> Result<bool, Failure> {
+    // A migrated subscription may have another condition than its event.
+    let compiled =
+        event.conditional.as_ref().map(|model| &model.condition).filter(|text| **text.source() == *condition);
+    let property = compiled.map_or_else(|| Property::new(&PropertyText::new(condition)), Property::new);
+    expression::is_true(context, &property, instance.key)
+}
+
+fn trigger(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>, event: &Element) {
+    if event.element_type == ElementType::BoundaryEvent && event.interrupting {
+        // A command to terminate the activity could come after one that completes it.
+        events::triggering(context, &instance.into(), instance.key, event.index, EMPTY_DOCUMENT);
+        bpmn::terminate(context, instance);
+    } else {
+        events::trigger(context, instance, event.index, EMPTY_DOCUMENT);
+    }
+}
