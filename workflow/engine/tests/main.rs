@@ -41,6 +41,7 @@ mod permitted_jobs;
 mod properties;
 mod purge;
 mod queries;
+mod random_processes;
 mod release_0_1;
 mod runtime_instructions;
 mod signals;
