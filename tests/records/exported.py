@@ -22,7 +22,8 @@ def export(broker, names, folder):
 
     The sink is added after the scenarios have run, so that it cannot affect their timing.
     """
-    add(broker, "golden", {"type": "file", "path": "golden", "min-free-bytes": 0, "record-types": ["event", "command", "rejection"]})
+    record_types = ["event", "command", "rejection"]
+    add(broker, "golden", {"type": "file", "path": "golden", "min-free-bytes": 0, "record-types": record_types})
     wait_until_exported(broker, "golden", 1)
     documents = [it for path in sorted(broker.data_dir.glob("sinks/files/golden/1/*.jsonl")) for it in read_lines(path)]
     # The golden streams were recorded without sequence numbers, so these are compared with a model.
