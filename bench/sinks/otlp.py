@@ -72,6 +72,8 @@ def serve(server: http.server.HTTPServer, directory: pathlib.Path) -> None:
 
 
 class Otlp(common.Target):
+    instances = 50_000
+
     def __init__(self, directory: pathlib.Path, stack: contextlib.ExitStack) -> None:
         super().__init__(directory, stack)
         server = stack.enter_context(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Receiver))

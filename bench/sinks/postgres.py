@@ -17,7 +17,7 @@ postgres_server: Any = importlib.import_module("postgres_server")
 
 
 class Postgres(common.Target):
-    instances = 20_000
+    instances = 100_000
     history = "full"
 
     def __init__(self, directory: pathlib.Path, stack: contextlib.ExitStack) -> None:

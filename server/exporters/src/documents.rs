@@ -2,18 +2,18 @@
 //! target rejects.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::ops::Range;
 
 use serde_json::Value;
 use tidemill_record::print::print_record;
-use tidemill_record::{RecordHeader, RecordView, compose_key};
+use tidemill_record::{Field as _, RecordHeader, RecordView, compose_key};
 use tidemill_sinks::{Batch, Failure, Place};
 use tidemill_size::ByteCount;
 
 use crate::exporter::{Context, Exporter};
 use crate::limits::EXPORT_BATCH_BYTES_MAX;
 use crate::masks;
+use crate::pipeline::Pipeline;
 
 /// A record as `tidemill records` prints it, with the field `sequence`.
 #[derive(Clone, Copy, Debug)]
@@ -91,67 +91,94 @@ pub fn write_splitting<T>(
     Ok(())
 }
 
+/// The documents of one write.
+#[derive(Default)]
+struct Buffer {
+    text: String,
+    /// Each record, and the range of its JSON in `text`.
+    records: Vec<(RecordHeader, Range<usize>)>,
+}
+
 /// The exporter for any [`Writer`].
-pub struct DocumentExporter<W> {
+pub struct DocumentExporter {
     context: Context,
-    writer: W,
+    pipeline: Pipeline<Buffer>,
     size: BatchSize,
     /// The number of exported records by value type. It is saved with the checkpoint, so a record that is exported again
     /// gets the same sequence number.
     counts: BTreeMap<u8, u64>,
-    /// The JSON of the buffered records.
-    text: String,
-    buffered: Vec<(RecordHeader, Range<usize>)>,
+    buffer: Buffer,
+    /// The JSON of the current record.
+    json: String,
 }
 
-impl<W: Writer + 'static> DocumentExporter<W> {
+impl DocumentExporter {
     /// Continues from the context's checkpoint.
-    pub fn open(context: Context, writer: W, size: BatchSize) -> Box<dyn Exporter> {
+    pub fn open(
+        context: Context,
+        mut writer: impl Writer + 'static,
+        size: BatchSize,
+    ) -> Result<Box<dyn Exporter>, Failure> {
         let counts = serde_json::from_value(context.state.clone()).unwrap_or_default();
-        Box::new(Self { context, writer, size, counts, text: String::new(), buffered: Vec::new() })
+        let dead_letters = context.dead_letters.clone();
+        let pipeline = Pipeline::start(move |Buffer { text, records }: &Buffer| {
+            let documents: Vec<Document<'_>> = records
+                .iter()
+                .map(|(header, range)| Document { header, json: &text[range.clone()] })
+                .collect();
+            write_splitting(
+                &documents,
+                |part| writer.write(part),
+                |document, reason| dead_letters.add(document.json, reason),
+            )
+        })?;
+        Ok(Box::new(Self { context, pipeline, size, counts, buffer: Buffer::default(), json: String::new() }))
     }
 
     fn add(&mut self, record: &RecordView<'_>) -> Result<(), Failure> {
-        let (mut start, header, partition) = (self.text.len(), record.header, self.context.partition);
-        print_record(partition, record, &mut self.text).map_err(Failure::of)?;
+        let (header, partition) = (record.header, self.context.partition);
+        self.json.clear();
+        print_record(partition, record, &mut self.json).map_err(Failure::of)?;
         if !self.context.masks.is_empty() {
-            let masked = masks::apply(&self.context.masks, header.value_type, &self.text[start..]);
-            self.text.truncate(start);
+            let masked = masks::apply(&self.context.masks, header.value_type, &self.json);
             let Some(masked) = masked.map_err(Failure::of)? else { return Ok(()) };
-            self.text.push_str(&masked);
+            self.json = masked;
         }
         let count = self.counts.entry(header.value_type as u8).or_default();
         *count += 1;
-        assert_eq!(self.text.pop(), Some('}'), "a record is an object");
-        write!(self.text, ",\"sequence\":{}}}", compose_key(partition, *count))
-            .expect("a string has no limit");
-        if self.text.len() > self.size.bytes || self.buffered.len() == self.size.records {
-            self.write_buffered()?;
-            self.text.drain(..start);
-            start = 0;
+        assert_eq!(self.json.pop(), Some('}'), "a record is an object");
+        self.json.push_str(",\"sequence\":");
+        compose_key(partition, *count).print(&mut self.json);
+        self.json.push('}');
+        if self.buffer.text.len() + self.json.len() > self.size.bytes
+            || self.buffer.records.len() == self.size.records
+        {
+            self.submit()?;
         }
-        self.buffered.push((header, start..self.text.len()));
+        let Buffer { text, records } = &mut self.buffer;
+        records.push((header, text.len()..text.len() + self.json.len()));
+        text.push_str(&self.json);
         Ok(())
     }
 
-    fn write_buffered(&mut self) -> Result<(), Failure> {
-        let documents: Vec<Document<'_>> = self
-            .buffered
-            .iter()
-            .map(|(header, range)| Document { header, json: &self.text[range.clone()] })
-            .collect();
-        let dead_letters = &self.context.dead_letters;
-        write_splitting(
-            &documents,
-            |part| self.writer.write(part),
-            |document, reason| dead_letters.add(document.json, reason),
-        )?;
-        self.buffered.clear();
+    /// Starts to write the buffer, unless it is empty.
+    fn submit(&mut self) -> Result<(), Failure> {
+        if !self.buffer.records.is_empty() {
+            let previous = self.pipeline.submit(std::mem::take(&mut self.buffer))?;
+            self.reuse(previous);
+        }
         Ok(())
+    }
+
+    fn reuse(&mut self, mut buffer: Buffer) {
+        buffer.records.clear();
+        buffer.text.clear();
+        buffer.text.shrink_to(2 * self.size.bytes);
+        self.buffer = buffer;
     }
 }
 
-impl<W: Writer + 'static> Exporter for DocumentExporter<W> {
+impl Exporter for DocumentExporter {
     fn export(&mut self, batch: &Batch) -> Result<(), Failure> {
         for record in batch.records() {
             let record = record.map_err(Failure::of)?;
@@ -163,9 +190,10 @@ impl<W: Writer + 'static> Exporter for DocumentExporter<W> {
     }
 
     fn flush(&mut self, _place: Place) -> Result<Value, Failure> {
-        self.write_buffered()?;
-        self.text.clear();
-        self.text.shrink_to(2 * self.size.bytes);
+        self.submit()?;
+        let last = self.pipeline.wait()?;
+        self.reuse(last);
+        self.json = String::new();
         serde_json::to_value(&self.counts).map_err(Failure::of)
     }
 }

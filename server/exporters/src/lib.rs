@@ -31,6 +31,7 @@ mod limits;
 mod manager;
 mod masks;
 mod peers;
+mod pipeline;
 mod state;
 mod targets;
 

@@ -355,8 +355,15 @@ impl<'a> Field<'a> for i64 {
         input.take_signed()
     }
     fn print(&self, out: &mut String) {
-        use std::fmt::Write;
-        write!(out, "{self}").expect("writing to a String cannot fail");
+        // Exporters print about ten numbers per record, and `write!` is several times slower than this.
+        let (mut digits, mut start, mut rest) = ([b'-'; 20], 20, self.unsigned_abs());
+        while rest > 0 || start == digits.len() {
+            start -= 1;
+            digits[start] = b'0' + (rest % 10) as u8;
+            rest /= 10;
+        }
+        start -= usize::from(*self < 0);
+        out.push_str(str::from_utf8(&digits[start..]).expect("digits are ASCII"));
     }
     fn put_json(json: &serde_json::Value, out: &mut Vec<u8>) -> bool {
         json.as_i64().map(|number| out.put_signed(number)).is_some()
@@ -453,6 +460,15 @@ impl<'a> Field<'a> for &'a [u8] {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn integers_are_printed_as_by_the_standard_library() {
+        for number in [0, -1, 9, 10, -10, 1 << 51, i64::MAX, i64::MIN] {
+            let mut text = String::new();
+            number.print(&mut text);
+            assert_eq!(text, number.to_string());
+        }
+    }
 
     /// The definition of LEB128, byte by byte.
     fn reference(mut number: u64) -> Vec<u8> {

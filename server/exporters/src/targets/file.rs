@@ -78,11 +78,7 @@ impl Target for Files {
     fn open(&self, context: Context) -> Result<Box<dyn Exporter>, Failure> {
         let appender = Appender::open(self, context.partition, context.stream_id)
             .map_err(|error| self.failure(error))?;
-        Ok(DocumentExporter::open(
-            context,
-            appender,
-            BatchSize::new(usize::MAX, Size(4 << 20)).map_err(Failure)?,
-        ))
+        DocumentExporter::open(context, appender, BatchSize::new(usize::MAX, Size(4 << 20)).map_err(Failure)?)
     }
 }
 

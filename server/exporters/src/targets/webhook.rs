@@ -72,7 +72,7 @@ impl Target for Webhook {
 
     fn open(&self, context: Context) -> Result<Box<dyn Exporter>, Failure> {
         let sender = Sender::new(self, format!("msg_{}_{}", context.stream_id, context.partition))?;
-        Ok(DocumentExporter::open(context, sender, self.size))
+        DocumentExporter::open(context, sender, self.size)
     }
 }
 

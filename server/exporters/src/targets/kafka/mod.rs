@@ -209,6 +209,6 @@ impl Target for Kafka {
 
     fn open(&self, context: Context) -> Result<Box<dyn Exporter>, Failure> {
         let producer = Producer::new(Arc::clone(&self.0), context.partition);
-        Ok(DocumentExporter::open(context, producer, self.0.size))
+        DocumentExporter::open(context, producer, self.0.size)
     }
 }

@@ -176,6 +176,6 @@ impl Target for SearchCluster {
             value_types: context.filter.value_types_or(defaults).to_vec(),
             partition: context.partition,
         };
-        Ok(DocumentExporter::open(context, writer, self.size))
+        DocumentExporter::open(context, writer, self.size)
     }
 }

@@ -8,26 +8,28 @@
 mod sender;
 mod spans;
 mod tracker;
+mod writer;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::Deserialize;
-use serde_json::{Value, json};
-use tidemill_record::print::print_record;
+use serde_json::Value;
 use tidemill_sinks::{Batch, Failure, Place};
 use tidemill_size::{ByteCount, Size};
 
-use self::sender::{Compression, Outcome, Receiver, Sender};
+use self::sender::{Compression, Receiver};
 use self::spans::Spans;
 use self::tracker::{Ended, Tracker};
+use self::writer::{Request, SpanWriter};
 use super::Environment;
 use crate::access::SecretSource;
 use crate::definition::options;
-use crate::documents::{BatchSize, Rejection, WriteError, write_splitting};
+use crate::documents::BatchSize;
 use crate::exporter::{Context, Exporter, Target};
 use crate::http::Endpoint;
+use crate::pipeline::Pipeline;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
@@ -97,15 +99,23 @@ impl Target for Otlp {
     }
 
     fn open(&self, context: Context) -> Result<Box<dyn Exporter>, Failure> {
-        let sender = self.receiver.connect()?;
+        let spans = Arc::new(Spans::new(&context, &self.resource_attributes, self.sample_ratio));
+        let writer = SpanWriter {
+            sender: self.receiver.connect()?,
+            spans: Arc::clone(&spans),
+            partition: context.partition,
+            bytes_max: self.size.bytes,
+            dead_letters: context.dead_letters.clone(),
+        };
+        let pipeline = Pipeline::start(move |request| writer.write(request))?;
         let saved = self.saved_trackers().remove(&context.partition);
         let saved = saved.filter(|(valid_in, _)| *valid_in == (context.stream_id, context.term));
         Ok(Box::new(TraceExporter {
             tracker: saved.map(|(_, tracker)| tracker).unwrap_or_default(),
-            spans: Spans::new(&context, &self.resource_attributes, self.sample_ratio),
+            spans,
             target: self.clone(),
             context,
-            sender,
+            pipeline,
             buffered: Vec::new(),
             buffered_bytes: 0,
         }))
@@ -115,9 +125,9 @@ impl Target for Otlp {
 struct TraceExporter {
     target: Otlp,
     context: Context,
-    sender: Sender,
+    pipeline: Pipeline<Request>,
     tracker: Tracker,
-    spans: Spans,
+    spans: Arc<Spans>,
     buffered: Vec<Ended>,
     /// The estimated size of the buffered elements' spans.
     buffered_bytes: usize,
@@ -144,46 +154,12 @@ impl TraceExporter {
     fn send_buffered(&mut self) -> Result<(), Failure> {
         tracker::complete(&mut self.buffered, &self.context)?;
         self.buffered.retain(|ended| self.spans.is_sampled(ended) == Some(true));
-        write_splitting(
-            &self.buffered,
-            |elements| self.send(elements),
-            |ended, reason| self.reject(ended, reason),
-        )?;
-        self.buffered.clear();
         self.buffered_bytes = 0;
+        if !self.buffered.is_empty() {
+            let elements = std::mem::take(&mut self.buffered);
+            self.pipeline.submit(Request { encoded: self.spans.request(&elements), elements })?;
+        }
         Ok(())
-    }
-
-    fn send(&self, elements: &[Ended]) -> Result<Vec<Rejection>, WriteError> {
-        let request = self.spans.request(elements);
-        if request.len() > self.target.size.bytes && elements.len() > 1 {
-            return Err(WriteError::Rejected("the request exceeds batch-bytes".to_owned()));
-        }
-        match self.sender.send(&request)? {
-            Outcome::Accepted => Ok(Vec::new()),
-            Outcome::Invalid(reason) => Err(WriteError::Rejected(reason)),
-            Outcome::PartlyRejected(count, reason) if count < elements.len() => {
-                // The response does not identify the rejected spans, and OTLP forbids sending them again.
-                let range = json!({
-                    "partitionId": self.context.partition,
-                    "firstPosition": elements[0].header.position,
-                    "lastPosition": elements[elements.len() - 1].header.position,
-                    "spans": elements.len(),
-                    "rejectedSpans": count,
-                });
-                self.context.dead_letters.add(&range.to_string(), &reason)?;
-                Ok(Vec::new())
-            }
-            Outcome::PartlyRejected(_, reason) | Outcome::Rejected(reason) => {
-                Ok((0..elements.len()).map(|index| (index, reason.clone())).collect())
-            }
-        }
-    }
-
-    fn reject(&self, ended: &Ended, reason: &str) -> Result<(), Failure> {
-        let mut json = String::new();
-        print_record(self.context.partition, &ended.record(), &mut json).map_err(Failure::of)?;
-        self.context.dead_letters.add(&json, reason)
     }
 
     /// Leaves the tracker to the exporter that will continue from the last checkpoint.
@@ -204,7 +180,7 @@ impl Exporter for TraceExporter {
     }
 
     fn flush(&mut self, _place: Place) -> Result<Value, Failure> {
-        self.send_buffered().inspect_err(|_| self.save_tracker())?;
+        self.send_buffered().and_then(|()| self.pipeline.wait()).inspect_err(|_| self.save_tracker())?;
         self.tracker.commit();
         Ok(Value::Null)
     }

@@ -256,12 +256,21 @@ impl Connection {
         Ok(row.ok_or_else(|| Failure("a table of the sink has been emptied".to_owned()))?.try_get(0)?)
     }
 
-    /// Executes a `COPY ... FROM STDIN`.
-    pub fn copy(&self, sql: &str, data: Vec<u8>) -> Result<(), Error> {
+    /// Executes a `COPY ... FROM STDIN`. The server loads each part while the next one is produced.
+    pub fn copy(
+        &self,
+        sql: &str,
+        parts: impl Iterator<Item = Result<Vec<u8>, Failure>>,
+    ) -> Result<(), Error> {
         self.driver.run(async {
             let mut sink = pin!(self.client.copy_in::<_, Bytes>(sql).await?);
-            sink.send(data.into()).await?;
-            sink.finish().await.map(drop)
+            for part in parts {
+                sink.send(part?.into()).await?;
+                // The task that owns the socket runs on this thread too.
+                tokio::task::yield_now().await;
+            }
+            sink.finish().await?;
+            Ok::<(), Error>(())
         })
     }
 }

@@ -1,6 +1,7 @@
 //! Encodes the history's rows for `COPY`, and adds the columns that come from definitions.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::iter::once;
 
 use serde_json::{Map, Value};
 use tidemill_history::external::{
@@ -14,6 +15,8 @@ use super::schema::{DECISIONS, INSTANCES, SCHEMA};
 
 /// The signature of the binary format, no flags, and no header extension.
 const COPY_HEADER: &[u8] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
+/// A row with a field count of -1.
+const COPY_TRAILER: &[u8] = b"\xff\xff";
 
 /// The bounds of each table, by day since 1970.
 pub type DayBounds = BTreeMap<i64, Vec<Bounds>>;
@@ -69,22 +72,25 @@ impl<'a> Loader<'a> {
         let Some(table) = chunks.iter().find(|chunk| chunk.row_count() > 0).map(|chunk| chunk.table) else {
             return Ok(());
         };
-        let mut data = COPY_HEADER.to_vec();
-        for chunk in chunks {
-            let days = self.days(chunk);
-            self.encode(chunk, &days, &mut data)?;
-            let distinct: BTreeSet<i64> = days.iter().copied().collect();
-            for day in &distinct {
-                let bounds = match distinct.len() {
-                    1 => chunk.bounds(),
-                    _ => chunk.filtered(|row| days[row] == *day).bounds(),
-                };
-                self.bounds.entry(*day).or_insert_with(|| vec![Bounds::default(); TABLES.len()])[table]
-                    .include(&bounds);
-            }
+        let rows = chunks.iter().map(|chunk| self.add(chunk));
+        let parts = once(Ok(COPY_HEADER.to_vec())).chain(rows).chain(once(Ok(COPY_TRAILER.to_vec())));
+        connection.copy(&SCHEMA[table].copy_statement(), parts)
+    }
+
+    /// Adds a chunk's rows to the bounds, and returns their encoding.
+    fn add(&mut self, chunk: &Chunk) -> Result<Vec<u8>, Failure> {
+        let (days, mut data) = (self.days(chunk), Vec::new());
+        self.encode(chunk, &days, &mut data)?;
+        let distinct: BTreeSet<i64> = days.iter().copied().collect();
+        for day in &distinct {
+            let bounds = match distinct.len() {
+                1 => chunk.bounds(),
+                _ => chunk.filtered(|row| days[row] == *day).bounds(),
+            };
+            self.bounds.entry(*day).or_insert_with(|| vec![Bounds::default(); TABLES.len()])[chunk.table]
+                .include(&bounds);
         }
-        data.extend_from_slice(&(-1_i16).to_be_bytes());
-        connection.copy(&SCHEMA[table].copy_statement(), data)
+        Ok(data)
     }
 
     /// Looks up the definitions that the rows refer to, and returns the key of each row's definition.
