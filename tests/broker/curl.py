@@ -10,6 +10,8 @@ from checks import Skipped, expect
 
 # Shorter than the broker's keep-alive interval, whose ping would release a stalled response.
 STALL_SECONDS = 25
+# The exit code for an error in an HTTP/2 stream.
+STREAM_ERROR = 92
 
 
 @dataclasses.dataclass
@@ -28,23 +30,26 @@ class Response:
             at = end
 
 
-def request(url, *options, body=None):
+def request(url, *options, body=None, attempts=1):
     if not shutil.which("curl"):
         raise Skipped("`curl` is missing")
     with tempfile.TemporaryDirectory(prefix="tidemill-curl-") as directory:
         dump = pathlib.Path(directory) / "headers"
         command = ["curl", "-q", "-sS", "--noproxy", "*", "-D", dump, "-Y", 1, "-y", STALL_SECONDS, *options, url]
         command += [] if body is None else ["--data-binary", "@-"]
-        done = subprocess.run([str(word) for word in command], input=body, capture_output=True)
+        for _ in range(attempts):
+            done = subprocess.run([str(word) for word in command], input=body, capture_output=True)
+            if done.returncode != STREAM_ERROR:
+                break
         expect(done.returncode == 0, f"{url}, after {len(done.stdout)} bytes: {done.stderr.decode()}")
         lines = dump.read_text().splitlines()
     status = [int(line.split()[1]) for line in lines if line.startswith("HTTP/")][-1]
     return Response(status, dict(line.split(": ", 1) for line in lines if ": " in line), done.stdout)
 
 
-def call(base_url, rpc, message, *options, content_type="application/grpc"):
+def call(base_url, rpc, message, *options, content_type="application/grpc", attempts=1):
     """Calls an RPC of the gateway. An empty content type leaves the header out."""
     encoded = message.SerializeToString()
     options = ["--http2-prior-knowledge", "-H", f"content-type:{content_type}", "-H", "te: trailers", *options]
     body = b"\0" + len(encoded).to_bytes(4, "big") + encoded
-    return request(f"{base_url}/gateway_protocol.Gateway/{rpc}", *options, body=body)
+    return request(f"{base_url}/gateway_protocol.Gateway/{rpc}", *options, body=body, attempts=attempts)

@@ -36,9 +36,11 @@ def content_types():
     with Broker(partitions=1) as broker, Client(broker.grpc) as client:
         client.deploy("one_task")
 
-        def create(content_type, *options):
-            url = f"http://{broker.grpc}"
-            return curl.call(url, "CreateProcessInstance", creation("a"), *options, content_type=content_type)
+        # If the broker refuses a request before its body has arrived, it resets the stream with NO_ERROR after the
+        # response (RFC 9113, section 8.1). curl 7.88 then discards the response, so refused requests are repeated.
+        def create(content_type, *options, attempts=10):
+            url, message = f"http://{broker.grpc}", creation("a")
+            return curl.call(url, "CreateProcessInstance", message, *options, content_type=content_type, attempts=attempts)
 
         for content_type in ["", "text/plain", "multipart/form-data", "application/grpc-web", "application/grpcx"]:
             expect(create(content_type).status == 415, f"'{content_type}' was accepted")
@@ -48,7 +50,7 @@ def content_types():
             expect(response.headers.get("grpc-status") == code, response)
         expect(not client.activate("a"), "a refused request created an instance")
         for content_type in ["application/grpc", "application/grpc+proto", "Application/GRPC; charset=utf-8"]:
-            response = create(content_type, "-H", "grpc-timeout: 1H")
+            response = create(content_type, "-H", "grpc-timeout: 1H", attempts=1)
             expect(response.headers.get("grpc-status") == "0", response)
 
 
