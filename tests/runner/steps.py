@@ -84,7 +84,8 @@ def clients() -> Iterator[Step]:
 
     for name in CLIENT_NEEDS:
         yield replace(client(name, [], name), tier=QUICK if name == "python" else ALL)
-        yield client(f"login/{name}", ["--login"], name)
+        # In CI, one client for each protocol uses TLS and a login.
+        yield replace(client(f"login/{name}", ["--login"], name), tier=ALL if name in ("node", "rest_java") else RELEASE)
     # The backends differ below the gateway, so one client is enough for the second one.
     yield client("portable/python", ["--io", "portable"], "python")
     for name in CLIENT_NEEDS:
@@ -118,12 +119,14 @@ def broker_suites() -> Iterator[Step]:
     for io in ("auto", "portable"):
         for part in (1, 2):
             arguments: list[str | Path] = ["--io", io, "--part", f"{part}/2", "--out", TARGET / f"records-{io}-{part}"]
-            yield suite(f"records/{io}/{part}", "records/check.py", *arguments, cores=0.15)
+            step = suite(f"records/{io}/{part}", "records/check.py", *arguments, cores=0.15)
+            yield step if io == "auto" else replace(step, tier=RELEASE)
         yield suite(f"bad-input/{io}", "broker/bad_input.py", "--io", io)
         only = ["restart", "machine"] if io == "portable" else []
         yield suite(f"start-stop/{io}", "broker/start_stop.py", "--io", io, *only)
         for name in ("topics", "history", "fairness"):
-            yield suite(f"{name}/{io}", f"broker/{name}.py", "--io", io)
+            step = suite(f"{name}/{io}", f"broker/{name}.py", "--io", io)
+            yield step if io == "auto" else replace(step, tier=RELEASE)
         yield suite(f"crash/{io}", "broker/crash.py", "--io", io, "--rounds", "3")
     yield suite("sinks/kafka", "sinks/kafka_sink.py", after=["install/kafka"], needs=["openssl"], cores=0.8)
     yield suite("sinks/basics", "sinks/basics.py", needs=["openssl"])
@@ -153,7 +156,9 @@ def broker_suites() -> Iterator[Step]:
     build = ["cargo", "build", "--locked", *FUSE_FILESYSTEM]
     yield Step("build-forgetful", None, build, ["build"], fuse)
     for name, more in (("power-loss", []), ("power-loss-unflushed", ["--flush-off"])):
-        yield suite(f"crash/{name}", "broker/crash.py", "--forget", "--rounds", "3", *more, after=["build-forgetful"])
+        step = suite(f"crash/{name}", "broker/crash.py", "--forget", "--rounds", "3", *more, after=["build-forgetful"])
+        # Otherwise, a mount namespace that another step creates would copy the mount and keep it from being released.
+        yield replace(step, command=["unshare", "--mount", *step.command], needs=["unshare"])
     browser: list[str | Path] = ["npm", "--prefix", CONSOLE, "run", "--silent", "browser", "--", BINARY]
     yield Step("browser", ALL, browser, ["build", "install/console"], ["chromium"])
 
@@ -181,10 +186,9 @@ def compatibility() -> Iterator[Step]:
 
 def simulations() -> Iterator[Step]:
     runs = {
-        "full": "--full --seeds 1..13",
-        "short": "--seeds 1..121 --seconds 5",
-        "crash-everywhere": "--scenario crash-everywhere --seed 1",
-        "fresh": "--full --fresh 4",
+        "full": "--full --seeds 1..5",
+        "short": "--seeds 1..41 --seconds 5",
+        "fresh": "--full --fresh 2",
         "clusters": "--scenario clusters --seed 3 --seconds 8",
         "losses": "--scenario losses --seed 1 --seconds 6",
         "sinks": "--scenario sinks --seeds 5..9 --seconds 5",
@@ -197,7 +201,9 @@ def simulations() -> Iterator[Step]:
     for name, arguments in runs.items():
         yield Step(f"simulator/{name}", ALL, ["nice", BINARY, "sim", *arguments.split()], ["build"])
     long_runs = {
-        "full": "--full --seeds 13..51",
+        "full": "--full --seeds 5..51",
+        "short": "--seeds 41..241 --seconds 5",
+        "crash-everywhere": "--scenario crash-everywhere --seed 1",
         "fresh": "--full --fresh 30",
         "backup-restore": "--scenario backup-restore --seeds 1..501 --seconds 8",
     }
@@ -233,7 +239,7 @@ def static_checks() -> Iterator[Step]:
     yield Step("lint/licences", ALL, [*deny, "check", "bans", "licenses", "sources"], libraries)
     yield Step("lint/advisories", ALL, ["tests/advisories"], libraries, ["git"])
     doctests = ["cargo", "test", "--locked", "--doc", *cargo.WORKSPACE, "--exclude", "*-fuzz"]
-    yield Step("doctests", ALL, doctests, ["build-tests"])
+    yield Step("doctests", RELEASE, doctests, ["build-tests"])
     loom = {"RUSTFLAGS": "--cfg loom", "CARGO_TARGET_DIR": str(TARGET / "loom")}
     models = ["nice", "cargo", "test", "--locked", "-p", "tidemill-core", "--test", "core"]
     yield Step("loom", ALL, models, ["install/crates"], environment=loom)
