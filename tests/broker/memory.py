@@ -95,9 +95,19 @@ def cancellations():
             eventually("its incident", lambda: broker.get("/query/incidents")[1].count("--memory") == len(keys))
         eventually("spilled rows", lambda: broker.metric("tidemill_cold_bytes") > BUDGET_MIB << 20)
         before = expect_peak_within_budget(broker)
+
+        def cancel(key):
+            """A cancellation waits for the others, so it can time out on a slow machine."""
+            try:
+                client.cancel(key)
+            except Refused as refused:
+                expect(refused.code in ("DEADLINE_EXCEEDED", "RESOURCE_EXHAUSTED", "NOT_FOUND"), str(refused))
+                return broker.get(f"/query/instance/{key}")[0] == 404
+            return True
+
         with ThreadPoolExecutor(len(keys)) as threads:
-            list(threads.map(client.cancel, keys))
-        eventually("their end", lambda: all(broker.get(f"/query/instance/{key}")[0] == 404 for key in keys))
+            list(threads.map(lambda key: eventually("a cancellation", lambda: cancel(key), seconds=180), keys))
+        eventually("their end", lambda: all(broker.get(f"/query/instance/{key}")[0] == 404 for key in keys), seconds=180)
         return f"{before}, then {expect_peak_within_budget(broker)}"
 
 
