@@ -81,6 +81,10 @@ def suspension():
             client.complete(job)
         expect_states("pause", "COMPLETED", "COMPLETED", "TERMINATED")
         expect(found("process-instances", "state", suspendedDate={"$exists": True}) == [], "no date remains")
+        broker().run("suspend", str(client.create("pause")))
+        expect_states("pause", "COMPLETED", "COMPLETED", "SUSPENDED", "TERMINATED")
+        broker().run("cancel", "--all", "--yes")
+        expect_states("pause", "COMPLETED", "COMPLETED", "TERMINATED", "TERMINATED")
 
 
 @suite.check("runtime instructions work over REST and gRPC, and a waiting client gets the variables")
