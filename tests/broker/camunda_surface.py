@@ -165,7 +165,7 @@ def rest_operations():
     return f"{len(served)} of {len(operations())} are served"
 
 
-def field_responses(replace):
+def field_responses(replace, stops_searches=False):
     """Sets each field of each served operation. All operations that share a kind of page have the same parser for it."""
     seen = set()
     for operation in filter(lambda it: it.body, served_operations()):
@@ -175,7 +175,9 @@ def field_responses(replace):
             if path and identity not in seen:
                 seen.add(identity)
                 body = {"requestTimeout": -1} | body if operation.path == "/v2/jobs/activation" else body
-                if path[0] in ("filter", "sort", "page"):
+                if operation.path == "/v2/jobs/batch-update" and not body["changeset"]:
+                    body["changeset"] = {"retries": 1}
+                if stops_searches and path[0] in ("filter", "sort", "page"):
                     body["filter"] = body.get("filter", {}) | {STOP: 1} if path != ("filter",) else body["filter"]
                 yield f"{operation} {'.'.join(path)}", path[-1], *send(operation.method, operation.url(), body)
 
@@ -183,12 +185,14 @@ def field_responses(replace):
 @suite.check("every request field, operator and enumeration value is known, or is listed in the manual")
 def rest_fields_are_known():
     problems, count = [], 0
-    for name, _, status, response in field_responses(lambda values: values):
+    for name, _, status, response in field_responses(lambda values: values, stops_searches=True):
         detail, count = response.get("detail", ""), count + 1
         is_unknown = status == 400 and re.search(r"cannot be parsed($|:)|Unexpected value", detail)
         is_expected = f".{STOP}]" in detail or any(field in detail for field in UNSUPPORTED_FIELDS)
         if (is_unknown or status in (500, 501)) and not is_expected:
             problems.append(f"{name}: {status} {detail[:150]}")
+    for listener in search("global-task-listeners"):
+        call("DELETE", f"global-task-listeners/{listener['id']}")
     expect_none(problems)
     expect(count > 1000, f"only {count} requests")
     return f"{count} requests"
@@ -199,7 +203,8 @@ def rest_fields_are_read():
     problems = []
     for name, field, status, response in field_responses(lambda _: [[[[1]]]]):
         detail = response.get("detail", "")
-        if not FREE_FORM.search(name) and (status not in (400, 501) or field not in detail):
+        is_listed = status == 501 and any(field in detail for field in UNSUPPORTED_FIELDS)
+        if not (FREE_FORM.search(name) or is_listed) and (status != 400 or field not in detail):
             problems.append(f"{name}: {status} {detail[:150]}")
     expect_none(problems)
 
