@@ -117,6 +117,7 @@ def management():
     valid = {"id": "a/b", "type": "unused", "eventTypes": ["updating", "canceling"]}
     for invalid in ({"id": ""}, {"type": "=x"}, {"eventTypes": []}, {"eventTypes": ["x"]}, {"priority": 101}, {"retries": 0}):
         call(400, "POST", LISTENERS, valid | invalid)
+    call(400, "POST", LISTENERS, valid | {"id": "search"})
     call(409, "POST", LISTENERS, valid | {"id": "farewell"})
     call(409, "DELETE", f"{LISTENERS}/farewell")
     call(404, "PUT", f"{LISTENERS}/a%2Fb", valid)

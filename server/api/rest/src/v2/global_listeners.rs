@@ -139,6 +139,10 @@ async fn change(
 
 async fn create(Context(context): Context, Body(request): Body<GlobalListenerRequest>) -> ApiResult<Created> {
     let id = request.id.clone().unwrap_or_default();
+    // The URL of such a listener would mean something else, so it could never be deleted.
+    if [".", "..", "search"].contains(&id.as_str()) {
+        return Err(Problem::invalid(format!("The id '{id}' is reserved.")));
+    }
     change(Intent::Create, request.into_listener(id), &context).await.map(Created)
 }
 
