@@ -27,7 +27,7 @@ enum Verb {
     Upload(Upload),
     /// Save a document to a file
     Download(Download),
-    /// List the stored documents
+    /// List the documents of all your tenants
     List(List),
     /// Print a temporary download URL. This requires an S3 document store
     Link(Link),
@@ -188,9 +188,11 @@ impl Target {
             None if self.document.starts_with('{') => self.document.clone(),
             None => return Ok(json!({"documentId": self.document})),
         };
-        serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| {
+        let parsed: Value = serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| {
             CliError::Coded(Code::InvalidArgument, format!("the reference is not valid JSON: {error}"))
-        })
+        })?;
+        // `upload --output json` prints the reference in an envelope.
+        Ok(parsed.get("data").unwrap_or(&parsed).clone())
     }
 
     /// The document's id, and the path of a request for it.

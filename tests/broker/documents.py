@@ -103,7 +103,9 @@ def check_api(client):
                             ({"documentId": "x"}, 404)]:
         same(client.get(reference, **changed)[0], status)
     same([client.delete(reference), client.delete(reference), client.get(reference)[0]], [204, 404, 404])
-    client.has(client.upload(b"", query), b"")
+    client.has(client.upload(b"", query, expiresAt="9999-12-31T23:59:59Z"), b"")
+    for value in (b"[" * 64 + b"]" * 64, b"[" * 200 + b"]" * 200, b"1e999", b'"\\ud800"'):
+        same(client.post("", part("file", b""), part("metadata", b'{"customProperties": {"a": %s}}' % value))[0], 400)
 
 
 def check_batches(client):
@@ -120,6 +122,7 @@ def check_batches(client):
     for parts in ([*files, part("metadataList", names[:1])], [*with_headers, part("metadataList", names)], files * 51,
                   [part("other", b"")], [*files, part("metadataList", b"[")], [files[0], part("metadataList", {"x": 1})]):
         same(client.post("/batch", *parts)[0], 400)
+    expect("at most 100" in client.post("/batch", *files, part("metadataList", [0] * 101))[1]["detail"], "no limit of entries")
     status, result = client.post("/batch", *files, part("metadataList", [{"expiresAt": after(-9)}, {}]))
     same((status, len(result["createdDocuments"])), (207, 1))
     same([(failure["fileName"], failure["status"]) for failure in result["failedDocuments"]], [("x", 400)])
@@ -150,6 +153,8 @@ def standalone():
         file.write_bytes(large[:999])
         text = broker.run("document", "upload", str(file), "--id", "from-cli").stdout
         broker.run("document", "download", text, str(copy))
+        envelope = broker.run("document", "upload", str(file), "--output", "json").stdout
+        broker.run("document", "delete", envelope)
         same((copy.read_bytes(), json.loads(text)["metadata"]["contentType"]), (large[:999], "application/pdf"))
         same(client.post("/batch", *[part("files", b"", "many")] * 100)[0], 201)
         listed = broker.run("document", "list").stdout

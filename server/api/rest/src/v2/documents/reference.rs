@@ -1,7 +1,9 @@
 //! Document references and metadata, as clients see them.
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use serde_json::value::RawValue;
+use tidemill_documents::limits::METADATA_BYTES_MAX;
 use tidemill_documents::{Document, Metadata};
 use utoipa::ToSchema;
 
@@ -12,6 +14,8 @@ use crate::v2::raw;
 
 /// The media type of a document that specifies none.
 pub(super) const BINARY: &str = "application/octet-stream";
+/// The nesting depth of custom properties.
+const PROPERTY_DEPTH_MAX: usize = 64;
 
 /// The id of a tenant's store.
 pub(super) fn store_id(tenant: &str) -> String {
@@ -21,6 +25,30 @@ pub(super) fn store_id(tenant: &str) -> String {
 /// Formats epoch milliseconds.
 pub(super) fn date(ms: i64) -> String {
     format!("{:.3}", jiff::Timestamp::from_millisecond(ms).unwrap_or(jiff::Timestamp::MAX))
+}
+
+/// Refuses custom properties that common JSON parsers cannot read, because they would break every listing.
+fn check_properties(json: &str) -> ApiResult<()> {
+    // Larger metadata is refused later, and would take too much memory to parse.
+    if json.is_empty() || json.len() > METADATA_BYTES_MAX {
+        return Ok(());
+    }
+    let properties: Value = serde_json::from_str(json)
+        .map_err(|error| Problem::invalid(format!("The customProperties cannot be parsed: {error}.")))?;
+    if depth(&properties) > PROPERTY_DEPTH_MAX {
+        let detail = format!("The customProperties are nested deeper than {PROPERTY_DEPTH_MAX} levels.");
+        return Err(Problem::invalid(detail));
+    }
+    Ok(())
+}
+
+/// The number of nested arrays and objects. The parser limits it to 128.
+fn depth(json: &Value) -> usize {
+    match json {
+        Value::Array(items) => 1 + items.iter().map(depth).max().unwrap_or(0),
+        Value::Object(members) => 1 + members.values().map(depth).max().unwrap_or(0),
+        _ => 0,
+    }
 }
 
 /// The metadata of a new document.
@@ -54,17 +82,18 @@ impl DocumentMetadata {
         };
         let expires_text = first(self.expires_at, None);
         let expires = expires_text.as_deref().map(|text| {
-            text.parse::<jiff::Timestamp>().map_err(|_| {
+            tidemill_search::parse_date(text).ok_or_else(|| {
                 Problem::invalid(format!(
                     "The provided expiresAt '{}' cannot be parsed as a date according to RFC 3339, section 5.6.",
                     shown(text)
                 ))
             })
         });
+        check_properties(&self.custom_properties.0)?;
         Ok(Metadata {
             content_type: first(self.content_type, content_type).unwrap_or_else(|| BINARY.to_owned()),
             file_name: first(self.file_name, file_name).unwrap_or_default(),
-            expires_ms: expires.transpose()?.map(|time| time.as_millisecond()),
+            expires_ms: expires.transpose()?,
             expires_text,
             process_definition_id: self.process_definition_id,
             process_instance_key: self.process_instance_key.map(|key| key.0),

@@ -6,6 +6,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use http::StatusCode;
 use serde::Serialize;
+use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 use tidemill_core::limits::MESSAGE_BYTES_MAX;
 use tidemill_documents::{DocumentError, NewDocument};
@@ -48,9 +49,16 @@ async fn read_files(request: Request, files_name: &str, metadata_name: &str) -> 
         } else if part.name != metadata_name {
             return Err(Problem::bad_request(format!("Unknown request part [{}]", shown(&part.name))));
         } else if part.content.trim_ascii_start().starts_with(b"[") {
-            let objects: Vec<&RawValue> = serde_json::from_slice(&part.content).map_err(|error| {
+            let unreadable = |error: serde_json::Error| {
                 Problem::bad_request(format!("Failed to read the part '{metadata_name}': {error}"))
-            })?;
+            };
+            // Counting the entries takes no memory, unlike collecting them.
+            let count = serde_json::from_slice::<Vec<IgnoredAny>>(&part.content).map_err(unreadable)?.len();
+            if count + listed.as_ref().map_or(0, Vec::len) > BATCH_COUNT_MAX {
+                let detail = format!("'{metadata_name}' can have at most {BATCH_COUNT_MAX} entries.");
+                return Err(Problem::invalid(detail));
+            }
+            let objects: Vec<&RawValue> = serde_json::from_slice(&part.content).map_err(unreadable)?;
             listed
                 .get_or_insert_default()
                 .extend(objects.iter().map(|it| part.content.slice_ref(it.get().as_bytes())));
