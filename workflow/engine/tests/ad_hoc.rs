@@ -257,6 +257,16 @@ fn incidents_at_the_end_of_a_flow_add_its_result_once() {
 }
 
 #[test]
+fn a_called_process_does_not_return_an_old_output_collection() {
+    let call = element("callActivity", "call", r#"<zeebe:calledElement processId="q"/>"#, "");
+    let called = [path("start a end"), task("a", "")];
+    let mut test = MigrationTest::new(&by_model("", &[call]), &called, json!({"chosen": ["call", "call"]}));
+    test.complete_job("a", json!({"result": 1}));
+    test.complete_job("a", json!({"result": 2}));
+    test.finish_with(json!([1, 2]));
+}
+
+#[test]
 fn the_output_collection_is_bounded() {
     let mut test =
         start(&by_model("", &[tasks("a")]), json!({"chosen": ["a", "a"], "result": "x".repeat(2 << 20)}));
