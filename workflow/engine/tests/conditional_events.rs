@@ -104,6 +104,27 @@ fn an_outer_interruption_prevents_inner_events() {
 }
 
 #[test]
+fn a_multi_instance_activity_sees_the_local_variables_of_each_instance() {
+    let repeated = for_each("=[1, 7, 8]", r#"inputElement="item""#);
+    let parts = [
+        path("start work end"),
+        element("serviceTask", "work", r#"<zeebe:taskDefinition type="work"/>"#, &repeated),
+        attached("large", "work", false, &when("item > 5")),
+        attached("stop", "work", true, &when("x > item")),
+    ];
+    let (mut harness, instance) = started(&parts, json!({}));
+    let last = harness.instance_of("work");
+    for (variables, expected) in
+        [(json!({"x": 2}), [2, 0]), (json!({"item": 9}), [3, 0]), (json!({"x": 10}), [3, 1])]
+    {
+        harness.set_variables(last, variables, true);
+        assert_eq!(["large", "stop"].map(|id| completions(&harness, id)), expected);
+    }
+    assert!(harness.is_completed(instance));
+    check_no_subscriptions(&harness);
+}
+
+#[test]
 fn a_gateway_takes_the_first_true_condition() {
     let catch = |id: &str, condition: &str| element("intermediateCatchEvent", id, "", &when(condition));
     let outgoing = "<bpmn:outgoing>choice_a</bpmn:outgoing><bpmn:outgoing>choice_b</bpmn:outgoing>";

@@ -21,7 +21,7 @@ use crate::expression::{self, Property};
 use crate::failure::Failure;
 use crate::instance::Instance;
 use crate::limits::{BATCH_BYTES_SOFT, CONDITIONS_PER_COMMAND_MAX};
-use crate::state::{ConditionId, ElementState, State};
+use crate::state::{ConditionId, ElementState, MultiInstanceRow, State};
 
 const FIRST: ConditionId = (i64::MIN, i64::MIN);
 
@@ -47,7 +47,7 @@ pub fn variable_changed(
     name: &str,
     is_created: bool,
 ) {
-    if owner.definition.has_conditions && context.state.next_condition_on(scope_key, name, FIRST).is_some() {
+    if owner.definition.has_conditions && next_on(context.state, scope_key, name, FIRST).is_some() {
         let process_instance_key = owner.process_instance_key;
         let cause = ConditionCause {
             process_instance_key,
@@ -103,8 +103,9 @@ pub fn evaluate(context: &mut Context<'_, '_, '_>, mut evaluation: Evaluation<'_
         let is_full = count == CONDITIONS_PER_COMMAND_MAX || context.log.end() >= BATCH_BYTES_SOFT;
         let is_done = !is_suspended
             && (has_full_budget || !is_full)
-            && (!evaluation.affects(context.state, id.1, &value)
-                || evaluate_one(context, id.1, &value, has_full_budget));
+            && evaluation
+                .affected_scope(context.state, id.1, &value)
+                .is_none_or(|scope_key| evaluate_one(context, id.1, &value, scope_key, has_full_budget));
         if !is_done {
             let end_key = evaluation.end_key.unwrap_or_else(|| context.next_key());
             let rest = ConditionalSubscriptionValue { causes: evaluation.causes, end_key, ..value };
@@ -125,27 +126,59 @@ impl<'a> Evaluation<'a> {
     /// The next subscription that a cause may affect.
     fn next(self, state: &State) -> Option<ConditionId> {
         let candidates = self.own_causes().filter_map(|cause| match cause.subscription_key {
-            ..0 => state.next_condition_on(cause.scope_key, cause.variable_name, self.from),
+            ..0 => next_on(state, cause.scope_key, cause.variable_name, self.from),
             key => Some((cause.scope_key, key))
                 .filter(|id| *id >= self.from && state.conditional_subscriptions.contains(id)),
         });
         candidates.min()
     }
 
-    /// Whether a subscription is new, or its filter accepts the change of a variable that it can see.
-    fn affects(self, state: &State, key: i64, value: &ConditionalSubscriptionValue<'_>) -> bool {
+    /// The scope in which to evaluate a subscription, if that is new or its filter accepts a change. This is its owner, or
+    /// the instance of a multi-instance activity whose local variable has changed.
+    fn affected_scope(
+        self,
+        state: &State,
+        key: i64,
+        value: &ConditionalSubscriptionValue<'_>,
+    ) -> Option<i64> {
+        if self.end_key.is_some_and(|end_key| key >= end_key) {
+            return None;
+        }
         let accepts = |cause: &ConditionCause<'_>| {
             let (name, event) = (cause.variable_name, if cause.is_created { "create" } else { "update" });
             value.variable_names.iter().any(|other| other == name)
                 && (value.variable_events.is_empty()
                     || value.variable_events.iter().any(|other| other == event))
-                && state
-                    .variable(value.scope_key, name)
-                    .is_some_and(|(scope_key, _)| scope_key == cause.scope_key)
         };
-        self.end_key.is_none_or(|end_key| key < end_key)
-            && self.own_causes().any(|cause| cause.subscription_key == key || accepts(&cause))
+        let is_visible = |cause: &ConditionCause<'_>| {
+            state
+                .variable(value.scope_key, cause.variable_name)
+                .is_some_and(|(scope_key, _)| scope_key == cause.scope_key)
+        };
+        let local = self
+            .own_causes()
+            .find(|cause| accepts(cause) && body_of(state, cause.scope_key) == Some(value.scope_key));
+        if let Some(cause) = local {
+            return Some(cause.scope_key);
+        }
+        self.own_causes()
+            .any(|cause| cause.subscription_key == key || (accepts(&cause) && is_visible(&cause)))
+            .then_some(value.scope_key)
     }
+}
+
+/// The body of an active instance of a multi-instance activity; `None` for other element instances.
+fn body_of(state: &State, key: i64) -> Option<i64> {
+    let row: MultiInstanceRow = state.multi_instances.row(&key)?;
+    state.parent_scope(key).filter(|_| row.counter > 0)
+}
+
+/// The first subscription from `from` on that may refer to a variable of a scope. The boundary events of a multi-instance
+/// activity belong to its body, but also refer to the variables of its instances.
+fn next_on(state: &State, scope_key: i64, name: &str, from: ConditionId) -> Option<ConditionId> {
+    body_of(state, scope_key)
+        .and_then(|body| state.next_condition_on(body, name, from).filter(|id| id.0 == body))
+        .or_else(|| state.next_condition_on(scope_key, name, from))
 }
 
 /// Evaluates a subscription and triggers its event. Returns false if the evaluation has to be repeated in a command of its
@@ -154,6 +187,7 @@ fn evaluate_one(
     context: &mut Context<'_, '_, '_>,
     key: i64,
     value: &ConditionalSubscriptionValue<'_>,
+    scope_key: i64,
     has_full_budget: bool,
 ) -> bool {
     let row = context.state.element(value.scope_key).expect("the owner of a subscription exists");
@@ -168,7 +202,7 @@ fn evaluate_one(
     if is_too_late || !events::can_trigger(context, instance.key) || is_ending(context.state, instance.key) {
         return true;
     }
-    match holds(context, &instance, event, value.condition) {
+    match holds(context, scope_key, event, value.condition) {
         Ok(false) => {}
         Ok(true) => {
             context.event(key, ValueType::ConditionalSubscription, Intent::Triggered, value);
@@ -202,7 +236,7 @@ fn is_ending(state: &State, element_instance_key: i64) -> bool {
 
 fn holds(
     context: &mut Context<'_, '_, '_>,
-    instance: &Instance<'_>,
+    scope_key: i64,
     event: &Element,
     condition: &str,
 ) -> Result<bool, Failure> {
@@ -210,7 +244,7 @@ fn holds(
     let compiled =
         event.conditional.as_ref().map(|model| &model.condition).filter(|text| **text.source() == *condition);
     let property = compiled.map_or_else(|| Property::new(&PropertyText::new(condition)), Property::new);
-    expression::is_true(context, &property, instance.key)
+    expression::is_true(context, &property, scope_key)
 }
 
 fn trigger(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>, event: &Element) {
