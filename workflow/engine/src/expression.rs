@@ -136,14 +136,19 @@ pub fn is_true(
     evaluate(context, property, scope_key, &[], |value| Some(value.as_bool() == Some(true)))
 }
 
-/// Like [`is_true`], with the variables of a document.
+/// Like [`is_true`], with the variables of a document and the `camunda` context.
 pub fn is_true_for(
     context: &mut Context<'_, '_, '_>,
     property: &Property,
     document: &[u8],
 ) -> Result<bool, Failure> {
-    let variables = tidemill_feel::MessagePackMap(document);
-    evaluate_over(context, property, |_| variables, &[], |value| Some(value.as_bool() == Some(true)))
+    evaluate_over(
+        context,
+        property,
+        |state| camunda::DocumentVariables::new(state, document),
+        &[],
+        |value| Some(value.as_bool() == Some(true)),
+    )
 }
 
 /// Evaluates to any value and appends it to `out`.

@@ -109,6 +109,21 @@ fn decisions_version_tags_and_start_events_read_the_context() {
     );
 }
 
+#[test]
+fn conditional_start_events_read_the_context() {
+    let mut harness = Harness::new();
+    change(&mut harness, "CREATE", "GLOBAL", "limit", &json!(5));
+    let condition = r#"<bpmn:conditionalEventDefinition>
+        <bpmn:condition>=x > camunda.vars.env.limit</bpmn:condition></bpmn:conditionalEventDefinition>"#;
+    let parts = [node("startEvent", "start", "", condition), task("a"), flows(&["start", "a"])];
+    harness.deploy_bytes(&[process("p", &parts)]);
+    for (x, started) in [(5, 0), (6, 1)] {
+        let value = json!({"processDefinitionKey": -1, "variables": {"x": x}});
+        harness.command("CONDITIONAL_EVALUATION", "EVALUATE", -1, &value);
+        assert_eq!(harness.keys_of("JOB", "CREATED").len(), started, "{x}");
+    }
+}
+
 /// Partitions 1 and 2 are the default topic. Partitions 3 and 4 are a topic that is created between the changes.
 #[test]
 fn all_partitions_agree_although_commands_are_lost_repeated_and_reordered() {
