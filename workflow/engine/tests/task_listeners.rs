@@ -12,8 +12,9 @@ use crate::common::scenario::check;
 use serde_json::{Value, json};
 use tidemill_core::level::{AgreedLevel, Level};
 use tidemill_engine::EngineConfig;
+use tidemill_record::frame::QueryFrame;
 use tidemill_record::json_reader::put_json_value;
-use tidemill_record::{RejectionType, ValueType};
+use tidemill_record::{ListBuffer, RejectionType, ValueType};
 
 const EVENTS: [&str; 5] = ["creating", "assigning", "updating", "completing", "canceling"];
 const TIMER: &str =
@@ -603,4 +604,18 @@ fn late_and_repeated_distributions_do_not_bring_a_listener_back() {
         (1..=3).all(|request_id| outcome(&cluster.partitions[0], request_id) == Some(RejectionType::NullVal))
     );
     cluster.check_replay();
+}
+
+#[test]
+fn the_job_types_of_listeners_are_known() {
+    let (mut harness, _) = started(&[with("p", &[review(&[("completing", "check")], "", "")])]);
+    let global = json!({"id": "g", "type": "audit", "eventTypes": ["all"]});
+    harness.command("GLOBAL_LISTENER", "CREATE", -1, &global);
+    for (job_type, is_known) in [("check", true), ("audit", true), ("other", false)] {
+        let mut texts = ListBuffer::default();
+        texts.push(&job_type);
+        let frame = QueryFrame { question: "job-type", texts: texts.as_list(), ..QueryFrame::default() };
+        let result = harness.engine.query(&frame).expect("no panic");
+        assert_eq!(result.json, json!({"isKnown": is_known}).to_string(), "{job_type}");
+    }
 }

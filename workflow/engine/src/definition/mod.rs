@@ -105,6 +105,7 @@ impl Definition {
                 .chain(&program.start_listeners)
                 .chain(&program.end_listeners)
                 .chain(&program.cancel_listeners)
+                .chain(program.user_task.iter().flat_map(|task| &task.listeners).map(|(_, job)| job))
         });
         jobs.into_iter().any(|job| job.job_type.static_text().is_none_or(|text| text == job_type))
     }
