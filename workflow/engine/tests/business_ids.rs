@@ -152,6 +152,21 @@ fn a_late_id_reaches_only_later_jobs() {
 }
 
 #[test]
+fn an_awaited_result_has_a_late_id() {
+    use tidemill_record::value::{ProcessInstanceResultValue, Value as _};
+    let mut harness = Harness::new();
+    harness.deploy_bytes(&[two_tasks("p")]);
+    let value = json!({"bpmnProcessId": "p"});
+    harness.command("PROCESS_INSTANCE_CREATION", "CREATE_WITH_AWAITING_RESULT", -1, &value);
+    let (request_id, instance) = (harness.last_request(), harness.instance_of("p"));
+    assert_eq!(assign(&mut harness, instance, "A"), None);
+    harness.complete_jobs("a");
+    harness.complete_jobs("b");
+    let answer = harness.answers.iter().find(|answer| answer.request_id == request_id).unwrap();
+    assert_eq!(ProcessInstanceResultValue::take(&answer.value).unwrap().business_id, "A");
+}
+
+#[test]
 fn an_id_is_unique_among_the_active_instances_of_a_process() {
     let mut harness = unique();
     let deployed = harness.deploy_bytes(&[two_tasks("q")]);
