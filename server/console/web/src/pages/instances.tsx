@@ -125,6 +125,7 @@ function Actions({ matches: { search, incidentFilter } }: { matches: Matches }) 
   const isEverything = Object.keys(search.filter ?? {}).length === 0;
   const filter = isEverything ? { state: "ACTIVE" } : search.filter!;
   if (filter.state === "COMPLETED" || filter.state === "TERMINATED") return null;
+  const toCancel = isEverything ? { state: { $in: ["ACTIVE", "SUSPENDED"] } } : filter;
   const { instances } = text;
   const consent = isEverything ? instances.everything : undefined;
   return (
@@ -137,7 +138,7 @@ function Actions({ matches: { search, incidentFilter } }: { matches: Matches }) 
           <Bulk name={instances.suspendAll} what="suspension" body={{ filter }} consent={consent} />
         </>
       )}
-      <Bulk name={instances.cancelAll} what="cancellation" body={{ filter }} consent={consent} />
+      <Bulk name={instances.cancelAll} what="cancellation" body={{ filter: toCancel }} consent={consent} />
     </>
   );
 }

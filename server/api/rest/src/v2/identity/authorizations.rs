@@ -64,15 +64,9 @@ fn camunda_names(permission: Permission) -> Option<(&'static str, &'static [&'st
         Permission::ProcessDeploy => ("RESOURCE", &["CREATE", "DELETE_PROCESS", "DELETE_DRD", "DELETE_FORM"]),
         Permission::ProcessStart => (PROCESS, &["CREATE_PROCESS_INSTANCE"]),
         Permission::ProcessWork => (PROCESS, &["UPDATE_PROCESS_INSTANCE", "UPDATE_USER_TASK"]),
-        Permission::ProcessChange => (
-            PROCESS,
-            &[
-                "UPDATE_PROCESS_INSTANCE",
-                "MODIFY_PROCESS_INSTANCE",
-                "CANCEL_PROCESS_INSTANCE",
-                "SUSPEND_PROCESS_INSTANCE",
-            ],
-        ),
+        Permission::ProcessChange => {
+            (PROCESS, &["UPDATE_PROCESS_INSTANCE", "MODIFY_PROCESS_INSTANCE", "CANCEL_PROCESS_INSTANCE"])
+        }
         Permission::DecisionRead => (DECISION, &["READ_DECISION_DEFINITION", "READ_DECISION_INSTANCE"]),
         Permission::DecisionEvaluate => (DECISION, &["CREATE_DECISION_INSTANCE"]),
         Permission::DocumentRead => ("DOCUMENT", &["READ"]),
@@ -181,8 +175,12 @@ impl TryFrom<AuthorizationRequest> for Authorization {
                 excerpt(&resource_type)
             ));
         };
-        let wanted: BTreeSet<String> =
+        let mut wanted: BTreeSet<String> =
             permission_types.iter().map(|name| name.to_ascii_uppercase()).collect();
+        // The set of `process:change` allows suspensions too, but clients before Camunda 8.10 cannot name that type.
+        if wanted.contains("CANCEL_PROCESS_INSTANCE") {
+            wanted.remove("SUSPEND_PROCESS_INSTANCE");
+        }
         let is_whole = |types: &[&str]| types.iter().all(|name| wanted.contains(*name));
         let whole: Vec<_> = of_type().filter(|(.., types)| is_whole(types)).collect();
         let is_left = |name: &&String| !whole.iter().any(|(.., types)| types.contains(&name.as_str()));
