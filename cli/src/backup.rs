@@ -133,10 +133,6 @@ struct RestoreArguments {
     /// Name of the new cluster [default: the name of the old cluster]
     #[arg(long, env = "TIDEMILL_CLUSTER_NAME", value_name = "NAME")]
     cluster_name: Option<String>,
-    /// Document store of the new cluster. Documents that it already contains are kept
-    /// [default: in the data directory of a single broker]
-    #[arg(long, env = "TIDEMILL_DOCUMENT_STORE", value_name = "URL")]
-    document_store: Option<Location>,
     /// Number that distinguishes clusters restored to the same state, starting at 1. Use the same number for all brokers of
     /// one cluster [default: the first copy for which this node ID has not been restored yet]
     ///
@@ -307,7 +303,6 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
         cluster_size: arguments.cluster_size,
         replication_factor: arguments.replication_factor,
         cluster_name: arguments.cluster_name.clone(),
-        document_store: arguments.document_store.clone(),
     };
     let restored = restore.run(&Progress::default()).map_err(CliError::Other)?;
     restored.warnings.iter().for_each(|warning| output::note(&format!("warning: {warning}")));
@@ -329,7 +324,6 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
             "nodeId": identity.node_id, "clusterSize": identity.cluster_size,
             "replicationFactor": identity.replication_factor, "partitions": identity.partitions,
             "withData": restored.with_data, "withoutData": restored.without_data, "topics": topics,
-            "documents": restored.documents.as_ref().map_or(0, |(count, _)| *count),
         });
         json::print(told);
         return Ok(());
@@ -347,9 +341,6 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
             time_text(ms)
         )),
         None => output::line(&format!("restored the state of backup {backup}")),
-    }
-    if let Some((count, store)) = &restored.documents {
-        output::line(&format!("restored {count} document(s) of backup {backup} to {store}"));
     }
     if identity.cluster_size > 1 {
         output::line(&format!(

@@ -21,7 +21,7 @@ pub struct Arguments {
     /// JSON. Can be repeated, and all conditions must match
     #[arg(long, value_name = "CONDITION")]
     filter: Vec<String>,
-    /// Cancel all active and suspended process instances in the topic
+    /// Cancel all active process instances in the topic
     #[arg(long, conflicts_with = "filter")]
     all: bool,
     #[command(flatten)]
@@ -33,9 +33,8 @@ pub struct Arguments {
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let Some(key) = arguments.key else {
-        let mut filter = bulk::filter(&arguments.filter, false)?;
-        filter.extend(arguments.all.then(|| ("state".to_owned(), json!({"$in": ["ACTIVE", "SUSPENDED"]}))));
-        let request = Map::from_iter([("filter".to_owned(), Value::Object(filter))]);
+        let mut request = Map::new();
+        request.insert("filter".to_owned(), Value::Object(bulk::filter(&arguments.filter, arguments.all)?));
         let path = "/v2/process-instances/cancellation";
         let action = bulk::Action { path, request, words: ("Cancel", "process instances") };
         return bulk::run(&arguments.connection, &arguments.options, action);

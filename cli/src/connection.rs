@@ -238,45 +238,9 @@ impl Connection {
 
     /// Like [`Self::post_body`], for a document that is already serialized.
     pub fn post_text(&self, path: &str, body: String) -> Result<Value, CliError> {
-        self.post_bytes(path, "application/json", body.into_bytes())
-    }
-
-    /// Like [`Self::post_body`], for any media type.
-    pub fn post_bytes(&self, path: &str, content_type: &str, body: Vec<u8>) -> Result<Value, CliError> {
         let address = self.http_address(discovery::PROBE_TIMEOUT)?;
         let request = self.with_topic(request(Method::POST, &address, path));
-        json_of(self.send(&address, request.header("content-type", content_type), body, None)?)
-    }
-
-    fn send_to_topic(&self, method: Method, path: &str) -> Result<Response, CliError> {
-        let address = self.http_address(discovery::PROBE_TIMEOUT)?;
-        self.send(&address, self.with_topic(request(method, &address, path)), (), None)
-    }
-
-    /// Sends a GET request to the topic, and returns the body of the response.
-    pub fn get_bytes(&self, path: &str) -> Result<Vec<u8>, CliError> {
-        self.send_to_topic(Method::GET, path)?
-            .into_body()
-            .with_config()
-            .limit(1 << 30)
-            .read_to_vec()
-            .map_err(interrupted)
-    }
-
-    /// Sends a DELETE request to the topic.
-    pub fn delete_in_topic(&self, path: &str) -> Result<(), CliError> {
-        self.send_to_topic(Method::DELETE, path).map(drop)
-    }
-
-    /// Sends a request to the topic, with a JSON document unless `body` is empty. Returns the JSON response; null for none.
-    pub fn request_json(&self, method: Method, path: &str, body: String) -> Result<Value, CliError> {
-        let address = self.http_address(discovery::PROBE_TIMEOUT)?;
-        let request = self.with_topic(request(method, &address, path));
-        let response = match body.is_empty() {
-            true => self.send(&address, request, (), None)?,
-            false => self.send(&address, request.header("content-type", "application/json"), body, None)?,
-        };
-        if response.status() == 204 { Ok(Value::Null) } else { json_of(response) }
+        json_of(self.send(&address, request.header("content-type", "application/json"), body, None)?)
     }
 
     /// Sends a JSON document in a POST request that does not depend on the topic and has no result.
@@ -284,18 +248,6 @@ impl Connection {
         let address = self.http_address(discovery::PROBE_TIMEOUT)?;
         let request = request(Method::POST, &address, path).header("content-type", "application/json");
         self.send(&address, request, body.to_string(), None).map(drop)
-    }
-
-    /// Sends a JSON document in a PUT request, and returns the JSON response.
-    pub fn put_body(&self, path: &str, body: &Value) -> Result<Value, CliError> {
-        let address = self.http_address(discovery::PROBE_TIMEOUT)?;
-        let request = self.with_topic(request(Method::PUT, &address, path));
-        json_of(self.send(
-            &address,
-            request.header("content-type", "application/json"),
-            body.to_string(),
-            None,
-        )?)
     }
 
     /// Sends a DELETE request.

@@ -22,9 +22,6 @@ pub struct Arguments {
     /// Initial variables: a JSON object, @FILE, or - for standard input
     #[arg(long, default_value = "{}", value_name = "JSON")]
     variables: String,
-    /// Business ID of the instance, such as an order number
-    #[arg(long, value_name = "ID")]
-    business_id: Option<String>,
     /// Wait for the instance to complete, and print its variables. If the timeout expires first, the instance keeps running
     /// and the command prints its key
     #[arg(long)]
@@ -45,7 +42,6 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         bpmn_process_id: if key > 0 { String::new() } else { arguments.process.clone() },
         version: arguments.version,
         variables,
-        business_id: arguments.business_id.clone(),
         ..Default::default()
     };
     match block_on(create(arguments, request))? {

@@ -19,15 +19,15 @@ pub struct Arguments {
 enum Target {
     /// Delete one version of a process, DMN file or form
     ///
-    /// Running instances of a process definition continue, but no new ones can be created. If you delete the latest version,
-    /// the previous version becomes the latest.
+    /// A process definition cannot be deleted while it has active instances. If you delete the latest version, the previous
+    /// version becomes the latest.
     #[command(visible_alias = "definition")]
     Resource {
         /// Key of the process definition, decision requirements or form, as shown by `tidemill deploy`
         #[arg(value_name = "KEY")]
         key: i64,
-        /// Also delete the resource and all of its instances from the history, after the last instance has finished. This
-        /// works even if the resource has already been deleted
+        /// Also delete the resource and all of its instances from the history. This works even if the resource has already
+        /// been deleted
         #[arg(long)]
         history: bool,
         #[command(flatten)]

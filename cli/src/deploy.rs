@@ -20,7 +20,7 @@ use super::login::Login;
 use super::{CliError, json, output};
 
 /// Extensions of the files that are deployed from a directory. Case is ignored.
-const EXTENSIONS: [&str; 4] = ["bpmn", "dmn", "form", "rpa"];
+const EXTENSIONS: [&str; 3] = ["bpmn", "dmn", "form"];
 /// Directories of build tools, which hold dependencies and copies of the project's own files.
 const SKIPPED_DIRECTORIES: [&str; 2] = ["node_modules", "target"];
 /// Maximum number of files and directories that one directory search visits.
@@ -29,10 +29,10 @@ const ENTRY_COUNT_MAX: usize = 100_000;
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// Files to deploy, or directories that contain them
+    /// BPMN, DMN and form files, or directories that contain them
     ///
-    /// A directory is searched recursively for .bpmn, .dmn, .form and .rpa files. Hidden files, hidden directories,
-    /// `node_modules` and `target` are skipped. Any other file is deployed, as a generic resource, only if it is named.
+    /// A directory is searched recursively for .bpmn, .dmn and .form files. Hidden files, hidden directories,
+    /// `node_modules` and `target` are skipped.
     #[arg(required = true, value_name = "PATH")]
     paths: Vec<PathBuf>,
     #[command(flatten)]
@@ -40,7 +40,7 @@ pub struct Arguments {
 }
 
 /// The types of resources: name of the list in the JSON output, type in the table, and the fields of the table.
-const TYPES: [(&str, &str, [&str; 4]); 5] = [
+const TYPES: [(&str, &str, [&str; 4]); 4] = [
     ("processes", "process", ["bpmnProcessId", "version", "processDefinitionKey", "resourceName"]),
     ("decisions", "decision", ["dmnDecisionId", "version", "decisionKey", "resourceName"]),
     (
@@ -49,7 +49,6 @@ const TYPES: [(&str, &str, [&str; 4]); 5] = [
         ["dmnDecisionRequirementsId", "version", "decisionRequirementsKey", "resourceName"],
     ),
     ("forms", "form", ["formId", "version", "formKey", "resourceName"]),
-    ("resources", "resource", ["resourceId", "version", "resourceKey", "resourceName"]),
 ];
 
 /// The result of a deployment. It is displayed as a table with one row per resource.
@@ -99,7 +98,7 @@ fn expand(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CliError> {
         let found = if path.is_dir() { resource_files(path)? } else { vec![path.clone()] };
         if found.is_empty() {
             return Err(CliError::Other(format!(
-                "{} contains no .bpmn, .dmn, .form or .rpa files",
+                "{} contains no .bpmn, .dmn or .form files",
                 path.display()
             )));
         }
@@ -110,7 +109,7 @@ fn expand(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CliError> {
     Ok(files)
 }
 
-/// Lists the BPMN, DMN, form and RPA files in a directory and its subdirectories, sorted by path. The list may be empty.
+/// Lists the BPMN, DMN and form files in a directory and its subdirectories, sorted by path. The list may be empty.
 ///
 /// Symbolic links are followed, but each file and directory is visited only once.
 ///
@@ -247,15 +246,9 @@ fn json_of(answer: &DeployResourceResponse) -> Value {
             })),
         }
     }
-    let resources = answer.resources.iter().map(|it| {
-        json!({
-            "resourceId": it.resource_id, "version": it.version, "resourceKey": it.resource_key,
-            "resourceName": it.resource_name,
-        })
-    });
     json!({
         "key": answer.key, "processes": processes, "decisions": decisions, "decisionRequirements": requirements,
-        "forms": forms, "resources": resources.collect::<Value>(),
+        "forms": forms,
     })
 }
 

@@ -114,7 +114,7 @@ impl CliError {
                 403 => Code::PermissionDenied,
                 404 | 410 => Code::NotFound,
                 409 => Code::FailedPrecondition,
-                429 | 507 => Code::ResourceExhausted,
+                429 => Code::ResourceExhausted,
                 500 => Code::Internal,
                 501 => Code::Unimplemented,
                 502 => Code::Aborted,

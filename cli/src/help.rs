@@ -13,38 +13,13 @@ use crate::{Cli, json};
 /// The groups of the top-level help, and their commands.
 const GROUPS: [(&str, &[&str]); 7] = [
     ("Run a broker", &["dev", "start", "init", "doctor"]),
-    (
-        "Run processes",
-        &[
-            "deploy",
-            "create",
-            "worker",
-            "complete",
-            "activate",
-            "publish",
-            "signal",
-            "trigger",
-            "document",
-            "cluster-variable",
-        ],
-    ),
+    ("Run processes", &["deploy", "create", "worker", "complete", "publish", "signal"]),
     ("Inspect processes", &["processes", "instance", "incidents", "search", "records"]),
     (
         "Repair and change processes",
-        &[
-            "resolve",
-            "retry",
-            "set-variables",
-            "modify",
-            "migrate",
-            "suspend",
-            "resume",
-            "cancel",
-            "delete",
-            "batch",
-        ],
+        &["resolve", "retry", "set-variables", "modify", "migrate", "cancel", "delete", "batch"],
     ),
-    ("Operate a cluster", &["status", "cluster", "topic", "listeners", "backup", "sinks", "log", "journal"]),
+    ("Operate a cluster", &["status", "cluster", "topic", "backup", "sinks", "log", "journal"]),
     ("Manage access", &["login", "logout", "user", "role"]),
     ("Tools", &["feel", "dmn", "load", "bench", "sim", "completions"]),
 ];

@@ -133,8 +133,7 @@ fn example(name: &str, argument: &Arg) -> String {
         "ZONE" => "Europe/Berlin",
         _ => "name",
     };
-    let store = if name == "document-store" { "file:///mnt/documents" } else { "file:///mnt/backups" };
-    let values = [default, Some(usual), Some(store), Some("1"), Some("false")];
+    let values = [default, Some(usual), Some("file:///mnt/backups"), Some("1"), Some("false")];
     values.into_iter().flatten().find_map(|text| accepted(name, text)).unwrap_or_else(|| "\"\"".to_owned())
 }
 

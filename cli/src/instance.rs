@@ -124,8 +124,7 @@ fn normalized(instance: &Value) -> Value {
     json!({
         "processInstanceKey": instance["processInstanceKey"], "processDefinitionKey": instance["processDefinitionKey"],
         "processDefinitionId": instance["bpmnProcessId"], "processDefinitionVersion": instance["version"],
-        "state": instance["state"].as_str().filter(|state| ["SET_ASIDE", "SUSPENDED"].contains(state)).unwrap_or("ACTIVE"),
-        "startDate": null, "endDate": null,
+        "state": if instance["state"] == "SET_ASIDE" { "SET_ASIDE" } else { "ACTIVE" }, "startDate": null, "endDate": null,
         "elements": items(&instance["elements"]).iter().map(element).collect::<Value>(),
         "variables": items(&instance["variables"]).iter().map(variable).collect::<Value>(),
         "incidents": items(&instance["incidents"]).iter().map(incidents::normalized).collect::<Value>(),
@@ -146,19 +145,14 @@ fn wait_text(wait: &Value) -> String {
         }
         "TIMER" => format!("timer due at {}", text("dueDateText")),
         "SIGNAL" => format!("signal '{}'", text("signalName")),
-        "CONDITION" => format!("condition '{}'", text("condition")),
         "CALLED_PROCESS_INSTANCE" => {
             format!("instance {} of {}", text("processInstanceKey"), text("bpmnProcessId"))
-        }
-        "USER_TASK" if !wait["state"].is_null() => {
-            format!("listeners of user task {} ({})", text("userTaskKey"), text("state").to_lowercase())
         }
         "USER_TASK" => match text("assignee").as_str() {
             "" => format!("user task {} (unassigned)", text("userTaskKey")),
             assignee => format!("user task {} (assigned to {assignee})", text("userTaskKey")),
         },
         "INCIDENT" => format!("incident {}: {}", text("incidentKey"), text("errorType")),
-        "AD_HOC_ACTIVATION" => "`tidemill activate`".to_owned(),
         "JOIN" => format!("other incoming flows of '{}'", text("elementId")),
         "JOB" => {
             let state = match text("state").as_str() {

@@ -1,14 +1,12 @@
 //! The `tidemill` binary, which contains the broker, the command-line client and the tools. Each subcommand has its own
 //! module. Results go to standard output, as text or as JSON. Notes and errors go to standard error.
 
-mod activate;
 mod backup;
 mod batch;
 mod bench;
 mod bulk;
 mod cancel;
 mod cluster;
-mod cluster_variable;
 mod complete;
 mod completions;
 mod connection;
@@ -18,7 +16,6 @@ mod deploy;
 mod dev;
 mod dmn;
 mod doctor;
-mod document;
 mod ended_instance;
 mod environment;
 mod error;
@@ -29,7 +26,6 @@ mod init;
 mod instance;
 mod journal;
 mod json;
-mod listeners;
 mod load;
 mod log;
 mod login;
@@ -50,9 +46,7 @@ mod sim;
 mod sinks;
 mod start;
 mod status;
-mod suspend;
 mod topic;
-mod trigger;
 mod user;
 mod variables;
 mod version;
@@ -106,8 +100,6 @@ enum Verb {
     Worker(worker::Arguments),
     /// Complete a job or a user task
     Complete(complete::Arguments),
-    /// Activate elements in an ad-hoc sub-process
-    Activate(activate::Arguments),
     /// Publish a message
     Publish(publish::Arguments),
     /// Broadcast a signal
@@ -115,16 +107,6 @@ enum Verb {
     /// The signal reaches every process instance that is waiting for it, and starts every process that has a matching signal
     /// start event.
     Signal(signal::Arguments),
-    /// Set, show and delete cluster variables
-    ///
-    /// Expressions read a cluster variable as `camunda.vars.env.NAME`. Running instances see a change immediately.
-    ClusterVariable(cluster_variable::Arguments),
-    /// Upload, download, list and delete documents
-    Document(document::Arguments),
-    /// Start the processes whose start conditions are true
-    ///
-    /// Evaluates the conditional start events of the latest process versions, and starts an instance for each true condition.
-    Trigger(trigger::Arguments),
     /// List deployed processes and their active instances
     Processes(processes::Arguments),
     /// Show the elements, variables and incidents of a process instance
@@ -156,12 +138,6 @@ enum Verb {
     /// Migrate a process instance to another process version
     #[command(disable_version_flag = true)]
     Migrate(migrate::Arguments),
-    /// Suspend a process instance, or all instances that match a filter
-    ///
-    /// A suspended instance keeps its state, but does not advance until it is resumed.
-    Suspend(suspend::Arguments),
-    /// Resume a suspended process instance, or all instances that match a filter
-    Resume(suspend::Arguments),
     /// Cancel a process instance, or all instances that match a filter
     Cancel(cancel::Arguments),
     /// Delete a deployed resource or a finished process instance
@@ -176,8 +152,6 @@ enum Verb {
     Cluster(cluster::Arguments),
     /// Create and list topics
     Topic(topic::Arguments),
-    /// Manage the task listeners that apply to all user tasks
-    Listeners(listeners::Arguments),
     /// Create, verify, restore and delete backups
     Backup(backup::Arguments),
     /// Export records to other systems and manage the history
@@ -257,10 +231,7 @@ fn main() -> ExitCode {
         Verb::Init(arguments) => init::run(&arguments),
         Verb::Status(arguments) => status::run(&arguments),
         Verb::Cluster(arguments) => cluster::run(&arguments),
-        Verb::ClusterVariable(arguments) => cluster_variable::run(&arguments),
-        Verb::Document(arguments) => document::run(&arguments),
         Verb::Topic(arguments) => topic::run(&arguments),
-        Verb::Listeners(arguments) => listeners::run(&arguments),
         Verb::Login(arguments) => login::run(&arguments),
         Verb::Logout(arguments) => login::logout(&arguments),
         Verb::User(arguments) => user::run(&arguments),
@@ -271,14 +242,10 @@ fn main() -> ExitCode {
         Verb::Publish(arguments) => publish::run(&arguments),
         Verb::Complete(arguments) => complete::run(&arguments),
         Verb::Signal(arguments) => signal::run(&arguments),
-        Verb::Activate(arguments) => activate::run(&arguments),
-        Verb::Trigger(arguments) => trigger::run(&arguments),
         Verb::SetVariables(arguments) => set_variables::run(&arguments),
         Verb::Modify(arguments) => modify::run(&arguments),
         Verb::Migrate(arguments) => migrate::run(&arguments),
         Verb::Delete(arguments) => delete::run(&arguments),
-        Verb::Suspend(arguments) => suspend::suspend(&arguments),
-        Verb::Resume(arguments) => suspend::resume(&arguments),
         Verb::Cancel(arguments) => cancel::run(&arguments),
         Verb::Resolve(arguments) => resolve::run(&arguments),
         Verb::Retry(arguments) => retry::run(&arguments),

@@ -68,17 +68,11 @@ impl Plan {
             plan.mappings.insert(id.clone(), id.clone());
             Some(id)
         };
-        let needs_mapping = |element: &&Value| {
-            !matches!(
-                element["bpmnElementType"].as_str(),
-                Some("PROCESS" | "AD_HOC_SUB_PROCESS_INNER_INSTANCE")
-            )
-        };
-        plan.elements = own().filter(needs_mapping).filter_map(&mut add).collect();
+        plan.elements =
+            own().filter(|element| element["bpmnElementType"] != "PROCESS").filter_map(&mut add).collect();
         if !arguments.reset_events {
-            let is_event = |wait: &&Value| {
-                matches!(wait["type"].as_str(), Some("TIMER" | "MESSAGE" | "SIGNAL" | "CONDITION"))
-            };
+            let is_event =
+                |wait: &&Value| matches!(wait["type"].as_str(), Some("TIMER" | "MESSAGE" | "SIGNAL"));
             plan.events = own()
                 .flat_map(|element| items(&element["waitsFor"]))
                 .filter(is_event)

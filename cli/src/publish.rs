@@ -23,9 +23,6 @@ pub struct Arguments {
     /// Message ID for deduplication. A message is rejected while another one with the same ID is buffered
     #[arg(long, default_value = "", value_name = "ID")]
     message_id: String,
-    /// Business ID of the instance that receives the message or that it starts
-    #[arg(long, value_name = "ID")]
-    business_id: Option<String>,
     /// Variables to send with the message: a JSON object, @FILE, or - for standard input
     #[arg(long, default_value = "{}", value_name = "JSON")]
     variables: String,
@@ -43,7 +40,6 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
             correlation_key: arguments.correlation_key.clone(),
             time_to_live: arguments.time_to_live.saturating_mul(1_000),
             message_id: arguments.message_id.clone(),
-            business_id: arguments.business_id.clone(),
             variables,
             ..Default::default()
         };

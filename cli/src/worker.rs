@@ -258,7 +258,6 @@ impl Worker<'_> {
                     error_code: arguments.error_code.clone(),
                     error_message: arguments.message.clone(),
                     variables: variables.clone(),
-                    ..Default::default()
                 };
                 self.client.throw_error(request).await.map(drop)
             }

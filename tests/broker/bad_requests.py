@@ -79,7 +79,7 @@ def deployments():
         [("p.bpmn", task.replace(b'type="=type"', b'type="=1 +"'))],
         ["'p.bpmn'", "task"],
     )
-    yield "a model with an unknown extension", [("x.txt", task)], ["'x.txt': unknown resource type"]
+    yield "a resource of unknown type", [("x.txt", b"hello")], ["'x.txt': unknown resource type"]
     yield "a resource without name", [("", task)], ["'': unknown resource type"]
     yield (
         "the same process twice",

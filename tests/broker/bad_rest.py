@@ -262,8 +262,7 @@ def ends_of(broker):
 def at_every_route(broker):
     api, total, failures, ends = Api(broker.rest), 0, [], ends_of(broker)
     for method, path, operation in api.routes():
-        # Documents have other forms and no keys; documents.py sends them bad requests.
-        if BATCHES.search(path) or NAMED.search(path) or path.startswith("/v2/documents"):
+        if BATCHES.search(path) or NAMED.search(path):
             continue
         try:
             total += route(api, method, path, operation)

@@ -95,15 +95,12 @@ KEY_FIELDS = {
     "variables": "variableKey",
 }
 # Segments whose placeholders name nothing that a tenant or a process owns.
-UNOWNED = "backupRuntime backups clients console documents global global-task-listeners loggers sinks".split()
+UNOWNED = "ad-hoc-activities backupRuntime backups clients console documents global global-task-listeners loggers sinks".split()
 # Reading routes whose responses have no names or values of users, so that not even the administrator gets a marker.
 WITHOUT_DATA = re.compile(
     r"/|/console/.*|(/actuator)?/health.*|/operations|/stages|/sinks|/backups|/query/digest"
-    r"|/v2/documents/.*/links"
     r"|/actuator/(partitions|loggers|backup|clock).*|/v2/jobs/statistics/(global|time-series)"
-    r"|/v2/cluster-variables/global/.*"
-    r"|/v2/(status|license|openapi.json|topology|authentication/.*|system/configuration)"
-    r"|/v2/global-task-listeners/.*"
+    r"|/v2/(status|license|openapi.json|topology|authentication/.*|system/configuration|resources/{key}.*)"
 )
 suite = Suite("isolation")
 
@@ -179,7 +176,6 @@ def resources(name, called):
         element("intermediateCatchEvent", f"{name}-timer", inside=timer),
         element("intermediateCatchEvent", f"{name}-own", inside='<messageEventDefinition messageRef="own"/>'),
         element("intermediateCatchEvent", f"{name}-waits", inside='<messageEventDefinition messageRef="all"/>'),
-        element("adHocSubProcess", f"{name}-choices", inside=task(f"{name}-choice", f"{name}-choice")),
         call_activity("ending", f"{called}-ending"),
         call_activity("staying", f"{called}-staying"),
     ]
@@ -197,7 +193,6 @@ def resources(name, called):
         f"{name}-ending.bpmn": parallel(f"{name}-ending", [task(f"{name}-ends", f"{name}-ending")]),
         f"{name}-staying.bpmn": parallel(f"{name}-staying", staying),
         f"{name}.dmn": dmn,
-        f"{name}.rpa": json.dumps({"id": f"{name}-script", "script": name}),
         f"{name}.form": json.dumps({"id": f"{name}-form", "type": "default", "components": []}),
     }
 
@@ -276,9 +271,6 @@ class World:
             request = protocol.DeployResourceRequest(resources=files, tenantId=tenant)
             is_deployed, text = self.rpc("root", "DeployResource", request)
             expect(is_deployed, text)
-        self.rest("cluster-variables/global", {"name": "1", "value": "shared"})
-        for tenant in ("acme", TENANT):
-            self.rest(f"cluster-variables/tenants/{tenant}", {"name": "1", "value": f"{tenant}-value"})
         instances = {name: self.create(name) for name in self.OWNERS}
         for name, tenant in self.OWNERS.items():
             self.work_on(name, tenant, instances[name])
@@ -287,9 +279,6 @@ class World:
         expect(refused[0] == 403, f"{refused}")
         self.rest(f"users/{TENANT}-worker", {"name": f"{TENANT} worker"}, method="PUT")
         self.collect_keys()
-        file = pathlib.Path(self.broker.folder.name, f"{TENANT}.txt")
-        file.write_text(TENANT)
-        self.document = json.loads(self.broker.run("document", "upload", str(file), "--id", "1", "--topic", TENANT).stdout)
 
     def work_on(self, name, tenant, instance):
         user = f"{TENANT}-user" if name == TENANT else "root"
@@ -321,12 +310,9 @@ class World:
                 items = [item for item in items if item["elementId"].endswith(("-failing", "staying"))]
             self.keys[resource] = [item[field] for item in items]
             expect(items, f"there are no {resource}")
-        choices = self.search("element-instances", type="AD_HOC_SUB_PROCESS")
-        self.keys["ad-hoc-activities"] = [item["elementInstanceKey"] for item in choices]
         self.keys["instance"] = self.keys["process-instances"]
         self.keys["forms"] = sorted({item["formKey"] for item in self.search("user-tasks") if item["formKey"]})
         self.keys["resources"] = self.keys["forms"] + self.keys["process-definitions"]
-        self.keys["resources"] += [item["resourceKey"] for item in self.search("resources")]
         self.error_hashes = [
             item["errorHashCode"] for item in self.rest("incidents/statistics/process-instances-by-error")["items"]
         ]
@@ -371,34 +357,24 @@ class World:
                 {"expression": f"={name}_name", "scopeKey": key}
                 for name in (TENANT, PROCESS)
                 for key in self.keys["instance"]
-            ]
-            + [{"expression": "=camunda.vars", "tenantId": tenant} for _, tenant in owners],
+            ],
             r"v2/process-instances": [{"processDefinitionId": name, "tenantId": tenant} for name, tenant in owners]
-            + [{"processDefinitionId": name, "tenantId": tenant, "processDefinitionVersionTag": "v"} for name, tenant in owners]
             + [{"processDefinitionKey": key} for key in self.keys["process-definitions"]],
             r"}/modification": [{"activateInstructions": [{"elementId": "a"}]}],
-            r"}/activation": [{"elements": [{"elementId": "a"}]}],
             r"}/migration": [plan],
-            r"}/business-id-assignment": [{"businessId": "late"}],
-            r"cluster-variables/(global|tenants/{tenantId})": [{"name": "new", "value": 1}],
-            r"cluster-variables/.*{name}": [{"value": 1}],
             r"instances/modification": [active | {"moveInstructions": moves}],
             r"instances/migration": [active | {"migrationPlan": plan}],
             r"instances/deletion": [{"filter": {"processInstanceKey": "1"}}],
-            r"instances/(cancellation|suspension|resumption|incident-resolution)": [{"filter": {"elementId": "none"}}],
+            r"instances/(cancellation|incident-resolution)": [{"filter": {"elementId": "none"}}],
             r"}/variables": [{"variables": {"a": 1}}],
             r"jobs/activation": [poll | {"type": "shared", "tenantIds": [tenant]} for _, tenant in owners],
             r"}/failure": [{"retries": 1}],
             r"}/error": [{"errorCode": "none"}],
-            r"jobs/batch-update": [{"filter": {"elementId": "none"}, "changeset": {"priority": 1}}],
             r"jobs/{key}": [{"changeset": {"retries": 1}}],
             r"}/assignment": [{"assignee": "somebody", "allowOverride": False}],
             r"user-tasks/{key}": [{"changeset": {"priority": 1}}],
-            r"global-task-listeners(/{\w+})?": [{"id": "1", "type": "unused", "eventTypes": ["updating"]}],
             r"messages/.*": [{"name": "shared", "correlationKey": "key", "tenantId": tenant} for _, tenant in owners],
             r"signals/broadcast": [{"signalName": "shared", "tenantId": tenant} for _, tenant in owners],
-            r"conditionals/evaluation": [{"variables": {}, "tenantId": tenant} for _, tenant in owners]
-            + [{"variables": {}, "processDefinitionKey": key} for key in self.keys["process-definitions"]],
             r"definitions/evaluation": [{"decisionDefinitionKey": key} for key in self.keys["decision-definitions"]],
         }
         if rule.method in ("GET", "DELETE"):
@@ -412,12 +388,8 @@ class World:
         for path, body, topic in itertools.product(self.paths(rule), self.bodies(rule), topics):
             if path.endswith("statistics/global"):
                 path += "?from=2000-01-01T00:00:00Z&to=2200-01-01T00:00:00Z"
-            elif path.endswith("usage-metrics"):
-                path += "?startTime=2000-01-01T00:00:00Z&endTime=2200-01-01T00:00:00Z&withTenants=true"
             elif path.startswith("/v2/") and path.endswith("/records"):
                 path += "?limit=1000"
-            elif path.startswith("/v2/documents/1"):
-                path += f"?storeId={self.document['storeId']}&contentHash={self.document['contentHash']}" * rule.is_read()
             elif path == "/records/tail" and not topic:
                 path += "?type=TOPIC&after=1:1:1"
             elif topic and not path.startswith("/v2/"):
@@ -461,12 +433,8 @@ class World:
             "UpdateJobRetries": [{"jobKey": key, "retries": 1} for key in jobs],
             "UpdateJobTimeout": [{"jobKey": key, "timeout": 1000} for key in jobs],
         }
-        # The client library lacks UpdateJobPriority, whose request has the same encoding.
-        name = path.rsplit("/", 1)[1].replace("UpdateJobPriority", "UpdateJobRetries")
-        if name == "AssignProcessInstanceBusinessId":
-            # The client's protocol predates the RPC. Its request has the same two fields as this message.
-            return [protocol.SetVariablesRequest(elementInstanceKey=key, variables="late") for key in instances]
-        # The first three have no parameters. The client's protocol predates the last, whose empty request is valid.
+        name = path.rsplit("/", 1)[1]
+        # These have no parameters, or are not implemented.
         if name in ("Topology", "Check", "List", "EvaluateConditional"):
             return [protocol.TopologyRequest()]
         expect(name in samples, f"{name} needs a sample request")

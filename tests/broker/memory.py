@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The memory budget of a real broker, measured by the kernel.
+"""The memory budget of a real broker, measured by the kernel, and the deletion of definitions on several partitions.
 
 memory.py [WORD...]
 
@@ -13,7 +13,7 @@ import urllib.error
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
-from calls import Client, protocol
+from calls import Client, is_refused, partition_of, protocol
 from checks import Refused, Suite, eventually, expect
 from common import Broker
 
@@ -107,7 +107,9 @@ def cancellations():
 
         with ThreadPoolExecutor(len(keys)) as threads:
             list(threads.map(lambda key: eventually("a cancellation", lambda: cancel(key), seconds=180), keys))
-        eventually("their end", lambda: all(broker.get(f"/query/instance/{key}")[0] == 404 for key in keys), seconds=180)
+        eventually(
+            "their end", lambda: all(broker.get(f"/query/instance/{key}")[0] == 404 for key in keys), seconds=180
+        )
         return f"{before}, then {expect_peak_within_budget(broker)}"
 
 
@@ -151,6 +153,23 @@ def deployments():
         eventually("a new deployment", lambda: succeeds(deploy_large, 0))
         eventually("a new instance", lambda: succeeds(client.create, "task"))
         return f"{len(keys)} deployments, {expect_peak_within_budget(broker)}"
+
+
+@suite.check("a definition with a running instance is not deleted, on whichever partition it runs")
+def deletion():
+    with Broker(partitions=3) as broker, Client(broker.grpc) as client:
+        key = deploy(client, "task", TASK)
+        partitions = set()
+
+        def refused_on_all():
+            instance = client.create("task")
+            is_refused("FAILED_PRECONDITION", "still running instances", delete, client, key)
+            client.cancel(instance)
+            partitions.add(partition_of(instance))
+            return len(partitions) == 3
+
+        eventually("an instance on each partition", refused_on_all, pause=0)
+        delete(client, key)
 
 
 if __name__ == "__main__":

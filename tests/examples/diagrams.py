@@ -7,7 +7,7 @@ from xml.etree import ElementTree
 PLATFORM = "{http://camunda.org/schema/modeler/1.0}executionPlatform"
 NODE_SUFFIXES = ("task", "event", "gateway", "subprocess", "callactivity", "decision", "inputdata")
 # These may overlap other shapes.
-OVERLAPPING = ("boundaryEvent", "subProcess", "adHocSubProcess")
+OVERLAPPING = ("boundaryEvent", "subProcess")
 Box = tuple[float, float, float, float]
 
 

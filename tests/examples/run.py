@@ -98,28 +98,6 @@ def check_example(language: str) -> None:
             reader.run(lint[language])
 
 
-def check_agent() -> None:
-    require("python")
-    with Reader() as reader:
-        # The other Python example already tests the installation of the same requirements.
-        (reader.repository / "examples" / "agent" / ".venv").symlink_to(dependencies.VENV)
-        page = (ROOT / "examples" / "agent" / "README.md").read_text()
-        reader.follow(re.sub(r"python3 -m venv .*\n.*pip install .*\n", "", page))
-        (approved,) = api.search("process-instances")
-        rejected = api.create("support", request="Please refund order A-18.")
-        task = api.wait_for("user-tasks", processInstanceKey=rejected, state="CREATED")
-        api.call("POST", f"/v2/user-tasks/{task['userTaskKey']}/completion", {"variables": {"approved": False}})
-        look_ups = {"look-up-order", "read-policy"}
-        for key, tasks, answer in [
-            (approved["processInstanceKey"], look_ups | {"approve-refund", "refund"}, "We have refunded 49 EUR."),
-            (rejected, look_ups | {"approve-refund", "decline"}, "We cannot refund this order."),
-            (api.create("support", request="Where is A-99?"), look_ups, "We cannot find order A-99."),
-        ]:
-            found = api.completed_tasks(key), api.variables_of(key).get("answer")
-            expect(found == (tasks, answer), f"expected the answer {answer!r}, but found {found}")
-        reader.run(python_lint())
-
-
 def check_tutorial() -> None:
     require("python")
     with Reader(binary_on_path=False, own_home=True) as reader:
@@ -182,8 +160,6 @@ def main() -> int:
             suite.one("the tutorial works", check_tutorial)
         else:
             suite.one(f"the {name} example works as its README describes", check_example, name)
-        if name == "python":
-            suite.one("the agent example works as its README describes", check_agent)
     return int(suite.tally())
 
 

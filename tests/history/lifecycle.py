@@ -157,7 +157,7 @@ def late():
 @suite.check("deleted instances, batches and definitions leave no trace in the files")
 def deletion():
     with Broker(flags=FULL) as broker:
-        broker.run("deploy", str(ONE_TASK))
+        definition = json.loads(broker.run("deploy", str(ONE_TASK), "--json").stdout)
         kept, running = create(broker, {"name": "Kept Person"}, cancel=True), create(broker, {"name": "Erika One"}, businessId="Erika")
         search(broker, "variables")
         path = f"/v2/process-instances/{running}/deletion"
@@ -177,6 +177,7 @@ def deletion():
         expect(left == {kept, active}, f"{left}; {ended} were to be deleted")
 
         path = f"/v2/resources/{search(broker, 'process-definitions')['items'][0]['processDefinitionKey']}/deletion"
+        expect(call(broker, path, {"deleteHistory": True})[0] == 409, f"an instance of {definition} runs")
         broker.run("cancel", active)
         expect([call(broker, path, body)[0] for body in ({}, {"deleteHistory": True})] == [200, 200], "also after its deletion")
         broker.kill()

@@ -20,7 +20,6 @@ ENTITIES = [
     "correlated-message-subscriptions",
     "decision-instances",
 ]
-RUNNING = ("ACTIVE", "SUSPENDED")
 ENDS = {"ELEMENT_COMPLETED": "COMPLETED", "ELEMENT_TERMINATED": "TERMINATED"}
 JOB_STATES = {"YIELDED": "CREATED", "RECURRED_AFTER_BACKOFF": "CREATED", "TIMEOUT_UPDATED": None, "UPDATED": None}
 TASK_STATES = {"CLAIMING": "ASSIGNING", "ASSIGNED": "CREATED", "UPDATED": "CREATED", "MIGRATED": "CREATED"}
@@ -39,7 +38,6 @@ class Model:
     def __init__(self):
         self.rows = {entity: {} for entity in ENTITIES}
         self.creations, self.element_names, self.batches, self.flows = {}, {}, {}, {}
-        self.business_ids = {}
 
     def take(self, record):
         handler = getattr(self, "on_" + record["valueType"].lower(), None)
@@ -51,24 +49,17 @@ class Model:
         row.update(fields)
         return row
 
-    def on_process(self, record, key, intent, value):
+    def on_process(self, _, key, intent, value):
         if intent == "CREATED":
             process = ElementTree.fromstring(base64.b64decode(value["resource"])).find("{*}process")
             self.element_names[key] = {element.get("id"): element.get("name") for element in process.iter()}
             fields = {"processDefinitionId": value["bpmnProcessId"], "version": value["version"], "name": process.get("name")}
             self.put("process-definitions", key, None, key, processDefinitionKey=key, state="ACTIVE", **fields)
-        else:
-            row = self.rows["process-definitions"][value["processDefinitionKey"]]
-            draining = row.setdefault("_draining", set())
-            (draining.add if intent == "DELETING" else draining.discard)(record["partitionId"])
-            row["state"] = "DRAINING" if draining else "DELETED"
+        elif intent == "DELETED":
+            self.rows["process-definitions"][value["processDefinitionKey"]]["state"] = "DELETED"
 
     def on_process_instance_creation(self, _, __, ___, value):
         self.creations[value["processInstanceKey"]] = value
-
-    def on_process_instance_business_id(self, _, key, intent, value):
-        if intent == "ASSIGNED":
-            self.business_ids[value["processInstanceKey"]] = value["businessId"], key if value["late"] else 0
 
     def on_process_instance(self, record, key, intent, value):
         instance, definition = value["processInstanceKey"], value["processDefinitionKey"]
@@ -76,16 +67,12 @@ class Model:
         entity = "process-instances" if is_process else "element-instances"
         if intent == "SEQUENCE_FLOW_TAKEN":
             self.flows.setdefault(instance, set()).add(value["elementId"])
-        elif intent == "SUSPENDED":
-            self.rows[entity][key].update(state="SUSPENDED", suspendedDate=record["timestamp"])
-        elif intent == "RESUMED":
-            self.rows[entity][key].update(state="ACTIVE", suspendedDate=None)
         elif intent in ENDS:
             self.rows[entity][key].update(state=ENDS[intent], endDate=record["timestamp"])
         elif intent == "ELEMENT_ACTIVATING":
             row = self.put(entity, key, instance, definition, state="ACTIVE", startDate=record["timestamp"], endDate=None)
             if is_process:
-                parent, row["suspendedDate"] = optional(value["parentProcessInstanceKey"]), None
+                parent = optional(value["parentProcessInstanceKey"])
                 row["_root"] = self.rows[entity][parent]["_root"] if parent else key
                 row.update(parentProcessInstanceKey=parent, parentElementInstanceKey=optional(value["parentElementInstanceKey"]))
             else:
@@ -145,7 +132,7 @@ class Model:
     def on_process_message_subscription(self, record, _, intent, value):
         instance = self.rows["process-instances"].get(value["processInstanceKey"])
         # The other partition's confirmation can arrive after the end of the instance.
-        if not instance or instance["state"] not in RUNNING:
+        if not instance or instance["state"] != "ACTIVE":
             return
         owners = instance["_key"], instance["_definition"]
         place = {"elementId": value["elementId"], "elementInstanceKey": value["elementInstanceKey"]}
@@ -173,12 +160,10 @@ class Model:
 
     def on_batch_operation_chunk(self, _, __, ___, value):
         for instance in value["processInstanceKeys"] or value["itemKeys"]:
-            if self.rows["process-instances"].get(instance, {}).get("state") in RUNNING:
+            if self.rows["process-instances"].get(instance, {}).get("state") == "ACTIVE":
                 self.batches.setdefault(instance, []).append(value["batchOperationKey"])
 
-    def on_history_deletion(self, record, _, intent, value):
-        if intent != "DELETED":
-            return
+    def on_history_deletion(self, record, _, __, value):
         key, partition = value["resourceKey"], record["partitionId"]
         field = {"PROCESS_INSTANCE": "_instance", "DECISION_INSTANCE": "decisionEvaluationKey", "RESOURCE": "_definition"}
         for entity, rows in self.rows.items():
@@ -198,18 +183,14 @@ class Model:
             while incident["state"] == "ACTIVE" and instance:
                 stopped |= {instance, element}
                 instance, element = (instances[instance][f"parent{kind}InstanceKey"] for kind in ("Process", "Element"))
-
-        def is_kept(row):
-            return "_is_erased" not in row or row.get("_draining")
-
-        items = {entity: [dict(row) for row in rows.values() if is_kept(row)] for entity, rows in self.rows.items()}
+        items = {entity: [dict(row) for row in rows.values() if "_is_erased" not in row] for entity, rows in self.rows.items()}
         for entity, rows in items.items():
             for row in rows:
                 row["tenantId"] = "<default>"
                 if entity != "process-definitions":
                     self.add_owners(entity, row, definitions.get(row["_definition"]))
                 if entity in ("process-instances", "element-instances"):
-                    row["hasIncident"] = row["state"] in RUNNING and row["_key"] in stopped
+                    row["hasIncident"] = row["state"] == "ACTIVE" and row["_key"] in stopped
         for row in items["variables"]:
             encoded = row["_value"].encode()
             row.update(value=encoded[:8191].decode(errors="ignore"), isTruncated=len(encoded) > 8191, _json=json.loads(encoded))
@@ -223,9 +204,7 @@ class Model:
         if entity not in ("variables", "decision-instances"):
             row["processDefinitionId"] = definition["processDefinitionId"]
         if entity not in ("variables", "element-instances", "incidents"):
-            business_id, since = self.business_ids.get(row["_instance"], (creation.get("businessId") or None, 0))
-            created = row.get("decisionEvaluationKey") or row.get("subscriptionKey") or row["_key"]
-            row["businessId"] = business_id if entity == "process-instances" or created > since else None
+            row["businessId"] = creation.get("businessId") or None
         if entity in ("process-instances", "user-tasks"):
             row["tags"] = creation.get("tags", [])
         if entity in ("process-instances", "message-subscriptions"):

@@ -214,14 +214,11 @@ class Run:
             (80, self.create),
             (120, self.work),
             (20, self.resolve),
-            (8, lambda: command(f"process-instances/{running()}/business-id-assignment", {"businessId": "order-1"})),
             (25, lambda: command(f"user-tasks/{pick('user-tasks', 'CREATED')['_key']}/completion", {"variables": self.variables()})),
             (8, lambda: command(f"user-tasks/{pick('user-tasks', 'CREATED')['_key']}/assignment", {"assignee": "bob"})),
             (25, lambda: publish(processes.MESSAGE)),
             (8, lambda: publish(f"begin{rng.choice(self.process_ids[-3:])}")),
             (20, lambda: command(f"process-instances/{running()}/cancellation")),
-            (8, lambda: command(f"process-instances/{running()}/suspension")),
-            (6, lambda: command(f"process-instances/{pick('process-instances', 'SUSPENDED')['_key']}/resumption")),
             (12, lambda: command(f"element-instances/{running()}/variables", {"variables": self.variables()}, "PUT")),
             (5, lambda: command("decision-definitions/evaluation", {"decisionDefinitionId": "price", "variables": {"n": 1}})),
             (5, lambda: command(f"process-instances/{pick('process-instances')['_key']}/deletion")),
@@ -345,7 +342,7 @@ class Run:
         self.compare(f"{path}/incidents", self.query(f"{path}/incidents/search", {"page": {"limit": 1000}})["items"], incidents)
 
     def check_running(self, _):
-        running = [row for row in self.items["process-instances"] if not row["endDate"]]
+        running = [row for row in self.items["process-instances"] if row["state"] == "ACTIVE"]
         counts = collections.Counter((row["processDefinitionId"], row["hasIncident"]) for row in running)
         found = collections.Counter()
         for item in self.query("process-definitions/statistics/process-instances", {})["items"]:

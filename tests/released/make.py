@@ -66,16 +66,10 @@ def force_snapshots(broker):
 
 
 def delete_data(broker):
-    """Writes a suspension, deletions and a purge. The second topic has no snapshot, so it replays them."""
+    """Writes a purge and the deletion of a definition's history. The second topic has no snapshot, so it replays them."""
     model = str(HERE.parent / "processes" / "straight.bpmn")
     broker.run("deploy", str(HERE / "waits.bpmn"), "--topic", TOPICS[1])
     start_instances(broker, {topic: {} for topic in TOPICS}, "purged", TOPICS[1:])
-    body = {"processDefinitionId": "waits", "variables": variables_of("suspended")}
-    created = broker.request("/v2/process-instances", body | {"runtimeInstructions": [{"afterElementId": "delay"}]}, TOPICS[1])
-    broker.run("suspend", created["processInstanceKey"])
-    broker.run("publish", "payment", "--correlation-key", "suspended", "--topic", TOPICS[1])
-    broker.run("resume", created["processInstanceKey"])
-    broker.request(f"/v2/resources/{created['processDefinitionKey']}/deletion", {"deleteHistory": True})
     broker.request("/actuator/cluster/purge", {})
     (process,) = broker.json("deploy", model, "--topic", TOPICS[1])["processes"]
     broker.run("create", "straight", "--result", "--topic", TOPICS[1])
@@ -95,8 +89,6 @@ def record(directory, version):
         broker.run("topic", "create", TOPICS[1], "--partitions", "1")
         if has_deletions:
             delete_data(broker)
-            broker.run("cluster-variable", "set", "shop", '{"limit": 5}')
-            broker.run("listeners", "add", "audit", "--type", "audit", "--events", "all")
             expected["sink"] = "created"
             broker.request("/sinks/created", {"type": "file", "path": "out", "intents": ["PROCESS_INSTANCE_CREATION.CREATED"], "min-free-bytes": 0})
         for topic in TOPICS:

@@ -114,20 +114,6 @@ def console() -> None:
     download("npm", "--prefix", "server/console/web", "ci", "--ignore-scripts", "--no-audit", "--no-fund")
 
 
-def camunda_schemas() -> None:
-    """The Modeler's schema, and the Python client, whose sources are generated from the OpenAPI description of 8.10."""
-    prefix = TOOLS / "camunda-schemas"
-    if (prefix / "installed").exists():
-        return
-    shutil.rmtree(prefix, ignore_errors=True)
-    prefix.mkdir(parents=True)
-    quietly = ["--ignore-scripts", "--no-audit", "--no-fund", "--legacy-peer-deps"]
-    download("npm", "install", "--prefix", prefix, *quietly, "zeebe-bpmn-moddle@2.0.0")
-    client = ["--no-deps", "--no-compile", "--target", str(prefix / "python"), "camunda-orchestration-sdk==10.0.1"]
-    download(sys.executable, "-m", "pip", "--quiet", "install", *client)
-    (prefix / "installed").touch()
-
-
 def release(commit: str) -> None:
     """Builds an earlier release from the repository's history, without optimisation."""
     binary, build = TOOLS / "releases" / commit, TOOLS / "releases" / "build"
@@ -147,5 +133,5 @@ if __name__ == "__main__":
     if sys.argv[1] == "release":
         release(sys.argv[2])
     else:
-        installers = (crates, linters, moto, cargo_deny, helm, kafka, opensearch, promtool, console, camunda_schemas)
+        installers = (crates, linters, moto, cargo_deny, helm, kafka, opensearch, promtool, console)
         {installer.__name__.replace("_", "-"): installer for installer in installers}[sys.argv[1]]()

@@ -66,7 +66,6 @@ def preparations() -> Iterator[Step]:
         yield Step(f"install/{name}", None, module("install", name), cores=0.3)
     yield Step("install/kafka", None, module("install", "kafka"), needs=["java", "mvn"], cores=0.5)
     yield Step("install/opensearch", None, module("install", "opensearch"), cores=0.3)
-    yield Step("install/camunda-schemas", None, module("install", "camunda-schemas"), needs=["npm"], cores=0.5)
     yield Step("install/console", None, module("install", "console"), needs=["npm"], cores=0.5)
 
 
@@ -144,10 +143,6 @@ def broker_suites() -> Iterator[Step]:
     yield suite("parallel", "broker/parallel.py", cores=0.6)
     for name in ("verbs", "cli_commands", "dev", "tenant_jobs", "dashboards", "batches", "selection", "search_filters", "isolation", "memory"):
         yield suite(name, f"broker/{name}.py")
-    for name in ("ad_hoc", "conditional_events", "context", "jobs", "suspension", "task_listeners"):
-        yield suite(f"features/{name}", f"broker/{name}.py")
-    yield suite("features/documents", "broker/documents.py", after=["install/moto"])
-    yield suite("features/camunda_surface", "broker/camunda_surface.py", after=["install/camunda-schemas"])
     yield suite("cluster/health", "cluster/health.py", needs=["root"])
     yield suite("cluster/slow-links", "cluster/slow_links.py", needs=["curl", "openssl", "ip", "unshare"])
     yield suite("cluster/restored", "broker/restored_clusters.py")
@@ -181,7 +176,6 @@ def compatibility() -> Iterator[Step]:
     # One case compares times, which is meaningful only for an optimised binary.
     timed = SHARED / "findings" / "multi_instance_quadratic.py"
     yield shared("findings/fixed", "findings/run.py", *sorted(set(timed.parent.glob("*.py")) - {timed}))
-    yield shared("findings/engine", "findings/run.py", timed.parent / "engine")
     # One case has the chart's former host names built in. The `deployment` step tests the current ones.
     safety = sorted(path for path in timed.parent.glob("safety/*.py") if path.stem != "chart_wildcard")
     history = sorted(timed.parent.glob("history/*.py"))
@@ -223,8 +217,6 @@ def simulations() -> Iterator[Step]:
     yield Step("seeds/raft", ALL, raft, ["build-tests"], environment={"SEEDS": "5000"})
     engine = ["nice", *module("cargo", "run", "engine", "--test", "engine", "properties::")]
     yield Step("seeds/engine", ALL, engine, ["build-tests"], environment={"SEEDS": "25"})
-    processes = ["nice", *module("cargo", "run", "engine", "--test", "engine", "random_processes::")]
-    yield Step("seeds/processes", RELEASE, processes, ["build-tests"], environment={"SEEDS": "20000"})
     replicas = ["nice", *module("cargo", "run", "partition", "--test", "replicas")]
     yield Step("seeds/replicas", ALL, replicas, ["build-tests"], environment={"TIDEMILL_SEEDS": "120"})
 

@@ -126,9 +126,6 @@ def elements(records):
         key = record["value"].get({"INCIDENT": "elementInstanceKey", "PROCESS_INSTANCE_CREATION": "processInstanceKey"}.get(record["valueType"]))
         events[record["valueType"], record["intent"], key or record["key"]].append(record)
 
-    assigned = [record["value"] for (_, intent, _), found in events.items() if intent == "ASSIGNED" for record in found]
-    business_ids = {value["processInstanceKey"]: value["businessId"] for value in assigned if "businessId" in value}
-
     def root_of(instance):
         parent = events["PROCESS_INSTANCE", "ELEMENT_ACTIVATING", instance][0]["value"]["parentProcessInstanceKey"]
         return instance if parent < 0 else root_of(parent)
@@ -153,7 +150,7 @@ def elements(records):
             "tidemill.element.type": value["bpmnElementType"],
             "tidemill.element.state": state,
             "tidemill.element.event_type": value["bpmnEventType"].removeprefix("UNSPECIFIED"),
-            "tidemill.business_id": business_ids.get(key),
+            "tidemill.business_id": key == root and creation.get("businessId"),
             "tidemill.incident.count": len(incidents),
             "error.type": error_type,
         }

@@ -129,19 +129,6 @@ def values():
         expect(statuses(broker, "odd")[0]["deadLetters"] == 1, "it is counted")
 
 
-@suite.check("tables that lack columns gain them")
-def missing_columns():
-    with running_broker() as broker:
-        database, keys = export(broker, "older"), [create(broker, a=1)]
-        expect_keys(broker, database, keys)
-        call(broker, "/sinks/older/remove")
-        database.sql("ALTER TABLE process_instances DROP business_id, DROP process_version, DROP state")
-        keys.append(create(broker, a=2))
-        expect_keys(broker, export(broker, "older"), keys)
-        found = database.sql("SELECT state || process_version FROM process_instances ORDER BY key").split()
-        expect(found == ["ACTIVE0", "COMPLETED1"], f"older rows have the default values: {found}")
-
-
 @suite.check("the position in the database is authoritative, and fences other writers")
 def position():
     with running_broker() as broker:

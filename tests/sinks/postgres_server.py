@@ -160,7 +160,7 @@ class Database:
     def compare(self, model):
         """The tables have exactly the rows of the finished instances, each once. Returns the number of these instances."""
         items = model.items()
-        ended = {row["_key"] for row in items["process-instances"] if row["endDate"]}
+        ended = {row["_key"] for row in items["process-instances"] if row["state"] != "ACTIVE"}
         *tables, flows = self.rows(*(table for table, _ in TABLES.values()), "sequence_flows")
         for (entity, (table, mapping)), rows in zip(TABLES.items(), tables, strict=True):
             columns = dict(pair.split("=") for pair in mapping.split())

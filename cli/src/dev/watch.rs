@@ -56,7 +56,7 @@ fn deploy_listing(directory: &Path, listing: &Listing, address: &BrokerAddress, 
     let result = listing.clone().and_then(|files| {
         let files: Vec<PathBuf> = files.into_iter().map(|(path, _)| path).collect();
         if files.is_empty() {
-            return Err(format!("{} contains no .bpmn, .dmn, .form or .rpa files", directory.display()));
+            return Err(format!("{} contains no .bpmn, .dmn or .form files", directory.display()));
         }
         deploy::deploy_files(address, None, login, &files).map_err(|error| error.to_string())
     });

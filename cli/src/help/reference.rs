@@ -30,8 +30,7 @@ You can specify each setting in three ways. If a setting appears in more than on
 | Environment variable | `TIDEMILL_DATA_DIR=/var/lib/tidemill` |
 | TOML file given with `--config` | `data-dir = \"/var/lib/tidemill\"` |
 
-[Sinks](../export/README.md) are defined in `[sinks.NAME]` tables, which exist only in the file. So are
-[global task listeners](../use/task-listeners.md#global-listeners), in `[global-task-listeners.ID]` tables.
+[Sinks](../export/README.md) are defined in `[sinks.NAME]` tables, which exist only in the file.
 
 `tidemill init` writes a configuration file that documents every setting. In the file, a comma-separated list is written
 as an array, such as `contact-points = [\"a:26502\", \"b:26502\"]`.

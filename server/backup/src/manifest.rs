@@ -176,16 +176,13 @@ pub struct PartitionManifest {
     /// The history of the partition, and with partition 1 the audit log. Release 0.2 has none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) files: Vec<StoredFile>,
-    /// With partition 1, the groups of documents. Release 0.2 has none.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) documents: Vec<StoredFile>,
     /// Bytes that were sent, because the store did not have them.
     pub sent_bytes: u64,
 }
 
 impl PartitionManifest {
     pub(crate) fn chunks(&self) -> impl Iterator<Item = &Chunk> {
-        let files = self.files.iter().chain(&self.documents).flat_map(|file| &file.chunks);
+        let files = self.files.iter().flat_map(|file| &file.chunks);
         self.snapshot.iter().flat_map(|snapshot| &snapshot.rows).chain(&self.log).chain(files)
     }
 

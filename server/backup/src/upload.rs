@@ -125,7 +125,6 @@ pub fn upload(
         snapshot,
         log,
         files: Vec::new(),
-        documents: Vec::new(),
         sent_bytes: progress.sent_bytes.load(Ordering::Relaxed) - before,
     })
 }

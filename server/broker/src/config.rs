@@ -1,8 +1,6 @@
 //! What an operator can set: by flag, by environment (`TIDEMILL_...`), by a TOML file, in that order of precedence.
 
 mod cluster;
-mod documents;
-mod global_listeners;
 mod history;
 mod log_filter;
 mod may_lose;
@@ -31,8 +29,6 @@ use tidemill_partition::snapshot::CheckpointSettings;
 
 use crate::backup::StoreSettings;
 pub use cluster::ClusterConfig;
-pub use documents::DocumentConfig;
-pub use global_listeners::ListenerSettings;
 pub use history::{BYTES_MIN as HISTORY_BYTES_MIN, HistoryChoice, HistoryConfig};
 pub use log_filter::{LEVELS, LogFilter};
 pub use may_lose::FlushDelay;
@@ -40,7 +36,6 @@ pub use nearest::nearest;
 pub use peer_tls::PeerTlsFiles;
 pub use placement::PlacementChoice;
 pub use security::{AuthChoice, ClientAuthChoice, SecurityConfig};
-pub use tidemill_documents::limits::DOCUMENT_BYTES_MAX;
 pub use tidemill_size::{ByteCount, KibCount, MibCount, Size};
 pub use time_zone::TimeZone;
 
@@ -83,7 +78,6 @@ const STORAGE: &str = "Storage";
 const CLUSTER: &str = "Cluster";
 const SECURITY: &str = "Authentication and TLS";
 const HISTORY: &str = "History and search";
-const DOCUMENTS: &str = "Documents";
 const BACKUP: &str = "Backups";
 const TESTING: &str = "Testing";
 
@@ -135,10 +129,6 @@ pub struct Settings {
     /// Process variable whose value is the key for `--placement by-key`
     #[arg(long, env = "TIDEMILL_PLACEMENT_VARIABLE", value_name = "NAME", help_heading = RESOURCES)]
     pub placement_variable: Option<String>,
-    /// Reject a process instance whose business ID an active instance of the same process has. Use the same value on all
-    /// brokers [default: false]
-    #[arg(long, env = "TIDEMILL_UNIQUE_BUSINESS_IDS", num_args = 0..=1, default_missing_value = "true", help_heading = RESOURCES)]
-    pub unique_business_ids: Option<bool>,
     /// I/O backend for the disk and the network [default: auto]
     #[arg(long, env = "TIDEMILL_IO", value_enum, help_heading = STORAGE)]
     pub io: Option<IoChoice>,
@@ -336,20 +326,6 @@ pub struct Settings {
         help_heading = HISTORY
     )]
     pub history_leave_out: Option<Vec<String>>,
-    /// Location of documents: `file:///DIRECTORY` or `s3://BUCKET/PREFIX`. A cluster needs the same shared location on all
-    /// brokers. S3 credentials are read as for --backup-store [default: in the data directory of a single broker]
-    #[arg(long, env = "TIDEMILL_DOCUMENT_STORE", value_name = "URL", help_heading = DOCUMENTS)]
-    #[serde(deserialize_with = "parsed", serialize_with = "shown")]
-    pub document_store: Option<Location>,
-    /// Size limit of one document, at most 48MiB [default: 10MiB]
-    #[arg(long, env = "TIDEMILL_DOCUMENT_BYTES", value_name = "BYTES", help_heading = DOCUMENTS)]
-    pub document_bytes: Option<ByteCount>,
-    /// Size limit of all documents together. Further uploads are refused [default: a tenth of the disk, or 100GiB in S3]
-    #[arg(long, env = "TIDEMILL_DOCUMENT_STORE_BYTES", value_name = "BYTES", help_heading = DOCUMENTS)]
-    pub document_store_bytes: Option<ByteCount>,
-    /// Number of days after which a new document is deleted, unless it specifies its own expiry [default: no limit]
-    #[arg(long, env = "TIDEMILL_DOCUMENT_DAYS", value_name = "DAYS", help_heading = DOCUMENTS)]
-    pub document_days: Option<u32>,
     /// Location of backups: `file:///DIRECTORY` on shared storage, or `s3://BUCKET/PREFIX`. It must be the same on all
     /// brokers. S3 credentials are read from environment variables such as `AWS_ACCESS_KEY_ID` [default: disabled]
     #[arg(long, env = "TIDEMILL_BACKUP_STORE", value_name = "URL", help_heading = BACKUP)]
@@ -380,10 +356,6 @@ pub struct Settings {
     #[arg(skip)]
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub sinks: BTreeMap<String, serde_json::Value>,
-    /// The `[global-task-listeners.ID]` tables. They exist only in the configuration file.
-    #[arg(skip)]
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub global_task_listeners: BTreeMap<String, ListenerSettings>,
     /// Format of log messages [default: text]
     #[arg(long, env = "TIDEMILL_LOG_FORMAT", value_enum)]
     pub log_format: Option<LogFormat>,
@@ -436,8 +408,6 @@ pub struct Config {
     pub memory_bytes: u64,
     /// What is kept for searches.
     pub history: HistoryConfig,
-    /// The document store and its limits.
-    pub documents: DocumentConfig,
     /// Where backups go.
     pub backup: Option<StoreSettings>,
     /// Whether log is sent there between backups.
@@ -452,8 +422,6 @@ pub struct Config {
     pub sinks: BTreeMap<String, serde_json::Value>,
     /// The absolute paths that exporters from the API may use.
     pub sink_directories: Vec<PathBuf>,
-    /// The global task listeners of the file, encoded for the engine.
-    pub global_listeners: Vec<u8>,
     /// How log lines look.
     pub log_format: LogFormat,
     /// What is logged.
@@ -649,14 +617,10 @@ impl Settings {
             return Err(ConfigError::OutOfRange { setting: "backup-log", value, range });
         }
         let history = HistoryConfig::resolve(&self, &file)?;
-        let documents = DocumentConfig::resolve(&self, &file)?;
         let security = SecurityConfig::resolve(&self, &file)?;
         tidemill_exporters::validate(&file.sinks).map_err(|message| ConfigError::Malformed {
             path: self.config.clone().unwrap_or_default(),
             message,
-        })?;
-        let global_listeners = global_listeners::encode(&file.global_task_listeners).map_err(|message| {
-            ConfigError::Malformed { path: self.config.clone().unwrap_or_default(), message }
         })?;
         let sink_directories =
             self.sink_dir.or(file.sink_dir).into_iter().flatten().filter(|path| path != Path::new(""));
@@ -683,12 +647,10 @@ impl Settings {
             log_retention_bytes: self.log_retention_bytes.or(file.log_retention_bytes).map(|size| size.0),
             memory_bytes: memory::resolve(self.memory.or(file.memory))?,
             history,
-            documents,
             backup,
             sends_log,
             time_zone: TimeZone::resolve(self.time_zone.or(file.time_zone).as_deref())?,
             sinks: file.sinks,
-            global_listeners,
             sink_directories: sink_directories
                 .map(|path| std::path::absolute(&path).unwrap_or(path))
                 .collect(),

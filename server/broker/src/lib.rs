@@ -10,7 +10,6 @@
 pub mod backup;
 pub mod config;
 pub mod disk_space;
-mod documents;
 mod history;
 mod http;
 pub mod memory;

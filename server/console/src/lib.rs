@@ -17,8 +17,7 @@ mod file;
 
 use file::FILES;
 
-/// The page loads only its own files, except for images in task forms, and runs no inline scripts. The `blob:`
-/// sources are for the document preview in forms, which shows images and PDF files.
+/// The page loads only its own files, except for images in task forms, and runs no inline scripts.
 ///
 /// The hashes allow the six `style` attributes of the bpmn.io logo in dmn-js and of the notice that the logo opens. The
 /// license of dmn-js forbids changing that code. The browser test reads this constant and fails if a hash is outdated.
@@ -26,8 +25,8 @@ const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; st
     'sha256-CA/eh4+2R0J7cEQ14gBMtx834RIOjzMUqCM+evtrkp4=' 'sha256-r3vOsuepBDg6tz/cOusiNJ9Y4Lp9hGQTT7pzDks1Xxc=' \
     'sha256-JpvvTIK7ulxf/3oA+AUuVbO9Labs8npGWGm9X9nGIWw=' 'sha256-9OIpRRx0bq4t4s2zyqbocMNwedniLDaxLB+FlLIjNgM=' \
     'sha256-GAdrtwahSjGXI0UQQnfyEVtPn+wfgQxvyrjyQuByfuU=' 'sha256-ZG9bHUWWXDZyu7zfItuLwGK+cah/hweM0RfXpZpxZVM='; \
-    img-src 'self' data: blob: https:; object-src blob:; frame-src blob:; font-src 'self'; connect-src 'self'; \
-    base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+    img-src 'self' data: https:; font-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; \
+    frame-ancestors 'none'";
 
 /// Where the files of the page are.
 const FOLDER: &str = "/console/";

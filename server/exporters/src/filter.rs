@@ -128,7 +128,6 @@ fn process_id<'a>(record: &RecordView<'a>) -> Option<&'a str> {
         };
     }
     field_of!(
-        ConditionalSubscription => ConditionalSubscriptionValue,
         DecisionEvaluation => DecisionEvaluationValue,
         Incident => IncidentValue,
         Job => JobValue,

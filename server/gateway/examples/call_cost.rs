@@ -119,7 +119,7 @@ async fn gateway(calls: usize, concurrency: usize) {
         let request = CompleteJobRequest {
             job_key: compose_key(1, 5),
             variables: r#"{"orderId":"4711","total":12.5}"#.to_owned(),
-            ..Default::default()
+            result: None,
         };
         async move { client.complete_job(request).await.map(drop) }
     })

@@ -42,8 +42,6 @@ async fn all_rpcs(world: &World, login: &str, key: i64) -> BTreeMap<&'static str
     let file = Resource { name: "order.bpmn".into(), content: b"<x/>".to_vec() };
     let old_file = ProcessRequestObject { name: "order.bpmn".into(), definition: b"<x/>".to_vec() };
     rpcs! { world, login:
-        "AssignProcessInstanceBusinessId"
-            AssignProcessInstanceBusinessIdRequest { process_instance_key: key, business_id: process() };
         "BroadcastSignal" BroadcastSignalRequest { signal_name: process(), ..Default::default() };
         "CancelProcessInstance" CancelProcessInstanceRequest { process_instance_key: key, ..Default::default() };
         "CompleteJob" CompleteJobRequest { job_key: key, variables: variables(), ..Default::default() };
@@ -53,7 +51,6 @@ async fn all_rpcs(world: &World, login: &str, key: i64) -> BTreeMap<&'static str
         "DeleteResource" DeleteResourceRequest { resource_key: key, ..Default::default() };
         "DeployProcess" DeployProcessRequest { processes: vec![old_file] };
         "DeployResource" DeployResourceRequest { resources: vec![file], ..Default::default() };
-        "EvaluateConditional" EvaluateConditionalRequest { process_definition_key: Some(key), ..Default::default() };
         "EvaluateDecision" EvaluateDecisionRequest { decision_id: process(), ..Default::default() };
         "FailJob" FailJobRequest { job_key: key, ..Default::default() };
         "MigrateProcessInstance" MigrateProcessInstanceRequest {
@@ -68,7 +65,6 @@ async fn all_rpcs(world: &World, login: &str, key: i64) -> BTreeMap<&'static str
             element_instance_key: key, variables: variables(), ..Default::default()
         };
         "ThrowError" ThrowErrorRequest { job_key: key, error_code: process(), ..Default::default() };
-        "UpdateJobPriority" UpdateJobPriorityRequest { job_key: key, priority: Some(1), ..Default::default() };
         "UpdateJobRetries" UpdateJobRetriesRequest { job_key: key, retries: 1, ..Default::default() };
         "UpdateJobTimeout" UpdateJobTimeoutRequest { job_key: key, timeout: 1, ..Default::default() };
     }
@@ -104,7 +100,6 @@ async fn all_routes(world: &World, login: &str, key: i64) -> BTreeMap<String, u1
         ("POST", "messages/publication".into(), json!({"name": "order", "correlationKey": "a"})),
         ("POST", "messages/correlation".into(), json!({"name": "order", "correlationKey": "a"})),
         ("POST", "signals/broadcast".into(), json!({"signalName": "a"})),
-        ("POST", "conditionals/evaluation".into(), json!({"processDefinitionKey": key, "variables": {}})),
         ("POST", "decision-definitions/evaluation".into(), json!({"decisionDefinitionId": "order"})),
         ("POST", format!("resources/{key}/deletion"), json!({})),
     ];
@@ -139,7 +134,7 @@ async fn only_authorized_commands_reach_a_partition() {
     let key = compose_key(1, 7);
 
     let rpcs = all_rpcs(&world, &login("ann"), key).await;
-    let reads = ["Topology", "ActivateJobs", "StreamActivatedJobs"];
+    let reads = ["Topology", "ActivateJobs", "StreamActivatedJobs", "EvaluateConditional"];
     let operations = tidemill_grpc::operations();
     let names = operations
         .iter()

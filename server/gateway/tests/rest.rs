@@ -106,6 +106,7 @@ async fn errors_are_problems_that_name_the_cause() {
         "[variables]",
     )
     .await;
+    check("POST", activation, r#"{"withLease": true}"#, 501, "The field 'withLease' is not supported").await;
     let body = r#"{"moveInstructions": [{"sourceElementInstruction": {}, "targetElementId": "b"}]}"#;
     let modification = "/v2/process-instances/7/modification";
     check("POST", modification, body, 400, "At least one of [sourceElementId, sourceElementInstanceKey]")
@@ -115,7 +116,7 @@ async fn errors_are_problems_that_name_the_cause() {
     check("POST", &format!("/v2/incidents/{missing}/resolution"), "", 404, "rejected with code 'NOT_FOUND'")
         .await;
     check("GET", "/v2/jobs/activation", "", 405, "Method 'GET'").await;
-    check("POST", "/v2/conditionals/evaluation", "{}", 400, "No variables provided").await;
+    check("POST", "/v2/conditionals/evaluation", "{}", 501, "is not supported by this broker yet").await;
     check("GET", "/v2/nothing", "", 404, "No endpoint GET /v2/nothing").await;
     check("GET", "/v2/resources/7", "", 404, "Resource with key '7' not found").await;
     check("PUT", "/v2/clock", r#"{"timestamp": 1}"#, 403, "--controlled-clock").await;

@@ -23,7 +23,7 @@ async fn each_rpc_reaches_its_partition_and_comes_back() {
     let mut client = world.client().await;
 
     let topology = client.topology(TopologyRequest {}).await.unwrap().into_inner();
-    assert_eq!((topology.gateway_version.as_str(), topology.partitions_count), ("8.10.0", 1));
+    assert_eq!((topology.gateway_version.as_str(), topology.partitions_count), ("8.6.0", 1));
     assert_eq!(topology.brokers[0].partitions[0].partition_id, 1);
 
     let file = Resource { name: "p.bpmn".to_owned(), content: b"<x/>".to_vec() };
@@ -50,9 +50,9 @@ async fn each_rpc_reaches_its_partition_and_comes_back() {
     client.complete_job(CompleteJobRequest { job_key: key(9), ..Default::default() }).await.unwrap();
     client.fail_job(FailJobRequest { job_key: key(9), ..Default::default() }).await.unwrap();
     client.throw_error(ThrowErrorRequest { job_key: key(9), ..Default::default() }).await.unwrap();
-    let request = UpdateJobRetriesRequest { job_key: key(9), retries: 1, ..Default::default() };
+    let request = UpdateJobRetriesRequest { job_key: key(9), retries: 1, operation_reference: None };
     client.update_job_retries(request).await.unwrap();
-    let request = UpdateJobTimeoutRequest { job_key: key(9), timeout: 1, ..Default::default() };
+    let request = UpdateJobTimeoutRequest { job_key: key(9), timeout: 1, operation_reference: None };
     client.update_job_timeout(request).await.unwrap();
     let request = ResolveIncidentRequest { incident_key: key(9), operation_reference: None };
     client.resolve_incident(request).await.unwrap();
@@ -81,7 +81,7 @@ async fn errors_have_codes_and_texts_of_zeebe() {
     let complete = |job_key, variables: &str| CompleteJobRequest {
         job_key,
         variables: variables.to_owned(),
-        ..Default::default()
+        result: None,
     };
     assert_eq!(
         text(client.complete_job(complete(key(404), "")).await),
@@ -118,6 +118,9 @@ async fn errors_have_codes_and_texts_of_zeebe() {
                 .to_owned()
         )
     );
+    let (code, message) = text(client.evaluate_conditional(EvaluateConditionalRequest::default()).await);
+    assert_eq!(code, Code::Unimplemented);
+    assert_eq!(message, "The RPC EvaluateConditional is not implemented by this broker");
 
     let world = World::start(Setup { request_timeout_ms: 100, ..Default::default() });
     world.shards[0].state().silent = true;
@@ -136,7 +139,7 @@ async fn messages_are_bounded() {
     client.deploy_resource(request((4 << 20) - 100)).await.unwrap();
     // JSON can grow as MessagePack. Oversized variables are an error, not truncated.
     let variables = format!("{{\"a\":[{}]}}", vec!["1.5"; 1_000_000].join(","));
-    let request = CompleteJobRequest { job_key: key(1), variables, ..Default::default() };
+    let request = CompleteJobRequest { job_key: key(1), variables, result: None };
     let error = client.complete_job(request).await.unwrap_err();
     assert_eq!(error.code(), Code::InvalidArgument, "{error:?}");
 }
@@ -177,7 +180,7 @@ async fn send_each(
     let variables = format!("{{\"text\":\"{}\"}}", "x".repeat(byte_count - 20));
     let create = CreateProcessInstanceRequest { variables: variables.clone(), ..Default::default() };
     client.create_process_instance(create).await?;
-    let complete = CompleteJobRequest { job_key: key(7), variables: variables.clone(), ..Default::default() };
+    let complete = CompleteJobRequest { job_key: key(7), variables: variables.clone(), result: None };
     client.complete_job(complete).await?;
     let publish = PublishMessageRequest { variables: variables.clone(), ..Default::default() };
     client.publish_message(publish).await?;

@@ -163,14 +163,14 @@ impl Counts {
              UPDATE main.instance SET incidents = 0 WHERE incidents > 0;
              UPDATE main.element SET incidents = 0 WHERE incidents > 0;
              UPDATE main.instance SET incidents = a.total FROM (SELECT instance, count(*) total FROM affected GROUP BY 1) a
-               WHERE key = a.instance AND state IN (0, 3);
+               WHERE key = a.instance AND state = 0;
              UPDATE main.element SET incidents = a.total FROM (SELECT element, count(*) total FROM affected GROUP BY 1) a
                WHERE key = a.element AND state = 0;
              DROP TABLE affected; DELETE FROM main.now;
              INSERT INTO main.now SELECT definition, element_id, count(*), sum(incidents > 0) FROM main.element
                WHERE state = 0 AND (element_type <> {BODY} OR incidents > 0) GROUP BY definition, element_id;
              INSERT INTO main.now SELECT definition, '', count(*), sum(incidents > 0) FROM main.instance
-               WHERE state IN (0, 3) GROUP BY definition;
+               WHERE state = 0 GROUP BY definition;
              RELEASE recount"
         ))
     }

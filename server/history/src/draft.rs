@@ -192,7 +192,7 @@ with_instance_rows!(draft);
 impl Draft {
     /// An instance that is known and has not ended.
     pub fn running(&mut self, instance: i64, stored: &Stored<'_>) -> rusqlite::Result<Option<&mut Instance>> {
-        Ok(self.instances.get(instance, stored)?.filter(|instance| instance.is_running()))
+        Ok(self.instances.get(instance, stored)?.filter(|instance| instance.state == state::ACTIVE))
     }
 
     /// Applies the changed items. Each list is parsed once, however many of its items have changed.
@@ -237,12 +237,8 @@ pub struct Definitions {
     pub requirements: Vec<Requirements>,
     /// Forms.
     pub forms: Vec<Form>,
-    /// RPA scripts and generic resources.
-    pub resources: Vec<Resource>,
-    /// Keys of the deployed items that are gone.
+    /// Keys of processes, decisions, requirements and forms that are gone.
     pub deleted: Vec<i64>,
-    /// Keys of processes that will be deleted with their last instance.
-    pub draining: Vec<i64>,
 }
 
 impl Definitions {
@@ -252,8 +248,6 @@ impl Definitions {
             && self.decisions.is_empty()
             && self.requirements.is_empty()
             && self.forms.is_empty()
-            && self.resources.is_empty()
             && self.deleted.is_empty()
-            && self.draining.is_empty()
     }
 }

@@ -35,7 +35,7 @@ pub trait Row: Sized {
         Self::COLUMNS.len() * 4 + Self::INDEXES.len() * 20
     }
 
-    /// Creates its table and indexes, unless they exist. An existing table gains the columns that have been appended since.
+    /// Creates its table and indexes, unless they exist.
     fn create(connection: &Connection) -> rusqlite::Result<()> {
         let mut sql = format!("CREATE TABLE IF NOT EXISTS main.{} (", Self::TABLE);
         for (at, (name, kind)) in Self::COLUMNS.iter().enumerate() {
@@ -43,12 +43,6 @@ pub trait Row: Sized {
             write!(sql, "{}{name} {kind} NOT NULL", if at == 0 { "" } else { ", " }).expect("text grows");
         }
         sql.push_str(") STRICT;");
-        let existing = existing_columns(connection, Self::TABLE)?.len();
-        for (name, kind) in Self::COLUMNS.iter().skip(existing).filter(|_| existing > 0) {
-            let (table, default) = (Self::TABLE, default_of(kind));
-            write!(sql, "ALTER TABLE main.{table} ADD COLUMN {name} {kind} NOT NULL DEFAULT {default};")
-                .expect("text grows");
-        }
         for (at, columns) in Self::INDEXES.iter().enumerate() {
             let table = Self::TABLE;
             write!(sql, "CREATE INDEX IF NOT EXISTS main.{table}_by_{at} ON {table} ").expect("text grows");
@@ -65,21 +59,6 @@ pub trait Row: Sized {
     fn insertion() -> String {
         let marks = vec!["?"; Self::COLUMNS.len()].join(",");
         format!("INSERT OR REPLACE INTO main.{} VALUES ({marks})", Self::TABLE)
-    }
-}
-
-/// The names of a table's columns; empty if the table does not exist.
-pub fn existing_columns(connection: &Connection, table: &str) -> rusqlite::Result<Vec<String>> {
-    let mut statement = connection.prepare("SELECT name FROM pragma_table_info(?, 'main')")?;
-    statement.query_map([table], |row| row.get(0))?.collect()
-}
-
-/// The value of a column of this SQL type in rows that are older than the column.
-pub fn default_of(kind: &str) -> &'static str {
-    match kind {
-        "TEXT" => "''",
-        "BLOB" => "x''",
-        _ => "0",
     }
 }
 

@@ -1,9 +1,7 @@
 //! The tables of instances, of deployed resources and of the audit log.
 //!
 //! Keys and times are integers, times in epoch milliseconds. 0 and empty text mean "none". Enumerations have the numbers
-//! of records. New columns and indexes go last, because files identify them by their position. Existing files gain them
-//! when they are opened, and older rows have 0 or empty text in a new column. A column of a table of instances also needs
-//! an entry in the schema of the PostgreSQL sink.
+//! of records. New columns go last, because archived blocks identify columns by their position.
 
 use crate::row::{Row, Text};
 use crate::rows;
@@ -31,10 +29,6 @@ rows! {
         /// JSON list.
         tags: Text,
         business_id: Text,
-        /// The key of the event that assigned the business id to the running instance. Older entities do not have the id.
-        business_id_key: i64,
-        /// The time of its suspension, while it is suspended.
-        suspended: i64,
     }
     /// An element instance.
     Element "element" of instance ["instance", "element_id, state"] {
@@ -102,10 +96,6 @@ rows! {
         created: i64,
         updated: i64,
         ended: i64,
-        /// 1 if it is the job of a task listener that has denied its event.
-        denied: i64,
-        denied_reason: Text,
-        priority: i64,
     }
     /// A user task.
     UserTask "user_task" of instance [
@@ -212,7 +202,7 @@ rows! {
         resource: Box<[u8]>,
         tenant: Text,
         has_start_form: i64,
-        /// 0 while it can be used, 2 while it drains, 1 once it is deleted.
+        /// 0 while it can be used, 1 once it is deleted.
         state: i64,
     }
     /// A version of a decision.
@@ -234,16 +224,6 @@ rows! {
         resource_name: Text,
         resource: Box<[u8]>,
         tenant: Text,
-        state: i64,
-    }
-    /// A version of an RPA script or a generic resource, without its content.
-    Resource "resource" of key [] {
-        key: i64,
-        resource_id: Text,
-        version: i64,
-        version_tag: Text,
-        resource_name: Text,
-        deployment: i64,
         state: i64,
     }
     /// A version of a form.
@@ -283,13 +263,6 @@ rows! {
     }
 }
 
-impl Instance {
-    /// Whether it has not ended.
-    pub fn is_running(&self) -> bool {
-        matches!(self.state, state::ACTIVE | state::SUSPENDED)
-    }
-}
-
 impl Element {
     /// Whether it is the body of a multi-instance activity. Statistics count the items in it instead, unless the body
     /// itself has an incident.
@@ -306,8 +279,6 @@ pub mod state {
     pub const ACTIVE: i64 = 0;
     pub const COMPLETED: i64 = 1;
     pub const TERMINATED: i64 = 2;
-    /// Only instances have it.
-    pub const SUSPENDED: i64 = 3;
 }
 
 /// States of incidents.

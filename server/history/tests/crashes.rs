@@ -33,36 +33,6 @@ pub fn assert_same(one: &Path, other: &Path) {
 }
 
 #[test]
-fn existing_files_gain_appended_columns() {
-    let (older, whole) = (Folder::new("fewer-columns"), Folder::new("all-columns"));
-    let mut log = log();
-    let rest = log.entries.split_off(log.entries.len() / 2);
-    for folder in [&older, &whole] {
-        log.feed(&mut history(&folder.0).open(1).unwrap());
-    }
-    // One history loses the last column of some tables, and the other one only its values.
-    for (file, table) in [("open.db", "instance"), ("open.db", "user_task"), ("definitions.db", "process")] {
-        let [older, whole] = [&older, &whole].map(|it| Connection::open(it.0.join("1").join(file)).unwrap());
-        let last =
-            "SELECT name, iif(type = 'TEXT', quote(''), '0') FROM pragma_table_info(?) ORDER BY cid DESC";
-        let (column, empty): (String, String) =
-            older.query_row(last, [table], |row| Ok((row.get(0)?, row.get(1)?))).unwrap();
-        let mut indexes =
-            older.prepare("SELECT name FROM sqlite_schema WHERE type = 'index' AND tbl_name = ?").unwrap();
-        let indexes: Vec<String> =
-            indexes.query_map([table], |row| row.get(0)).unwrap().map(Result::unwrap).collect();
-        let drops: String = indexes.iter().map(|index| format!("DROP INDEX {index};")).collect();
-        older.execute_batch(&format!("{drops} ALTER TABLE {table} DROP COLUMN {column}")).unwrap();
-        whole.execute(&format!("UPDATE {table} SET {column} = {empty}"), []).unwrap();
-    }
-    log.entries.extend(rest);
-    for folder in [&older, &whole] {
-        log.feed(&mut history(&folder.0).open(1).unwrap());
-    }
-    assert_same(&older.0, &whole.0);
-}
-
-#[test]
 fn a_corrupt_segment_is_found_by_a_search_and_written_again() {
     let (damaged, whole) = (Folder::new("damaged-day"), Folder::new("sound-day"));
     let log = log();

@@ -35,9 +35,6 @@ permissions! {
     ProcessChange = "process:change", "Cancel, modify and migrate instances, set variables, resolve incidents";
     DecisionRead = "decision:read", "View decisions and their evaluation results";
     DecisionEvaluate = "decision:evaluate", "Evaluate decisions";
-    DocumentRead = "document:read", "Download documents and create links to them";
-    DocumentCreate = "document:create", "Upload documents";
-    DocumentDelete = "document:delete", "Delete documents";
     TopicRead = "topic:read", "List topics";
     TopicCreate = "topic:create", "Create topics";
     TenantAll = "tenant:all", "Access all tenants without being assigned to them";
@@ -48,10 +45,7 @@ permissions! {
 impl Permission {
     /// Whether it only allows to look.
     pub fn is_read(self) -> bool {
-        matches!(
-            self,
-            Self::ProcessRead | Self::DecisionRead | Self::DocumentRead | Self::TopicRead | Self::SystemRead
-        )
+        matches!(self, Self::ProcessRead | Self::DecisionRead | Self::TopicRead | Self::SystemRead)
     }
 
     /// Whether a role may have it for some processes or decisions alone.
@@ -60,14 +54,13 @@ impl Permission {
             Self::ProcessRead | Self::ProcessStart | Self::ProcessWork | Self::ProcessChange => true,
             Self::DecisionRead | Self::DecisionEvaluate => true,
             Self::ProcessDeploy | Self::TopicRead | Self::TopicCreate => false,
-            Self::DocumentRead | Self::DocumentCreate | Self::DocumentDelete => false,
             Self::TenantAll | Self::SystemRead | Self::SystemChange => false,
         }
     }
 
     /// Whether it is used all the time: by workers and applications, rather than by people.
     pub fn is_everyday(self) -> bool {
-        matches!(self, Self::ProcessStart | Self::ProcessWork | Self::DecisionEvaluate | Self::DocumentCreate)
+        matches!(self, Self::ProcessStart | Self::ProcessWork | Self::DecisionEvaluate)
     }
 }
 

@@ -27,9 +27,6 @@ pub const ROLES: [BuiltInRole; 4] = [
             Permission::ProcessChange,
             Permission::DecisionRead,
             Permission::DecisionEvaluate,
-            Permission::DocumentRead,
-            Permission::DocumentCreate,
-            Permission::DocumentDelete,
             Permission::TopicRead,
             Permission::SystemRead,
         ]),
@@ -41,9 +38,6 @@ pub const ROLES: [BuiltInRole; 4] = [
             Permission::ProcessStart,
             Permission::ProcessWork,
             Permission::DecisionEvaluate,
-            Permission::DocumentRead,
-            Permission::DocumentCreate,
-            Permission::DocumentDelete,
         ]),
     },
     BuiltInRole {
@@ -52,7 +46,6 @@ pub const ROLES: [BuiltInRole; 4] = [
         permissions: Permissions::of(&[
             Permission::ProcessRead,
             Permission::DecisionRead,
-            Permission::DocumentRead,
             Permission::TopicRead,
             Permission::SystemRead,
         ]),

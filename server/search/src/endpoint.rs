@@ -12,7 +12,7 @@ use crate::entity::*;
 use crate::parse::{check_members, read};
 use crate::{
     Entity, JobStatistic, Lookup, Operator, Query, RecordsQuery, Request, Search, SearchError, Statistic,
-    Test, TimeSpan, Usage, Value, parse_key,
+    Test, TimeSpan, Value, parse_key,
 };
 
 type Parsed<T> = Result<T, SearchError>;
@@ -98,8 +98,7 @@ fn history_routes(routes: &mut Routes) {
     routes.statistic("POST process-definitions/statistics/message-subscriptions", "Count message subscriptions by definition",
         &MESSAGE_SUBSCRIPTIONS, |_, _| Ok(Statistic::Subscriptions));
 
-    // Resources and forms belong to no process.
-    routes.entity(&RESOURCES, Full(ProcessRead));
+    // A form belongs to no process.
     (routes.tag, routes.requirement) = ("Form", Full(ProcessRead));
     routes.lookup("GET forms/{formKey}", "Get a form", |it| Ok(Form(it.key()?)));
 
@@ -137,14 +136,6 @@ fn history_routes(routes: &mut Routes) {
         routes.statistic(&format!("POST jobs/statistics/{name}"), summary, &JOB_COUNTS,
             move |_, query| Ok(Statistic::Jobs(statistic, TimeSpan::of(query, statistic)?)));
     }
-
-    (routes.tag, routes.requirement) = ("System", Full(SystemRead));
-    routes.add("GET system/usage-metrics", "Count instances, decisions and task assignees in a period", |it| {
-        let parameters = Json::from_iter(form_urlencoded::parse(it.query_string.as_bytes()));
-        let query = Query::with_filter(&USAGE, &parameters, "")?;
-        let usage = Usage::of(&query)?;
-        Ok(Search::All(query, Some(Statistic::Usage(usage))))
-    });
 
     (routes.tag, routes.requirement) = ("Incident", ById(ProcessRead));
     routes.statistic("POST incidents/statistics/process-instances-by-error", "Count running instances by incident message",

@@ -26,7 +26,6 @@ mod request;
 pub mod scatter;
 pub mod schema;
 mod statistics;
-mod usage;
 mod value;
 
 pub use endpoint::{ENDPOINTS, Endpoint, Store};
@@ -38,5 +37,4 @@ pub use query::{Condition, Operator, Order, PageRequest, Query, Start, Test};
 pub use request::{Lookup, RecordsQuery, Request, Response, Scope, Search, Searcher, Visibility};
 pub use schema::{Entity, Field, Kind};
 pub use statistics::{HOUR_MS, JobStatistic, Statistic, TimeSpan};
-pub use usage::Usage;
 pub use value::{Value, parse_date, rfc3339};

@@ -168,14 +168,7 @@ impl Found {
         let mut items: Vec<Item> = parts.into_iter().flat_map(|part| part.items).collect();
         items.sort_by(in_order);
         if query.entity.is_deployed {
-            items.dedup_by(|later, kept| {
-                let is_same = later.sort_key == kept.sort_key;
-                // Quotes inside of texts are escaped, so only the field itself matches.
-                if is_same && later.json.contains(r#""state":"DRAINING""#) {
-                    std::mem::swap(later, kept);
-                }
-                is_same
-            });
+            items.dedup_by(|one, other| one.sort_key == other.sort_key);
         }
         if let Some(end) = &end {
             items.truncate(items.partition_point(|item| in_order(item, end).is_le()));

@@ -13,11 +13,12 @@ use crate::{
 type Parsed<T> = Result<T, SearchError>;
 
 /// Values of Camunda's enumerations that no item has here, by field. Filters may name them.
-const UNUSED_CHOICES: [(&str, &str); 5] = [
+const UNUSED_CHOICES: [(&str, &str); 6] = [
     ("errorType", "SECRET_RESOLUTION_ERROR"),
     ("listenerEventType", "BEFORE_ALL"),
     ("listenerEventType", "CANCEL"),
     ("state", "PRIORITY_UPDATED"),
+    ("state", "SUSPENDED"),
     ("state", "TIMEOUT_UPDATED"),
 ];
 

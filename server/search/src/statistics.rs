@@ -6,7 +6,7 @@ use jiff::{Span, SpanRelativeTo};
 use serde_json::{Value as Json, json};
 
 use crate::limits::SEARCH_PAGE_MAX;
-use crate::{Aggregates, Coverage, Query, SearchError, Usage, Value, rfc3339, rows_of};
+use crate::{Aggregates, Coverage, Query, SearchError, Value, rfc3339, rows_of};
 
 /// Element counts are stored per hour.
 pub const HOUR_MS: i64 = 3_600_000;
@@ -41,8 +41,6 @@ pub enum Statistic {
     Subscriptions,
     /// Jobs in a time span. The numbers are `[created, completed, failed]`.
     Jobs(JobStatistic, TimeSpan),
-    /// Usage in a period: `[tenant, assignee or ""]`, `[root instances, decisions]`.
-    Usage(Usage),
 }
 
 /// The grouping of a job statistic.
@@ -139,7 +137,6 @@ impl Statistic {
                        "processInstancesWithActiveSubscriptions": instances, "activeSubscriptions": count})
             })),
             Self::Jobs(statistic, span) => jobs(*statistic, *span, aggregates, coverage),
-            Self::Usage(usage) => usage.render(aggregates),
         }
     }
 }

@@ -23,7 +23,7 @@ test(
   'topology names partitions and versions',
   withSession(async ({ client }) => {
     const topology = await client.topology()
-    assert.match(topology.gatewayVersion, /^8\.10\./)
+    assert.match(topology.gatewayVersion, /^8\.6\./)
     assert.equal(topology.brokers.length, topology.clusterSize)
     const partitions = new Set(topology.brokers.flatMap((b) => b.partitions.map((p) => p.partitionId)))
     assert.equal(partitions.size, topology.partitionsCount)

@@ -15,7 +15,7 @@ def test_topology_and_health(run):
     async def case(session):
         topology = await session.client.topology()
         assert topology.partitions_count >= 1 and topology.replication_factor >= 1
-        assert topology.gateway_version.startswith("8.10.")
+        assert topology.gateway_version.startswith("8.6.")
         assert len(topology.brokers) == topology.cluster_size
         partitions = {p.partition_id for broker in topology.brokers for p in broker.partitions}
         assert partitions == set(range(1, topology.partitions_count + 1))

@@ -1,7 +1,6 @@
 """Camunda's Python client as it comes. It finds the API by CAMUNDA_REST_ADDRESS and refuses answers that lack a field."""
 
 import asyncio
-import io
 import os
 import pathlib
 import time
@@ -12,7 +11,6 @@ from camunda_orchestration_sdk import (
     CamundaAsyncClient,
     CamundaClient,
     CancelProcessInstanceRequest,
-    File,
     JobActivationRequest,
     JobFailRequest,
     MessageCorrelationRequest,
@@ -24,11 +22,8 @@ from camunda_orchestration_sdk import (
 from camunda_orchestration_sdk.errors import ApiError
 from camunda_orchestration_sdk.models import (
     AuditLogSearchQueryRequest,
-    CreateDocumentData,
-    CreateDocumentsData,
     DecisionEvaluationByID,
     DecisionInstanceSearchQuery,
-    DocumentMetadata,
     MessagePublicationRequestVariables,
     ProcessInstanceSearchQuery,
 )
@@ -164,24 +159,6 @@ def test_an_unknown_batch_operation_matches_no_instance(client, job_type):
     client.create_process_instance(data=creation("one_task", {"type": job_type}))
     query = ProcessInstanceSearchQuery.from_dict({"filter": {"batchOperationKey": "not-a-number"}})
     assert client.search_process_instances(data=query).items == []
-
-
-def test_documents_are_uploaded_downloaded_and_deleted(client):
-    def file(content):
-        return File(payload=io.BytesIO(content), file_name="part.txt", mime_type="text/plain")
-
-    def download(reference):
-        found = client.get_document(reference.document_id, store_id=reference.store_id, content_hash=reference.content_hash)
-        return found.payload.read()
-
-    metadata = DocumentMetadata.from_dict({"expiresAt": "2100-01-01T00:00:00Z", "customProperties": {"year": 2026}})
-    one = client.create_document(data=CreateDocumentData(file=file(b"one"), metadata=metadata))
-    assert (one.metadata.file_name, one.metadata.size, download(one)) == ("part.txt", 3, b"one")
-    names = [DocumentMetadata(file_name=name) for name in "ab"]
-    batch = client.create_documents(data=CreateDocumentsData(files=[file(b"1"), file(b"2")], metadata_list=names))
-    assert [(it.metadata.file_name, download(it)) for it in batch.created_documents] == [("a", b"1"), ("b", b"2")]
-    client.delete_document(one.document_id, store_id=one.store_id)
-    refused(404, "NOT_FOUND", lambda: download(one))
 
 
 def test_who_changed_what_is_found(client, job_type):

@@ -196,7 +196,7 @@ impl Client {
         }
         if rng.permille(mix.poison_permille) {
             let variables = format!("{{\"{POISON}\":1}}");
-            let request = commands::CompleteJob { job_key: held.key, variables, ..Default::default() };
+            let request = commands::CompleteJob { job_key: held.key, variables };
             return Some((ClientCall::from(request), ClientRequest::Poison { job: held.key }));
         }
         Some(complete(held.key, rng))
@@ -340,7 +340,7 @@ fn deploy(common: &mut Common, models: &[Model]) -> (ClientCall, ClientRequest) 
 
 fn complete(job: i64, rng: &mut Rng) -> (ClientCall, ClientRequest) {
     let variables = format!("{{\"result\":{}}}", rng.below(1000));
-    let request = commands::CompleteJob { job_key: job, variables, ..Default::default() };
+    let request = commands::CompleteJob { job_key: job, variables };
     (ClientCall::from(request), ClientRequest::Complete { job })
 }
 

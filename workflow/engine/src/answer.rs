@@ -3,9 +3,7 @@
 //! Large documents that came with the command are left out. The client has them already, and the answer would hold
 //! megabytes until the commit.
 
-use tidemill_record::value::{
-    ConditionalEvaluationValue, MessageCorrelationValue, ProcessInstanceCreationValue, Value,
-};
+use tidemill_record::value::{ProcessInstanceCreationValue, Value};
 use tidemill_record::{Document, List, ValueType};
 
 /// Values up to this size go back whole: a copy costs less than decoding them.
@@ -21,25 +19,12 @@ pub fn value_for_client<'a>(value_type: ValueType, body: &'a [u8], scratch: &'a 
         | ValueType::Deployment
         | ValueType::DecisionEvaluation
         | ValueType::Topic
-        | ValueType::ClusterVariable
         | ValueType::Cluster => body,
-        ValueType::MessageCorrelation => {
-            let value = MessageCorrelationValue::take(body).expect("a record that was just written");
-            scratch.clear();
-            MessageCorrelationValue { variables: Document::EMPTY, ..value }.put(scratch);
-            scratch
-        }
         ValueType::ProcessInstanceCreation => {
             let value = ProcessInstanceCreationValue::take(body).expect("a record that was just written");
             scratch.clear();
             let (variables, start_instructions) = (Document::EMPTY, List::EMPTY);
             ProcessInstanceCreationValue { variables, start_instructions, ..value }.put(scratch);
-            scratch
-        }
-        ValueType::ConditionalEvaluation => {
-            let value = ConditionalEvaluationValue::take(body).expect("a record that was just written");
-            scratch.clear();
-            ConditionalEvaluationValue { variables: Document::EMPTY, ..value }.put(scratch);
             scratch
         }
         // The client reads only the key, which is beside the value. An empty value decodes to its defaults.

@@ -12,8 +12,6 @@ pub struct Buffers {
     lists: Vec<ListBuffer>,
     /// The buffer for collecting variables.
     pub collection: VariableCollector,
-    /// The reasons to evaluate conditions that the current command has given: `ConditionCause`.
-    pub condition_causes: ListBuffer,
 }
 
 impl Buffers {

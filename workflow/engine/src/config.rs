@@ -28,11 +28,6 @@ pub struct EngineConfig {
     /// Whether the cluster was restored from a backup. A new partition then does not start with the first key, because
     /// the original cluster may have had a partition with its number after the backup.
     pub is_restored: bool,
-    /// Whether two active root instances of a process must not have the same business id.
-    pub has_unique_business_ids: bool,
-    /// The global task listeners of the configuration file, as an encoded `GlobalListenerBatchValue`. Events contain the
-    /// listeners that they use, so replicas can have different ones.
-    pub global_listeners: Vec<u8>,
     /// For tests: processing panics for a command whose value contains these bytes.
     pub failing_on: Option<&'static [u8]>,
     /// For tests: commands that another partition repeats are executed twice.
@@ -58,8 +53,6 @@ impl EngineConfig {
             zone: Zone::UTC,
             level: AgreedLevel::default(),
             is_restored: false,
-            has_unique_business_ids: false,
-            global_listeners: Vec::new(),
             failing_on: None,
             #[cfg(feature = "sabotage")]
             repeats: false,

@@ -339,15 +339,12 @@ impl Context<'_, '_, '_> {
         let value_type = command.value_type;
         let intent: Intent = match value_type {
             ValueType::ResourceDeletion => ResourceDeletionIntent::Deleted.into(),
-            ValueType::GlobalListenerBatch => tidemill_record::GlobalListenerBatchIntent::Configured.into(),
             ValueType::Signal => SignalIntent::Broadcasted.into(),
             ValueType::BatchOperationCreation => BatchOperationCreationIntent::Created.into(),
             ValueType::BatchOperationLifecycleManagement => BatchOperationLifecycleIntent::Resumed.into(),
             ValueType::Clock if command.intent == ClockIntent::Reset as i32 => ClockIntent::Resetted.into(),
             ValueType::HistoryDeletion => HistoryDeletionIntent::Deleted.into(),
             ValueType::Clock => ClockIntent::Pinned.into(),
-            // Each event has the number after that of its command.
-            ValueType::ClusterVariable => Intent(command.intent as u8 + 1),
             _ => DeploymentIntent::Created.into(),
         };
         let frame = AnswerFrame {

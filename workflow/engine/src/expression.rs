@@ -1,7 +1,5 @@
 //! Evaluation of expressions in process definitions. Variables are looked up by name through the scopes and not copied.
 
-pub mod ad_hoc;
-pub mod camunda;
 pub mod mappings;
 pub mod multi_instance;
 mod scope_variables;
@@ -18,7 +16,6 @@ use tidemill_model::PropertyText;
 use tidemill_model::graph::TimerKind;
 use tidemill_model::timer::{Interval, Timer};
 use tidemill_record::ErrorType;
-use tidemill_record::limits::BUSINESS_ID_CHARS_MAX;
 
 pub use scope_variables::ScopeVariables;
 
@@ -78,13 +75,7 @@ fn evaluate<T>(
     expected: &[ResultType],
     read: impl FnOnce(&Value<'_>) -> Option<T>,
 ) -> Result<T, Failure> {
-    evaluate_over(
-        context,
-        property,
-        |state| ScopeVariables::new(state, scope_key).read_by(property),
-        expected,
-        read,
-    )
+    evaluate_over(context, property, |state| ScopeVariables::new(state, scope_key), expected, read)
 }
 
 /// Like [`evaluate`], with any variables.
@@ -127,30 +118,6 @@ pub fn boolean(
     evaluate(context, property, scope_key, &[ResultType::Boolean], |value| value.as_bool())
 }
 
-/// Whether the result is `true`. A result of another type is no failure, because a condition may wait for its variables.
-pub fn is_true(
-    context: &mut Context<'_, '_, '_>,
-    property: &Property,
-    scope_key: i64,
-) -> Result<bool, Failure> {
-    evaluate(context, property, scope_key, &[], |value| Some(value.as_bool() == Some(true)))
-}
-
-/// Like [`is_true`], with the variables of a document and the `camunda` context.
-pub fn is_true_for(
-    context: &mut Context<'_, '_, '_>,
-    property: &Property,
-    document: &[u8],
-) -> Result<bool, Failure> {
-    evaluate_over(
-        context,
-        property,
-        |state| camunda::DocumentVariables::new(state, document),
-        &[],
-        |value| Some(value.as_bool() == Some(true)),
-    )
-}
-
 /// Evaluates to any value and appends it to `out`.
 pub fn any(
     context: &mut Context<'_, '_, '_>,
@@ -186,37 +153,6 @@ pub fn text<'p>(
         Some(text) => Ok(Cow::Borrowed(text)),
         None => string(context, property, scope_key).map(Cow::Owned),
     }
-}
-
-/// Evaluates the business id of a called instance. An empty string and a deliberate null both mean none.
-pub fn business_id(
-    context: &mut Context<'_, '_, '_>,
-    property: &Property,
-    scope_key: i64,
-) -> Result<String, Failure> {
-    if let Some(text) = property.static_text() {
-        return Ok(text.to_owned());
-    }
-    let id =
-        evaluate(
-            context,
-            property,
-            scope_key,
-            &[ResultType::String, ResultType::Null],
-            |value| match value {
-                Value::Null => Some(None),
-                _ => value.as_str().map(|text| Some(text.to_owned())),
-            },
-        )?;
-    let but = match id {
-        None if context.evaluator.warnings().is_empty() => return Ok(String::new()),
-        None => "was null".to_owned(),
-        Some(id) if id.chars().count() <= BUSINESS_ID_CHARS_MAX => return Ok(id),
-        Some(_) => format!("it has more than {BUSINESS_ID_CHARS_MAX} characters"),
-    };
-    let message =
-        format!("Expected result of the expression '{}' to be a business id, but {but}.", property.source());
-    Err(Failure::new(ErrorType::ExtractValueError, with_warnings(&message, context.evaluator.warnings())))
 }
 
 /// The result of a timer expression.
@@ -274,23 +210,6 @@ pub fn retries(
     evaluate(context, property, scope_key, &[ResultType::Number], |value| match value {
         Value::Number(number) => Some(number.to_i64_wrapping() as i32),
         _ => None,
-    })
-}
-
-/// Evaluates the priority of a job.
-pub fn job_priority(
-    context: &mut Context<'_, '_, '_>,
-    property: &Property,
-    scope_key: i64,
-) -> Result<i32, Failure> {
-    let priority = evaluate(context, property, scope_key, &[ResultType::Number], |value| match value {
-        Value::Number(number) => Some(number.to_i64().filter(|_| number.is_whole())),
-        _ => None,
-    })?;
-    priority.and_then(|priority| i32::try_from(priority).ok()).ok_or_else(|| {
-        let source = property.source();
-        let message = format!("Expected the job priority '{source}' to be a 32-bit integer, but it was not.");
-        Failure::new(ErrorType::ExtractValueError, message)
     })
 }
 

@@ -102,18 +102,6 @@ pub const RESEND_INTERVAL_MS: i64 = 10_000;
 /// The maximal number of expired messages that a partition retains for subscriptions that are correlating another
 /// message.
 pub const RETAINED_MESSAGES_MAX: usize = 20_000;
-/// The maximal number of process instances that messages of a partition will start when their business ids are free.
-pub const PENDING_STARTS_MAX: usize = 20_000;
-
-/// The maximal number of global cluster variables, and of those of a tenant.
-pub const CLUSTER_VARIABLES_MAX: usize = 1_000;
-
-/// The maximal total size of their names, values and metadata as JSON, bytes.
-pub const CLUSTER_VARIABLE_BYTES_MAX: usize = 1_000_000;
-
-/// The number of unacknowledged distributions at which a partition refuses to change cluster variables.
-pub const CLUSTER_VARIABLE_DISTRIBUTIONS_MAX: usize = 1_000;
-
 /// The maximal number of instances that retained messages start when no subscription is left for them.
 pub const STARTED_BY_RETAINED_MAX: usize = 100;
 /// Signals of other partitions that a partition remembers, to broadcast each one once.
@@ -130,18 +118,9 @@ pub const MESSAGE_TEXT_CHARS_MAX: usize = 10_000;
 /// The maximal number of subscriptions that a SIGNAL BROADCAST command triggers. A further command continues with the
 /// rest.
 pub const SIGNALLED_PER_COMMAND_MAX: usize = 500;
-/// The maximal number of conditional subscriptions of a process instance that one command evaluates. A further command
-/// continues with the rest.
-pub const CONDITIONS_PER_COMMAND_MAX: usize = 200;
-/// The maximal number of process instances that one evaluation of conditional start events starts.
-pub const STARTED_BY_EVALUATION_MAX: usize = 1_000;
 /// The maximal number of children that a PROCESS_INSTANCE_BATCH TERMINATE command terminates. A further command
 /// continues with the rest.
 pub const CHILDREN_IN_TERMINATE_BATCH: usize = 1_000;
-/// The maximal number of deferrals that one command releases after a resumption. A further command continues with the rest.
-pub const RELEASED_PER_COMMAND_MAX: usize = 200;
-/// The maximal number of runtime instructions of a process instance.
-pub const RUNTIME_INSTRUCTIONS_MAX: usize = 100;
 /// The maximal number of enclosing scopes that are visited.
 pub const SCOPE_WALK_MAX: usize = 1_000;
 /// The maximal depth of calls between process instances, as in Zeebe.
@@ -167,12 +146,6 @@ pub const COLLECTION_BYTES_RETAINED: usize = 16 << 20;
 pub const LIST_BYTES_WRITTEN_WHOLE: usize = 4 << 10;
 /// The maximal number of instances that one command of a multi-instance body activates.
 pub const INSTANCES_IN_ACTIVATE_BATCH: usize = 500;
-/// The maximum number of elements that one request, job result or expression activates in an ad-hoc sub-process.
-pub const AD_HOC_ACTIVATIONS_MAX: usize = 1_000;
-/// The maximum number of active inner flows of an ad-hoc sub-process. One command must be able to cancel all of them.
-pub const AD_HOC_FLOWS_MAX: usize = 10_000;
-/// The maximum size of the output collection of an ad-hoc sub-process, in bytes.
-pub const AD_HOC_OUTPUT_BYTES_MAX: usize = MESSAGE_BYTES;
 /// The maximal partition id. Keys contain it in 13 bits, including the sign.
 pub const PARTITION_ID_MAX: u32 = 4_095;
 /// The maximal number of replicas of a partition.
@@ -188,17 +161,9 @@ pub const TOPIC_NAME_BYTES_MAX: usize = 64;
 pub const TENANT_ID_CHARS_MAX: usize = 31;
 
 const _: () = assert!(RECORDS_IN_BATCH_SOFT < RECORDS_IN_BATCH_MAX);
-// The `camunda` context has each variable of both scopes twice.
-const _: () = assert!(4 * (CLUSTER_VARIABLE_BYTES_MAX + 8 * CLUSTER_VARIABLES_MAX) < ANSWER_BYTES_MAX);
-const _: () =
-    assert!(tidemill_model::limits::BUSINESS_ID_CHARS_MAX == tidemill_record::limits::BUSINESS_ID_CHARS_MAX);
 const _: () = assert!(JOB_FIELDS_BYTES * JOBS_IN_ACTIVATION_MAX < MESSAGE_BYTES);
 const _: () = assert!(DUE_IN_SWEEP_MAX <= COMMANDS_IN_BATCH);
 const _: () = assert!(EXPIRED_IN_SWEEP_MAX * 4 < RECORDS_IN_BATCH_MAX);
 const _: () = assert!(CHILDREN_IN_TERMINATE_BATCH < RECORDS_IN_BATCH_SOFT);
-const _: () = assert!(AD_HOC_FLOWS_MAX + 3 * AD_HOC_ACTIVATIONS_MAX < RECORDS_IN_BATCH_MAX);
 const _: () = assert!(LISTED_MAX <= ELEMENTS_SEARCHED_MAX);
 const _: () = assert!(BATCH_BYTES_SOFT > MESSAGE_BYTES);
-
-/// The maximal number of global task listeners, from the API and from the configuration file each.
-pub const GLOBAL_LISTENERS_MAX: usize = 100;

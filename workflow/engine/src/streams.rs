@@ -21,8 +21,6 @@ pub struct JobStream {
     pub timeout: i64,
     /// Names of the variables to fetch; empty for all.
     pub fetch_variables: ListBuffer,
-    /// Whether each job gets a lease token.
-    pub with_lease: bool,
     /// Patterns of the processes whose jobs it may have; empty for all.
     process_ids: ListBuffer,
     /// Whether the client is connected to this broker. Its jobs need no connection between brokers.
@@ -100,7 +98,6 @@ impl JobStreams {
             worker: frame.worker.to_owned(),
             timeout: frame.timeout,
             fetch_variables,
-            with_lease: frame.with_lease,
             process_ids,
             is_local,
             credit: i64::from(frame.credit),
@@ -147,14 +144,14 @@ impl JobStreams {
     }
 
     /// Selects the next stream with credit for a job of this type and process in round-robin order, and uses one credit.
-    /// Local streams come first. A job that was leased before goes only to a stream with leases.
-    pub(crate) fn select(&mut self, job_type: &str, process_id: &str, is_leased: bool) -> Option<&JobStream> {
+    /// Local streams come first.
+    pub(crate) fn select(&mut self, job_type: &str, process_id: &str) -> Option<&JobStream> {
         let of_type = self.by_type.get_mut(job_type)?;
         let count = of_type.streams.len();
         let turns = (0..count).map(|step| (of_type.next_index + step) % count);
         let mut takers = turns.filter(|index| {
             let stream = &of_type.streams[*index];
-            stream.credit > 0 && stream.may_have(process_id) && (stream.with_lease || !is_leased)
+            stream.credit > 0 && stream.may_have(process_id)
         });
         let local = takers.clone().find(|index| of_type.streams[*index].is_local);
         let Some(found) = local.or_else(|| takers.next()) else {
@@ -271,13 +268,11 @@ mod tests {
         assert!(streams.open(&remote, false));
         open(&mut streams, 1, 2);
         open(&mut streams, 2, 1);
-        let taken: Vec<_> =
-            (0..6).map(|_| streams.select("t", "p", false).map(|stream| stream.stream_id)).collect();
+        let taken: Vec<_> = (0..6).map(|_| streams.select("t", "p").map(|stream| stream.stream_id)).collect();
         assert_eq!(taken, [Some(1), Some(2), Some(1), Some(9), Some(9), None]);
         streams.add_credit(9, 1);
         streams.add_credit(2, 1);
-        let taken: Vec<_> =
-            (0..2).map(|_| streams.select("t", "p", false).map(|stream| stream.stream_id)).collect();
+        let taken: Vec<_> = (0..2).map(|_| streams.select("t", "p").map(|stream| stream.stream_id)).collect();
         assert_eq!(taken, [Some(2), Some(9)]);
     }
 
@@ -286,7 +281,7 @@ mod tests {
         let mut streams = JobStreams::default();
         open(&mut streams, 1, 5);
         streams.add_credit(1, -1);
-        assert!(streams.select("t", "p", false).is_none() && streams.type_to_push().is_none());
+        assert!(streams.select("t", "p").is_none() && streams.type_to_push().is_none());
         open(&mut streams, 1, 2);
         assert_eq!(
             (streams.type_to_push(), streams.types.len()),
@@ -294,12 +289,12 @@ mod tests {
             "a job waits for the stream"
         );
         assert!(
-            streams.select("t", "p", false).is_some()
-                && streams.select("t", "p", false).is_some()
-                && streams.select("t", "p", false).is_none()
+            streams.select("t", "p").is_some()
+                && streams.select("t", "p").is_some()
+                && streams.select("t", "p").is_none()
         );
         streams.refund_last();
-        assert!(streams.select("t", "p", false).is_some());
+        assert!(streams.select("t", "p").is_some());
     }
 
     #[test]
@@ -320,12 +315,11 @@ mod tests {
         let mut streams = JobStreams::default();
         open(&mut streams, 1, 2);
         open(&mut streams, 2, 1);
-        let taken: Vec<_> =
-            (0..4).map(|_| streams.select("t", "p", false).map(|stream| stream.stream_id)).collect();
+        let taken: Vec<_> = (0..4).map(|_| streams.select("t", "p").map(|stream| stream.stream_id)).collect();
         assert_eq!(taken, [Some(1), Some(2), Some(1), None]);
         streams.add_credit(2, 1);
-        assert_eq!(streams.select("t", "p", false).map(|stream| stream.stream_id), Some(2));
-        assert!(streams.select("other", "p", false).is_none());
+        assert_eq!(streams.select("t", "p").map(|stream| stream.stream_id), Some(2));
+        assert!(streams.select("other", "p").is_none());
         assert_eq!(streams.type_to_push(), None, "starved, but without credit");
         streams.add_credit(1, 1);
         assert_eq!(streams.type_to_push(), Some("t"));

@@ -118,45 +118,6 @@ fn inclusive_gateways_join_from_the_upgrade_on() {
     harness.check_replay();
 }
 
-#[test]
-fn new_job_features_do_not_deploy_before_the_upgrade_is_finished() {
-    use crate::common::bpmn::{multi_instance_of, task_with};
-    let listener = |event: &str, inside: &str| {
-        format!(
-            r#"<zeebe:executionListeners><zeebe:executionListener eventType="{event}" type="l">{inside}
-            </zeebe:executionListener></zeebe:executionListeners>"#
-        )
-    };
-    let with =
-        |extension: &str, inside: &str| process("p", &[start(), task_with("a", extension, "", inside)]);
-    let link = r#"<zeebe:linkedResources><zeebe:linkedResource resourceId="r" resourceType="RPA"/></zeebe:linkedResources>"#;
-    for resource in [
-        with(r#"<zeebe:jobPriorityDefinition priority="1"/>"#, ""),
-        with(link, ""),
-        with(
-            &listener("end", r#"<zeebe:taskHeaders><zeebe:header key="k" value="v"/></zeebe:taskHeaders>"#),
-            "",
-        ),
-        with(&listener("beforeAll", ""), &multi_instance_of(r#"inputCollection="=[]""#, false, "")),
-        process(
-            "p",
-            &[
-                format!("<bpmn:extensionElements>{}</bpmn:extensionElements>", listener("cancel", "")),
-                start(),
-            ],
-        ),
-        ("notes.txt".to_owned(), b"text".to_vec()),
-    ] {
-        let (mut harness, resources) = (unfinished(), [resource]);
-        let refused = harness.deploy_bytes(&resources);
-        let reason = refused.last().unwrap()["rejectionReason"].as_str().unwrap();
-        assert!(reason.contains("upgrade --finish"), "{reason}");
-        harness.config.level.raise(Level::LATEST);
-        harness.after_entry = None;
-        assert!(find(&harness.deploy_bytes(&resources), "DEPLOYMENT", "CREATED").is_some());
-    }
-}
-
 /// Nothing of a command remains that would need a later release, and its client hears what to do.
 #[test]
 fn commands_that_need_the_new_release_name_the_way_out() {

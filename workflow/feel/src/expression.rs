@@ -1,6 +1,6 @@
 //! Parsed expressions and unary tests.
 
-use crate::syntax::{ChainOperator, Node, ParseError, Parser, Syntax, TextId};
+use crate::syntax::{ParseError, Parser, Syntax};
 
 /// The common part of [`Expression`] and [`UnaryTests`]: a text and its syntax tree.
 #[derive(Debug, Default)]
@@ -82,23 +82,6 @@ parsed_text! {
 }
 
 impl Expression {
-    /// Whether the expression contains the path `variable.property`, where `variable` is a free variable.
-    pub fn reads_property(&self, variable: &str, property: &str) -> bool {
-        let syntax = self.0.syntax();
-        let is_variable = |node| {
-            let node = if let Node::Group(inner) = node { syntax.node(inner) } else { node };
-            matches!(node, Node::Variable(name) if syntax.text(name) == variable)
-        };
-        let is_path = |node: &Node| {
-            let Node::Chain { base, links } = *node else { return false };
-            is_variable(syntax.node(base))
-                && syntax.links[links.range()].first().is_some_and(|link| {
-                    link.operator == ChainOperator::Path && syntax.text(TextId(link.operand)) == property
-                })
-        };
-        self.references().any(|name| name == variable) && syntax.nodes.iter().any(is_path)
-    }
-
     /// The same expression without programs of the fast path, for tests that compare both.
     #[doc(hidden)]
     pub fn without_fast_path(mut self) -> Expression {

@@ -18,7 +18,6 @@
 //! assert_eq!(value.ok().and_then(|v| v.as_bool()), Some(true));
 //! ```
 
-mod ai_parameters;
 pub mod budget;
 mod builtins;
 pub mod corpus;

@@ -351,39 +351,3 @@ fn dates_convert_to_epoch_ms() {
     assert_eq!(at("@\"1970-01-02\"", Zone::Offset(0)), Some(86_400_000));
     assert_eq!(at("\"1970-01-02\"", Zone::Offset(0)), None);
 }
-
-#[test]
-fn date_times_of_the_same_instant_are_equal() {
-    let values = r#"a: @"2030-03-06T16:23:00+01:00", b: @"2030-03-06T15:23:00Z", c: @"2030-03-06T16:23:00@Europe/Berlin",
-        later: @"2030-03-06T16:23:00Z""#;
-    for (source, expected) in [
-        ("[a = b, a = c, a != b, a = later]", "[true, true, false, false]"),
-        ("[a < b, a > b, a <= b, a >= b, c > a, a < later]", "[false, false, true, true, false, true]"),
-        (
-            "[a in [b..later], a in (b..later], a between b and c, a in (later, b)]",
-            "[true, false, true, true]",
-        ),
-        (
-            "[[a] = [b], {x: a} = {x: c}, list contains([later, b], a), coincides(a, b)]",
-            "[true, true, true, true]",
-        ),
-        (
-            "[count(distinct values([a, b, c, later])), count(union([a], [b])), index of([later, b], a)]",
-            "[2, 1, [2]]",
-        ),
-        ("[is(a, b), is(a, c), is(a, a)]", "[false, false, true]"),
-    ] {
-        check(&format!("{{{values}, result: {source}}}.result"), expected);
-    }
-}
-
-#[test]
-fn paths_on_free_variables_are_found() {
-    let reads = |source| Expression::parse(source).expect("it is valid").reads_property("a", "b");
-    for source in ["a.b", "1 + a . b.c", "(a).b", "[{x: string(a.`b`)}]"] {
-        assert!(reads(source), "{source}");
-    }
-    for source in ["a", "a.c.b", "x.a.b", "\"a.b\"", "a + b", "for a in x return a.b"] {
-        assert!(!reads(source), "{source}");
-    }
-}

@@ -64,8 +64,10 @@ fn an_index_is_truncated_after_the_offset_is_computed() {
 }
 
 #[test]
-fn one_time_in_two_zones_is_neither_earlier_nor_equal() {
+fn one_instant_in_two_zones_is_ordered() {
     check(&[
+        ("@\"2020-06-30T10:30:00Z\" < @\"2020-06-30T12:30:00@Europe/Berlin\"", "true"),
+        ("@\"2020-06-30T10:30:00Z\" >= @\"2020-06-30T12:30:00+02:00\"", "false"),
         ("@\"10:30:00Z\" < @\"11:30:00+01:00\"", "false"),
         ("coincides(@\"10:30:00Z\", @\"11:30:00+01:00\")", "false"),
         ("coincides([1..3], 1)", "false"),

@@ -21,8 +21,6 @@ pub const XML_NODE_BYTES: usize = 256;
 pub const XML_ATTRIBUTE_BYTES: usize = 96;
 /// The memory that a process element is charged, including its compiled form in the engine, bytes.
 pub const PROCESS_ELEMENT_BYTES: usize = 3_000;
-/// The maximal number of task listeners of a user task.
-pub const TASK_LISTENERS_MAX: usize = 100;
 /// The maximal number of processes in a resource.
 pub const PROCESSES_MAX: usize = 1_000;
 /// The maximal number of violations that are reported for a resource.
@@ -33,6 +31,3 @@ pub const TIMER_TEXT_BYTES_MAX: usize = 1_024;
 const _: () = assert!(SCOPE_DEPTH_MAX <= XML_DEPTH_MAX);
 const _: () = assert!(RESOURCE_BYTES_MAX < u32::MAX as usize, "node offsets are u32");
 const _: () = assert!(PROCESS_ELEMENTS_MAX < u32::MAX as usize, "element indexes are u32");
-
-/// The maximal length of a static business id, in characters.
-pub const BUSINESS_ID_CHARS_MAX: usize = 256;

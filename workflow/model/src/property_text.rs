@@ -1,7 +1,6 @@
 //! A property of a BPMN element: an `=expression` or a static value.
 
 use crate::graph::TimerKind;
-use crate::limits::BUSINESS_ID_CHARS_MAX;
 use std::fmt;
 use std::sync::Arc;
 use tidemill_feel::budget;
@@ -61,12 +60,6 @@ impl PropertyText {
         if self.is_expression() { None } else { Some(&self.source) }
     }
 
-    /// The names of the variables that an expression refers to. Of a path, this is its first name.
-    pub fn variable_names(&self) -> impl Iterator<Item = &str> {
-        let expression = self.property().ok().and_then(Property::as_expression);
-        expression.into_iter().flat_map(|expression| expression.references())
-    }
-
     /// The error that makes a deployment fail: a syntax error, or a doubled `=`. Processes that were deployed before
     /// this check may have the latter.
     pub fn expression_error(&self) -> Option<String> {
@@ -74,23 +67,6 @@ impl PropertyText {
             Ok(property) => property.lone_equality().map(|error| error.to_string()),
             Err(error) => Some(error.to_string()),
         }
-    }
-
-    /// Why the property cannot be a business id: an invalid expression, or a static text that is too long.
-    pub fn business_id_error(&self) -> Option<String> {
-        let length = self.static_value().map_or(0, |text| text.chars().count());
-        if length > BUSINESS_ID_CHARS_MAX {
-            return Some(format!(
-                "Attribute 'businessId' has {length} characters, but must have at most {BUSINESS_ID_CHARS_MAX}"
-            ));
-        }
-        self.expression_error()
-    }
-
-    /// Whether the property is an expression that reads the `camunda` context, which only a broker can provide.
-    pub fn reads_camunda_context(&self) -> bool {
-        let expression = self.property().ok().and_then(Property::as_expression);
-        expression.is_some_and(|expression| expression.references().any(|name| name == "camunda"))
     }
 
     /// The string value of a static text, or of an expression that needs no variables.

@@ -9,8 +9,6 @@ const EXECUTED: &[(ElementType, EventType)] = &[
     (ElementType::Process, EventType::Unspecified),
     (ElementType::SubProcess, EventType::Unspecified),
     (ElementType::EventSubProcess, EventType::Unspecified),
-    (ElementType::AdHocSubProcess, EventType::Unspecified),
-    (ElementType::AdHocSubProcessInnerInstance, EventType::Unspecified),
     (ElementType::MultiInstanceBody, EventType::Unspecified),
     (ElementType::CallActivity, EventType::Unspecified),
     (ElementType::StartEvent, EventType::None),
@@ -19,7 +17,6 @@ const EXECUTED: &[(ElementType, EventType)] = &[
     (ElementType::StartEvent, EventType::Message),
     (ElementType::StartEvent, EventType::Timer),
     (ElementType::StartEvent, EventType::Signal),
-    (ElementType::StartEvent, EventType::Conditional),
     (ElementType::EndEvent, EventType::None),
     (ElementType::EndEvent, EventType::Signal),
     (ElementType::EndEvent, EventType::Error),
@@ -50,12 +47,10 @@ const EXECUTED: &[(ElementType, EventType)] = &[
     (ElementType::IntermediateCatchEvent, EventType::Timer),
     (ElementType::IntermediateCatchEvent, EventType::Message),
     (ElementType::IntermediateCatchEvent, EventType::Signal),
-    (ElementType::IntermediateCatchEvent, EventType::Conditional),
     (ElementType::IntermediateCatchEvent, EventType::Link),
     (ElementType::BoundaryEvent, EventType::Timer),
     (ElementType::BoundaryEvent, EventType::Message),
     (ElementType::BoundaryEvent, EventType::Signal),
-    (ElementType::BoundaryEvent, EventType::Conditional),
     (ElementType::BoundaryEvent, EventType::Error),
     (ElementType::BoundaryEvent, EventType::Escalation),
     (ElementType::BoundaryEvent, EventType::Compensation),
@@ -64,10 +59,9 @@ const EXECUTED: &[(ElementType, EventType)] = &[
 /// Valid extensions that the engine does not execute: a name, and whether an element has the extension.
 type Extension = (&'static str, fn(&Element) -> bool);
 const NOT_EXECUTED: &[Extension] = &[
-    ("linked resource but no task definition", |e| {
-        !e.linked_resources.is_empty() && e.task_definition.is_none()
-    }),
+    ("linked resource", |e| !e.linked_resources.is_empty()),
     ("publishMessage", |e| e.publish_message.is_some()),
+    ("task listener", |e| e.user_task.as_ref().is_some_and(|task| !task.task_listeners.is_empty())),
 ];
 
 /// The elements of a process that the engine does not execute, in document order.

@@ -134,14 +134,16 @@ fn jobs_have_headers_and_defaults() {
 #[test]
 fn unsupported_elements_are_named() {
     assert_eq!(supported::unsupported_elements(&process()), []);
-    let publishing = r#"<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL"
-        xmlns:zeebe="http://camunda.org/schema/zeebe/1.0" targetNamespace="t"><message id="m" name="m"/>
-        <process id="p" isExecutable="true"><startEvent id="start"/><sendTask id="pay" messageRef="m">
-        <extensionElements><zeebe:publishMessage correlationKey="=key"/></extensionElements></sendTask></process></definitions>"#;
-    let definitions = read_bpmn("publishing.bpmn", publishing.as_bytes()).unwrap();
+    let listener = "<zeebe:taskListener eventType=\"completing\" type=\"t\"/>";
+    let listeners = format!("<zeebe:taskListeners>{listener}</zeebe:taskListeners>");
+    let native = MODEL
+        .replace("<zeebe:taskDefinition type=\"pay\"/>", &format!("<zeebe:userTask/>{listeners}"))
+        .replace("serviceTask id=\"pay\"", "userTask id=\"pay\"")
+        .replacen("</serviceTask>", "</userTask>", 1);
+    let definitions = read_bpmn("native.bpmn", native.as_bytes()).unwrap();
     let found = supported::unsupported_elements(&definitions.processes[0]);
     let messages: Vec<&str> = found.iter().map(|violation| &*violation.message).collect();
-    assert_eq!(messages, ["Element 'pay' (send task with publishMessage) is not supported yet"]);
+    assert_eq!(messages, ["Element 'pay' (user task with task listener) is not supported yet"]);
 }
 
 const JOINS: &str = r##"<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" id="d" targetNamespace="t">

@@ -4,4 +4,3 @@ mod corpus;
 mod dmn;
 mod graph;
 mod rules;
-mod unsupported;

@@ -1,4 +1,4 @@
-//! Small models, with the result of deploying them to Zeebe. Unlike Zeebe, Tidemill rejects unknown `zeebe:` attributes.
+//! Small models, with the result of deploying them to Zeebe 8.6.0.
 
 use tidemill_model::{read_bpmn, render};
 
@@ -81,7 +81,7 @@ fn mappings_have_source_and_path() {
         |attributes: &str| format!("<zeebe:ioMapping><zeebe:input {attributes}/></zeebe:ioMapping>");
     check_job(&mapping("source=\"=a\" target=\"a.null\""), "");
     check_job(&mapping("source=\"abc\" target=\"b\""), "");
-    check_job(&mapping("target=\"b\""), "");
+    check_job(&mapping("target=\"b\""), "Expected expression but not found.");
     check_job(&mapping("source=\"=a\" target=\"null\""), "is one of the reserved words");
     check_job(&mapping("source=\"=a\" target=\"a-b\""), "doesn't match the pattern");
     check_job(&mapping("source=\"=a &amp;\" target=\"b\""), "failed to parse expression 'a &'");
@@ -168,11 +168,7 @@ fn structure_follows_the_schema() {
         "",
         "cvc-complex-type.3.2.2: Attribute 'colour' is not allowed",
     );
-    check(
-        "<endEvent id=\"e\" zeebe:colour=\"red\"/>",
-        "",
-        "The attribute 'zeebe:colour' of 'endEvent' is not supported",
-    );
+    check("<endEvent id=\"e\" zeebe:colour=\"red\"/>", "", "");
     check(&flow("f", "s", "nowhere"), "", "cvc-id.1: There is no ID/IDREF binding for IDREF 'nowhere'.");
     check(
         "<sequenceFlow id=\"f\" sourceRef=\"s\"/>",

@@ -117,22 +117,11 @@ named_enum! {
 }
 
 named_enum! {
-    /// What the result of a job is meant for.
-    JobResultType { UserTask = 0 "USER_TASK", AdHocSubProcess = 1 "AD_HOC_SUB_PROCESS" }
-}
-
-named_enum! {
     /// The listener event that a job handles.
     JobListenerEventType {
         Unspecified = 0 "UNSPECIFIED", Start = 1 "START", End = 2 "END", Creating = 3 "CREATING",
         Assigning = 4 "ASSIGNING", Updating = 5 "UPDATING", Completing = 6 "COMPLETING", Canceling = 7 "CANCELING",
-        BeforeAll = 8 "BEFORE_ALL", Cancel = 9 "CANCEL",
     }
-}
-
-named_enum! {
-    /// Who can read a cluster variable.
-    ClusterVariableScope { Global = 0 "GLOBAL", Tenant = 1 "TENANT" }
 }
 
 named_enum! {
@@ -142,8 +131,6 @@ named_enum! {
         MigrateProcessInstance = 2 "MIGRATE_PROCESS_INSTANCE",
         ModifyProcessInstance = 3 "MODIFY_PROCESS_INSTANCE",
         DeleteProcessInstance = 4 "DELETE_PROCESS_INSTANCE", DeleteDecisionInstance = 5 "DELETE_DECISION_INSTANCE",
-        SuspendProcessInstance = 8 "SUSPEND_PROCESS_INSTANCE", ResumeProcessInstance = 9 "RESUME_PROCESS_INSTANCE",
-        UpdateJob = 10 "UPDATE_JOB",
     }
 }
 

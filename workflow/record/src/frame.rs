@@ -132,8 +132,6 @@ record_value! {
         shown partition_count: i32 = i32::MAX, "partitionCount";
         /// Patterns of the processes whose jobs are streamed; empty for all.
         newer process_ids: List<'a, &'a str> = List::EMPTY, "processIds";
-        /// Whether each job gets a lease token.
-        newest with_lease: bool = false, "withLease";
     }
 }
 

@@ -57,7 +57,7 @@ intents! {
         RecurAfterBackoff = 13 "RECUR_AFTER_BACKOFF", RecurredAfterBackoff = 14 "RECURRED_AFTER_BACKOFF",
         Yield = 15 "YIELD", Yielded = 16 "YIELDED", UpdateTimeout = 17 "UPDATE_TIMEOUT",
         TimeoutUpdated = 18 "TIMEOUT_UPDATED", Migrated = 19 "MIGRATED", Update = 20 "UPDATE",
-        Updated = 21 "UPDATED", PriorityUpdated = 22 "PRIORITY_UPDATED",
+        Updated = 21 "UPDATED",
     }
     DeploymentIntent of Deployment {
         Create = 0 "CREATE", Created = 1 "CREATED", Distribute = 2 "DISTRIBUTE",
@@ -76,7 +76,6 @@ intents! {
         AncestorMigrated = 13 "ANCESTOR_MIGRATED",
         ContinueTerminatingElement = 14 "CONTINUE_TERMINATING_ELEMENT",
         SequenceFlowDeleted = 15 "SEQUENCE_FLOW_DELETED", Canceling = 16 "CANCELING",
-        Suspend = 17 "SUSPEND", Suspended = 18 "SUSPENDED", Resume = 19 "RESUME", Resumed = 20 "RESUMED",
     }
     IncidentIntent of Incident {
         Created = 0 "CREATED", Resolve = 1 "RESOLVE", Resolved = 2 "RESOLVED", Migrated = 3 "MIGRATED",
@@ -146,13 +145,6 @@ intents! {
     EscalationIntent of Escalation {
         Escalated = 0 "ESCALATED", NotEscalated = 1 "NOT_ESCALATED",
     }
-    ConditionalSubscriptionIntent of ConditionalSubscription {
-        Created = 0 "CREATED", Trigger = 1 "TRIGGER", Triggered = 2 "TRIGGERED", Deleted = 3 "DELETED",
-        Migrated = 4 "MIGRATED",
-    }
-    ConditionalEvaluationIntent of ConditionalEvaluation {
-        Evaluate = 0 "EVALUATE", Evaluated = 1 "EVALUATED",
-    }
     SignalSubscriptionIntent of SignalSubscription {
         Created = 0 "CREATED", Deleted = 1 "DELETED", Migrated = 2 "MIGRATED",
     }
@@ -175,9 +167,6 @@ intents! {
     MessageBatchIntent of MessageBatch {
         Expire = 0 "EXPIRE",
     }
-    ResourceIntent of Resource {
-        Created = 0 "CREATED", Deleted = 1 "DELETED",
-    }
     FormIntent of Form {
         Created = 0 "CREATED", Deleted = 1 "DELETED",
     }
@@ -190,16 +179,6 @@ intents! {
         DenyTaskListener = 16 "DENY_TASK_LISTENER", CompletionDenied = 17 "COMPLETION_DENIED",
         Corrected = 18 "CORRECTED", AssignmentDenied = 19 "ASSIGNMENT_DENIED", Claiming = 20 "CLAIMING",
         UpdateDenied = 21 "UPDATE_DENIED", Create = 22 "CREATE", Cancel = 23 "CANCEL",
-    }
-    GlobalListenerIntent of GlobalListener {
-        Create = 0 "CREATE", Created = 1 "CREATED", Update = 2 "UPDATE", Updated = 3 "UPDATED", Delete = 4 "DELETE",
-        Deleted = 5 "DELETED",
-    }
-    GlobalListenerBatchIntent of GlobalListenerBatch {
-        Configure = 0 "CONFIGURE", Configured = 1 "CONFIGURED",
-    }
-    AdHocSubProcessInstructionIntent of AdHocSubProcessInstruction {
-        Activate = 0 "ACTIVATE", Activated = 1 "ACTIVATED", Completed = 3 "COMPLETED",
     }
     ProcessInstanceMigrationIntent of ProcessInstanceMigration {
         Migrate = 0 "MIGRATE", Migrated = 1 "MIGRATED",
@@ -222,28 +201,11 @@ intents! {
         Change = 0 "CHANGE", Changed = 1 "CHANGED", Move = 2 "MOVE", Moving = 3 "MOVING", Arrive = 4 "ARRIVE",
         Arrived = 5 "ARRIVED", Recover = 6 "RECOVER", Recovered = 7 "RECOVERED",
     }
-    BusinessIdIntent of ProcessInstanceBusinessId {
-        Assign = 0 "ASSIGN", Assigned = 1 "ASSIGNED",
-        Requested = 100 "REQUESTED", Claim = 101 "CLAIM", Queued = 102 "QUEUED", Granted = 103 "GRANTED",
-        Release = 104 "RELEASE", Released = 105 "RELEASED", Start = 106 "START", Block = 107 "BLOCK",
-        Blocked = 108 "BLOCKED", Withdrawn = 109 "WITHDRAWN",
-    }
-    ClusterVariableIntent of ClusterVariable {
-        Create = 0 "CREATE", Created = 1 "CREATED", Update = 2 "UPDATE", Updated = 3 "UPDATED", Delete = 4 "DELETE",
-        Deleted = 5 "DELETED", Copy = 100 "COPY", Copied = 101 "COPIED",
-    }
     ClockIntent of Clock {
         Pin = 0 "PIN", Pinned = 1 "PINNED", Reset = 2 "RESET", Resetted = 3 "RESETTED",
     }
     HistoryDeletionIntent of HistoryDeletion {
-        Delete = 0 "DELETE", Deleted = 1 "DELETED", Scheduled = 100 "SCHEDULED",
-    }
-    RuntimeInstructionIntent of RuntimeInstruction {
-        Interrupted = 0 "INTERRUPTED", Created = 100 "CREATED",
-    }
-    DeferralIntent of Deferral {
-        Deferred = 0 "DEFERRED", Release = 1 "RELEASE", Released = 2 "RELEASED",
-        CollectionFrozen = 3 "COLLECTION_FROZEN",
+        Delete = 0 "DELETE", Deleted = 1 "DELETED",
     }
     PurgeIntent of Purge {
         Purge = 0 "PURGE", Purged = 1 "PURGED",

@@ -14,15 +14,9 @@ pub fn level_of_value(value_type: ValueType, body: &[u8]) -> Level {
         View => View::take(body).map_or(Level::RELEASE_0_1, |value| value.level()),
         Level::RELEASE_0_1
     );
-    let is_newest = |value: value::BatchOperationCreationValue<'_>| {
-        value.batch_operation_type as u8 > crate::BatchOperationType::ModifyProcessInstance as u8
-    };
-    if value_type == ValueType::BatchOperationCreation && Value::take(body).is_ok_and(is_newest) {
-        return Level::RELEASE_0_3;
-    }
-    // Release 0.2 has these fields, but neither assigns business ids nor processes UPDATE.
-    let is_new = |job: value::JobValue<'_>| !job.business_id.is_empty() || !job.changed_attributes.is_empty();
-    if value_type == ValueType::Job && Value::take(body).is_ok_and(is_new) {
+    let is_deletion =
+        |value: value::BatchOperationCreationValue<'_>| value.batch_operation_type.deleted().is_some();
+    if value_type == ValueType::BatchOperationCreation && Value::take(body).is_ok_and(is_deletion) {
         return Level::RELEASE_0_3;
     }
     of_fields.max(value_type.level())

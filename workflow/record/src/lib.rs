@@ -31,15 +31,14 @@ mod list;
 pub mod message_pack;
 pub mod pattern;
 pub mod print;
-pub mod task_headers;
 mod trace_context;
 pub mod value;
 mod value_type;
 
 pub use codec::{Field, Input, Malformed, Out, SliceOut};
 pub use enums::{
-    BatchOperationItemState, BatchOperationType, BpmnElementType, BpmnEventType, ClusterVariableScope,
-    ErrorType, HistoryDeletionType, JobKind, JobListenerEventType, JobResultType, RecordType, RejectionType,
+    BatchOperationItemState, BatchOperationType, BpmnElementType, BpmnEventType, ErrorType,
+    HistoryDeletionType, JobKind, JobListenerEventType, RecordType, RejectionType,
     VariableDocumentUpdateSemantic,
 };
 pub use header::{FLAG_PROCESSED, HEADER_BYTES, RawRecord, RecordHeader, RecordView, put_record, records};
@@ -61,12 +60,8 @@ pub use tidemill_core::level::Level;
 #[doc(hidden)]
 pub use serde_json;
 
-/// The version of Camunda whose features this broker serves. Clients and the Modeler read it from the topology.
-pub const COMPATIBLE_VERSION: &str = "8.10.0";
-
-/// The version of Zeebe whose JSON format exported records have. It is their `brokerVersion`, by which consumers choose a
-/// parser, and a part of index names.
-pub const RECORD_FORMAT_VERSION: &str = "8.6.0";
+/// The version of Zeebe whose behaviour this broker has. Records and the Topology call report it.
+pub const COMPATIBLE_VERSION: &str = "8.6.0";
 
 /// The tenant that owns all entities while multi-tenancy is off.
 pub const DEFAULT_TENANT: &str = "<default>";

@@ -126,11 +126,6 @@ impl ListBuffer {
         self.count += 1;
     }
 
-    /// Appends several items.
-    pub fn extend<'a, T: Field<'a>>(&mut self, items: impl IntoIterator<Item = T>) {
-        items.into_iter().for_each(|item| self.push(&item));
-    }
-
     /// Appends an item that is a value and encoded already.
     pub fn push_encoded(&mut self, value: &[u8]) {
         put_nested(value, &mut self.bytes);

@@ -1,9 +1,7 @@
 //! Formats records as the JSON lines of Zeebe's exporters.
 
 use crate::value::{self, Value};
-use crate::{
-    DEFAULT_TENANT, Field, Intent, KeyForm, Malformed, RECORD_FORMAT_VERSION, RecordView, ValueType,
-};
+use crate::{COMPATIBLE_VERSION, DEFAULT_TENANT, Field, Intent, KeyForm, Malformed, RecordView, ValueType};
 
 /// Evaluates `$use` with the value struct of a value type, or `$otherwise` for types that this broker does not use.
 macro_rules! with_value {
@@ -41,10 +39,6 @@ macro_rules! with_value {
                 type $view<'v> = value::ProcessInstanceModificationValue<'v>;
                 $use
             }
-            ValueType::AdHocSubProcessInstruction => {
-                type $view<'v> = value::AdHocSubProcessInstructionValue<'v>;
-                $use
-            }
             ValueType::ProcessInstanceMigration => {
                 type $view<'v> = value::ProcessInstanceMigrationValue<'v>;
                 $use
@@ -69,28 +63,12 @@ macro_rules! with_value {
                 type $view<'v> = value::MessageValue<'v>;
                 $use
             }
-            ValueType::ProcessInstanceBusinessId => {
-                type $view<'v> = value::BusinessIdValue<'v>;
-                $use
-            }
-            ValueType::ClusterVariable => {
-                type $view<'v> = value::ClusterVariableValue<'v>;
-                $use
-            }
             ValueType::Clock => {
                 type $view<'v> = value::ClockValue<'v>;
                 $use
             }
             ValueType::Purge => {
                 type $view<'v> = value::PurgeValue<'v>;
-                $use
-            }
-            ValueType::Deferral => {
-                type $view<'v> = value::DeferralValue<'v>;
-                $use
-            }
-            ValueType::RuntimeInstruction => {
-                type $view<'v> = value::RuntimeInstructionValue<'v>;
                 $use
             }
             ValueType::HistoryDeletion => {
@@ -161,24 +139,12 @@ macro_rules! with_value {
                 type $view<'v> = value::DecisionRequirementsValue<'v>;
                 $use
             }
-            ValueType::Resource => {
-                type $view<'v> = value::ResourceValue<'v>;
-                $use
-            }
             ValueType::Form => {
                 type $view<'v> = value::FormValue<'v>;
                 $use
             }
             ValueType::DecisionEvaluation => {
                 type $view<'v> = value::DecisionEvaluationValue<'v>;
-                $use
-            }
-            ValueType::ConditionalSubscription => {
-                type $view<'v> = value::ConditionalSubscriptionValue<'v>;
-                $use
-            }
-            ValueType::ConditionalEvaluation => {
-                type $view<'v> = value::ConditionalEvaluationValue<'v>;
                 $use
             }
             ValueType::SignalSubscription => {
@@ -195,14 +161,6 @@ macro_rules! with_value {
             }
             ValueType::CompensationSubscription => {
                 type $view<'v> = value::CompensationSubscriptionValue<'v>;
-                $use
-            }
-            ValueType::GlobalListener => {
-                type $view<'v> = value::GlobalListenerValue<'v>;
-                $use
-            }
-            ValueType::GlobalListenerBatch => {
-                type $view<'v> = value::GlobalListenerBatchValue<'v>;
                 $use
             }
             ValueType::UserTask => {
@@ -332,7 +290,7 @@ pub fn print_record_keys(
         (",\"recordType\":", header.record_type.name()),
         (",\"rejectionType\":", header.rejection_type.name()),
         (",\"rejectionReason\":", record.rejection_reason),
-        (",\"brokerVersion\":", RECORD_FORMAT_VERSION),
+        (",\"brokerVersion\":", COMPATIBLE_VERSION),
     ];
     for (name, text) in names {
         out.push_str(name);

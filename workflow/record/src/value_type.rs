@@ -70,8 +70,6 @@ pub enum ValueType {
     Expression = 66,
     JobMetricsBatch = 67,
     GlobalListener = 68,
-    /// Camunda 8.10 has this name. The number is not part of its protocol.
-    ProcessInstanceBusinessId = 235,
     /// Not part of Zeebe's protocol: the deletion of all process data, between tests.
     Purge = 248,
     /// Not part of Zeebe's protocol: one item of a long list changed.
@@ -80,8 +78,6 @@ pub enum ValueType {
     Topic = 250,
     /// Not part of Zeebe's protocol: the brokers of the cluster, and the replicas of partitions that moved.
     Cluster = 251,
-    /// Not part of Zeebe's protocol: work that waits for the resumption of a suspended process instance.
-    Deferral = 240,
     Scale = 253,
     Checkpoint = 254,
 }
@@ -149,12 +145,10 @@ const TABLE: &[(ValueType, &str)] = &[
     (ValueType::Expression, "EXPRESSION"),
     (ValueType::JobMetricsBatch, "JOB_METRICS_BATCH"),
     (ValueType::GlobalListener, "GLOBAL_LISTENER"),
-    (ValueType::ProcessInstanceBusinessId, "PROCESS_INSTANCE_BUSINESS_ID"),
     (ValueType::Purge, "PURGE"),
     (ValueType::VariableItem, "VARIABLE_ITEM"),
     (ValueType::Topic, "TOPIC"),
     (ValueType::Cluster, "CLUSTER"),
-    (ValueType::Deferral, "DEFERRAL"),
     (ValueType::Scale, "SCALE"),
     (ValueType::Checkpoint, "CHECKPOINT"),
 ];
@@ -179,9 +173,6 @@ impl ValueType {
     /// The level whose releases know records of this type. Earlier ones have neither processors nor appliers for them.
     pub fn level(self) -> Level {
         match self {
-            Self::ClusterVariable | Self::ProcessInstanceBusinessId => Level::RELEASE_0_3,
-            Self::Deferral | Self::RuntimeInstruction => Level::RELEASE_0_3,
-            Self::ConditionalSubscription | Self::ConditionalEvaluation => Level::RELEASE_0_3,
             Self::BatchOperationCreation
             | Self::BatchOperationChunk
             | Self::BatchOperationExecution
@@ -189,9 +180,7 @@ impl ValueType {
             | Self::Clock
             | Self::MessageCorrelation
             | Self::VariableItem => Level::RELEASE_0_2,
-            Self::GlobalListener | Self::GlobalListenerBatch => Level::RELEASE_0_3,
             Self::HistoryDeletion | Self::Purge => Level::RELEASE_0_3,
-            Self::AdHocSubProcessInstruction | Self::Resource => Level::RELEASE_0_3,
             _ => Level::RELEASE_0_1,
         }
     }

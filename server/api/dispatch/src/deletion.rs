@@ -1,15 +1,12 @@
-//! The check that a process definition has no running instances before it is deleted. It applies only until the upgrade to
-//! release 0.3 is finished. From then on, such a definition drains.
+//! The check that a process definition has no running instances before it is deleted.
 //!
 //! The partition that deletes a definition knows only its own instances, so the gateway queries the others. An instance
 //! that starts after the query is safe: its partition keeps the definition until the instance ends.
 
 use serde::Deserialize;
 use tidemill_core::ids::Key;
-use tidemill_core::level::Level;
 use tidemill_record::frame::QueryFrame;
 
-use crate::requests::thread_local;
 use crate::tenant::Tenants;
 use crate::{ApiError, ErrorCode, RequestContext, query, topics};
 
@@ -24,9 +21,6 @@ struct Running {
 /// # Errors
 /// FAILED_PRECONDITION if an instance runs on one of them, or the error of a partition that cannot be reached.
 pub(crate) async fn check_no_instances(resource_key: i64, context: &RequestContext) -> Result<(), ApiError> {
-    if thread_local::with(|requests| requests.level()) >= Level::RELEASE_0_3 {
-        return Ok(());
-    }
     let topic = topics::choose_own(context, Tenants::None, resource_key).ok();
     let found = topic.zip(Key::from_raw(resource_key).partition());
     // Otherwise the command itself fails, with the proper error.

@@ -49,7 +49,7 @@ impl Event {
     pub(crate) fn created_key(&self) -> Option<i64> {
         use ValueType::*;
         match self.value_type {
-            BatchOperationCreation | ConditionalEvaluation | Deployment | Message | Signal => Some(self.key),
+            BatchOperationCreation | Deployment | Message | Signal => Some(self.key),
             ProcessInstanceCreation => {
                 Some(self.value::<ProcessInstanceCreationValue<'_>>().ok()?.process_instance_key)
             }

@@ -13,8 +13,6 @@ pub enum Route {
     Catalog,
     /// The partition with this id.
     Partition(u32),
-    /// The partition of the hash of a business id. Unless ids are unique, that is only the preferred one.
-    BusinessId(i32),
     /// Any partition. A refused command moves to the next one.
     Anywhere,
 }

@@ -3,7 +3,6 @@
 use futures_util::Stream;
 use futures_util::stream::poll_fn;
 use prost::Message;
-use tidemill_dispatch::listener_job::ListenerTask;
 use tidemill_dispatch::variables::{document_text, job_headers_text};
 use tidemill_dispatch::{ApiError, JobPoll, JobStream, hints};
 use tidemill_record::value::JobValue;
@@ -13,8 +12,7 @@ use tonic::{Response, Status};
 use crate::handler::{Call, FastResponse, Reply};
 use crate::metadata::UNKNOWN_NAME_METADATA;
 use crate::proto::gateway::{
-    ActivateJobsRequest, ActivateJobsResponse, ActivatedJob, StreamActivatedJobsRequest, UserTaskProperties,
-    activated_job,
+    ActivateJobsRequest, ActivateJobsResponse, ActivatedJob, StreamActivatedJobsRequest, activated_job,
 };
 use crate::requests;
 use crate::responses::non_empty;
@@ -80,28 +78,11 @@ fn listener_event_of(event: JobListenerEventType) -> activated_job::ListenerEven
         JobListenerEventType::Unspecified => Event::Unspecified,
         JobListenerEventType::Start => Event::Start,
         JobListenerEventType::End => Event::End,
-        JobListenerEventType::BeforeAll => Event::BeforeAll,
-        JobListenerEventType::Cancel => Event::Cancel,
         JobListenerEventType::Creating => Event::Creating,
         JobListenerEventType::Assigning => Event::Assigning,
         JobListenerEventType::Updating => Event::Updating,
         JobListenerEventType::Completing => Event::Completing,
         JobListenerEventType::Canceling => Event::Canceling,
-    }
-}
-
-fn user_task(task: ListenerTask) -> UserTaskProperties {
-    UserTaskProperties {
-        action: task.action,
-        assignee: task.assignee,
-        candidate_groups: task.candidate_groups,
-        candidate_users: task.candidate_users,
-        changed_attributes: task.changed_attributes,
-        due_date: task.due_date,
-        follow_up_date: task.follow_up_date,
-        form_key: task.form_key,
-        priority: task.priority,
-        user_task_key: task.user_task_key,
     }
 }
 
@@ -121,13 +102,10 @@ fn activated_job(key: i64, job: &JobValue<'_>) -> ActivatedJob {
         deadline: job.deadline,
         variables: document_text(job.variables.0),
         tenant_id: job.tenant_id.to_owned(),
-        user_task: ListenerTask::of(job).map(user_task),
         kind: kind_of(job.job_kind).into(),
         listener_event_type: listener_event_of(job.job_listener_event_type).into(),
         tags: job.tags.iter().map(str::to_owned).collect(),
         business_id: non_empty(job.business_id),
-        job_lease_token: non_empty(job.lease_token),
-        priority: job.priority,
         ..Default::default()
     }
 }
@@ -148,16 +126,11 @@ fn put_job(key: i64, job: &JobValue<'_>, out: &mut Vec<u8>) {
     put_number(12, job.deadline, out);
     put_text(13, &document_text(job.variables.0), out);
     put_text(14, job.tenant_id, out);
-    if let Some(task) = ListenerTask::of(job) {
-        put_bytes(15, &user_task(task).encode_to_vec(), out);
-    }
     put_number(16, i32::from(kind_of(job.job_kind)).into(), out);
     put_number(17, i32::from(listener_event_of(job.job_listener_event_type)).into(), out);
     // Repeated fields encode empty elements too.
     job.tags.iter().for_each(|tag| put_bytes(18, tag.as_bytes(), out));
-    put_text(21, job.lease_token, out);
     put_text(1000, job.business_id, out);
-    put_number(1001, job.priority.into(), out);
 }
 
 const VARINT: u32 = 0;
@@ -215,8 +188,6 @@ mod tests {
             tenant_id: "<default>",
             tags: tags.as_list(),
             business_id: "order-7",
-            lease_token: "token",
-            priority: -3,
             ..JobValue::default()
         };
         for job in [full, JobValue { job_kind: JobKind::TaskListener, ..full }, JobValue::default()] {

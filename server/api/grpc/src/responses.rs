@@ -30,19 +30,6 @@ pub(crate) fn signal(event: &Event) -> Result<BroadcastSignalResponse, ApiError>
     Ok(BroadcastSignalResponse { key: event.key, tenant_id: event.tenant_id().to_owned() })
 }
 
-pub(crate) fn conditionals(event: &Event) -> Result<EvaluateConditionalResponse, ApiError> {
-    let value: value::ConditionalEvaluationValue<'_> = event.value()?;
-    let instances = value.started_process_instances.iter().map(|started| ProcessInstanceReference {
-        process_definition_key: started.process_definition_key,
-        process_instance_key: started.process_instance_key,
-    });
-    Ok(EvaluateConditionalResponse {
-        process_instances: instances.collect(),
-        conditional_evaluation_key: event.key,
-        tenant_id: event.tenant_id().to_owned(),
-    })
-}
-
 pub(crate) fn created(event: &Event) -> Result<CreateProcessInstanceResponse, ApiError> {
     let value: ProcessInstanceCreationValue<'_> = event.value()?;
     Ok(CreateProcessInstanceResponse {
@@ -87,14 +74,7 @@ pub(crate) fn deployment(event: &Event) -> Result<DeployResourceResponse, ApiErr
         requirements.map(|graph| Metadata::DecisionRequirements(requirements_metadata(&graph, event)));
     let forms = value.form_metadata.iter().map(|form| Metadata::Form(form_metadata(&form, event)));
     let all = processes.chain(decisions).chain(requirements).chain(forms);
-    let resources = value.resource_metadata.iter().map(|resource| ResourceMetadata {
-        resource_id: resource.resource_id.to_owned(),
-        version: resource.version,
-        resource_key: resource.resource_key,
-        resource_name: resource.resource_name.to_owned(),
-    });
     Ok(DeployResourceResponse {
-        resources: resources.collect(),
         key: event.key,
         deployments: all.map(|metadata| Deployment { metadata: Some(metadata) }).collect(),
         tenant_id: event.tenant_id().to_owned(),

@@ -7,6 +7,7 @@ use prost::Message;
 use tidemill_auth::Operation;
 use tidemill_auth::declare::*;
 use tidemill_dispatch::commands::Command;
+use tidemill_dispatch::error::unimplemented;
 use tidemill_dispatch::tenant::Tenants;
 use tidemill_dispatch::{ApiError, Event, call, hints, topics};
 use tidemill_identity::Requirement;
@@ -30,7 +31,6 @@ fn declarations() -> Vec<Rpc> {
         command("ThrowError", ById(ProcessWork), requests::throw_error, empty),
         command("UpdateJobRetries", ById(ProcessWork), requests::update_job_retries, empty),
         command("UpdateJobTimeout", ById(ProcessWork), requests::update_job_timeout, empty),
-        command("UpdateJobPriority", ById(ProcessWork), requests::update_job_priority, empty),
 
         command("CreateProcessInstance", ById(ProcessStart), requests::create, responses::created),
         Rpc::unary(&gateway("CreateProcessInstanceWithResult"), ById(ProcessStart), create_with_result).long_lived(),
@@ -40,8 +40,6 @@ fn declarations() -> Vec<Rpc> {
             .audit(AuditKind::new(ProcessInstance, Migrate)),
         command("ModifyProcessInstance", ById(ProcessChange), requests::modify, empty)
             .audit(AuditKind::new(ProcessInstance, Modify)),
-        command("AssignProcessInstanceBusinessId", ById(ProcessChange), requests::assign_business_id, empty)
-            .audit(AuditKind::new(ProcessInstance, Update)),
         command("ResolveIncident", ById(ProcessChange), requests::resolve_incident, empty)
             .audit(AuditKind::new(Incident, Resolve)),
         command("SetVariables", ById(ProcessChange), requests::set_variables, responses::variables_set)
@@ -49,7 +47,7 @@ fn declarations() -> Vec<Rpc> {
 
         Rpc::unary(&gateway("PublishMessage"), ById(ProcessStart), publish_message),
         command("BroadcastSignal", ById(ProcessStart), requests::broadcast_signal, responses::signal),
-        command("EvaluateConditional", ById(ProcessStart), requests::evaluate_conditional, responses::conditionals),
+        Rpc::unary(&gateway("EvaluateConditional"), Full(ProcessStart), evaluate_conditional),
         command("EvaluateDecision", ById(DecisionEvaluate), requests::evaluate_decision, responses::evaluation),
 
         command("DeployResource", Full(ProcessDeploy), requests::deploy_resource, responses::deployment)
@@ -114,6 +112,10 @@ async fn publish_message(
         response.metadata_mut().insert(UNKNOWN_NAME_METADATA, "message".try_into().expect("it is ASCII"));
     }
     Ok(response)
+}
+
+async fn evaluate_conditional(_: EvaluateConditionalRequest, _: Call) -> Reply<()> {
+    Err(unimplemented("The RPC EvaluateConditional"))
 }
 
 /// The topology of the topic that the metadata names, or of the default topic.

@@ -235,7 +235,7 @@ fn invalid_requests_are_named() {
     );
     assert_eq!(
         create(message!(proto::CreateProcessInstanceRequest { runtime_instructions: [Default::default()] })),
-        "Expected each of the runtimeInstructions of CreateProcessInstance to be 'terminate', but one is empty or unknown"
+        "The field 'runtimeInstructions' of CreateProcessInstance is not implemented by this broker"
     );
     for tags in [vec![""], vec!["9"], vec!["a b"], vec![&*"a".repeat(101)], vec!["a"; 11]] {
         let tags: Vec<String> = tags.into_iter().map(str::to_owned).collect();
@@ -255,9 +255,12 @@ fn invalid_requests_are_named() {
             .message
             .contains("ActivateJobs with tenant identifier 'abc'")
     );
-    let result = message!(proto::JobResult { denied: true, r#type: "adHocSubProcess".to_owned() });
-    let misfit = requests::complete_job(message!(proto::CompleteJobRequest { result: result }));
-    assert!(misfit.is_ok() && error(misfit).code == ErrorCode::InvalidArgument);
+    let complete = |denied: bool| {
+        requests::complete_job(message!(proto::CompleteJobRequest {
+            result: message!(proto::JobResult { denied: denied })
+        }))
+    };
+    assert!(error(complete(true)).code == ErrorCode::Unimplemented && complete(false).is_ok());
     assert_eq!(
         error(requests::set_variables(message!(proto::SetVariablesRequest { variables: "3" }))).message,
         "Property 'variables' is invalid: Expected document to be a root level object, but was 'INTEGER'"

@@ -19,23 +19,21 @@ pub(crate) enum Work {
     Selection,
     Expression,
     UsersFile,
-    Documents,
 }
 
 /// The thread limit of each [`Work`], and the error when it is exhausted.
-const LIMITS: [(usize, ErrorCode, &str); 7] = [
+const LIMITS: [(usize, ErrorCode, &str); 6] = [
     (4, ErrorCode::Unavailable, "too many concurrent requests for records; try again later"),
     (4, ErrorCode::Unavailable, "too many concurrent administrative requests; try again later"),
     (4, ErrorCode::ResourceExhausted, "Too many concurrent searches; try again later"),
     (2, ErrorCode::ResourceExhausted, "Too many batch operations are being created; try again later"),
     (2, ErrorCode::ResourceExhausted, "Too many expressions are being evaluated; try again later"),
     (1, ErrorCode::ResourceExhausted, "Another change to the users file is in progress; try again later"),
-    (8, ErrorCode::ResourceExhausted, "Too many concurrent requests for documents; try again later"),
 ];
 
 impl Work {
     pub(crate) const THREAD_COUNT: usize =
-        LIMITS[0].0 + LIMITS[1].0 + LIMITS[2].0 + LIMITS[3].0 + LIMITS[4].0 + LIMITS[5].0 + LIMITS[6].0;
+        LIMITS[0].0 + LIMITS[1].0 + LIMITS[2].0 + LIMITS[3].0 + LIMITS[4].0 + LIMITS[5].0;
 }
 
 pub(crate) struct Helpers([Arc<Semaphore>; LIMITS.len()]);

@@ -94,7 +94,7 @@ fn check_encoding(bytes: &[u8]) -> ApiResult<()> {
 }
 
 /// Parses a JSON object.
-pub(crate) fn parse<T: DeserializeOwned>(bytes: &[u8]) -> ApiResult<T> {
+fn parse<T: DeserializeOwned>(bytes: &[u8]) -> ApiResult<T> {
     if let Some(b'[' | b'"' | b'-' | b'0'..=b'9' | b't' | b'f' | b'n') = bytes.trim_ascii_start().first() {
         return Err(Problem::bad_request("Failed to read request: expected a JSON object"));
     }

@@ -19,7 +19,6 @@ mod fields;
 mod json_body;
 mod key;
 mod middleware;
-mod multipart;
 mod openapi;
 mod problem;
 mod response;

@@ -48,14 +48,6 @@ impl Description {
         self.operation.request_body = Some(body.build().into());
     }
 
-    /// Adds an optional query parameter.
-    pub(crate) fn query(&mut self, name: &str) {
-        let parameter =
-            ParameterBuilder::new().name(name).parameter_in(ParameterIn::Query).required(Required::False);
-        let operation = OperationBuilder::from(std::mem::take(&mut self.operation));
-        self.operation = operation.parameter(parameter.schema(Some(plain(Type::String)))).build();
-    }
-
     pub(crate) fn no_request(&mut self) {
         self.operation.request_body = None;
     }

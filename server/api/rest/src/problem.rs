@@ -17,7 +17,7 @@ pub(crate) type ApiResult<T> = Result<T, Problem>;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Problem {
     pub(crate) status: u16,
-    pub(crate) title: &'static str,
+    title: &'static str,
     pub(crate) detail: String,
 }
 

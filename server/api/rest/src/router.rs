@@ -17,7 +17,6 @@ use crate::console::Sessions;
 use crate::middleware::{self, BodyBudget, MatchedRoute, Observer, OwnNames, RouteTable};
 use crate::problem::{self, Problem};
 use crate::state::RestState;
-use crate::v2::documents::{DownloadBudget, upload_bytes_max};
 use crate::{Backends, HttpResponse, RestConfig, Routes, admin, console, openapi, v2};
 
 /// The routes of the metrics address, which has no authentication.
@@ -62,12 +61,7 @@ pub fn routers(config: RestConfig, backends: Backends, mut routes: Routes, regis
     all = all.fallback(not_found).method_not_allowed_fallback(wrong_method);
 
     // The layer that is added last runs first.
-    let upload_bytes =
-        upload_bytes_max(backends.documents.as_ref().map_or(0, |documents| documents.document_bytes()));
-    all = all.layer(from_fn_with_state(
-        BodyBudget::new(config.memory_bytes, upload_bytes),
-        middleware::buffer_body,
-    ));
+    all = all.layer(from_fn_with_state(BodyBudget::new(config.memory_bytes), middleware::buffer_body));
     let guard = identity.clone().map(|identity| Guard::new(identity, proxies.clone()));
     all = all.layer(from_fn_with_state(guard, middleware::authorize));
     if let Some(identity) = identity {
@@ -93,7 +87,6 @@ pub fn routers(config: RestConfig, backends: Backends, mut routes: Routes, regis
     let scrapers = scrapers.fallback(only_metrics).method_not_allowed_fallback(only_metrics);
     let state = Arc::new(RestState {
         helpers: Helpers::new(config.memory_bytes),
-        downloads: DownloadBudget::new(config.memory_bytes),
         config,
         backends,
         openapi,

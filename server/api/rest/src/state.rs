@@ -7,7 +7,6 @@ use tidemill_auth::Operation;
 use tidemill_cluster::topology::TopologySource;
 use tidemill_core::time::Clock;
 use tidemill_dispatch::OpenStreams;
-use tidemill_documents::Documents;
 use tidemill_feel::Zone;
 use tidemill_identity::Identity;
 use tidemill_identity::limits::PROVIDER_CALL_COUNT_MAX;
@@ -16,7 +15,6 @@ use tidemill_search::Searcher;
 
 use crate::RecordSource;
 use crate::blocking::{Helpers, Work};
-use crate::v2::documents::DownloadBudget;
 
 /// The blocking threads that the runtime must allow.
 pub const HELPER_THREAD_COUNT: usize = Work::THREAD_COUNT + PROVIDER_CALL_COUNT_MAX;
@@ -45,8 +43,6 @@ pub struct Backends {
     pub history: Option<Arc<dyn Searcher>>,
     /// `None` if authentication is disabled.
     pub audit: Option<Arc<dyn Searcher>>,
-    /// The document store, or the reason why there is none.
-    pub documents: Result<Arc<Documents>, String>,
 }
 
 /// The configuration of the HTTP API.
@@ -81,7 +77,6 @@ pub(crate) struct RestState {
     pub(crate) config: RestConfig,
     pub(crate) backends: Backends,
     pub(crate) helpers: Helpers,
-    pub(crate) downloads: DownloadBudget,
     /// The OpenAPI document.
     pub(crate) openapi: Bytes,
     /// The permission table, as JSON.

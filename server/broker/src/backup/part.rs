@@ -16,7 +16,6 @@ use tidemill_core::time::Clock;
 
 use super::messages::{BackupRequest, BackupResponse};
 use super::{HistoryBackup, StoreSettings};
-use crate::documents::{MaybeDocuments, back_up};
 use crate::http::Records;
 use crate::shard::{CutStep, ShardOrder, Standing};
 use crate::start::{DataDirectory, ShardWay};
@@ -44,7 +43,6 @@ pub(crate) struct BrokerPart {
     pub(crate) records: Records,
     pub(crate) clock: Clock,
     history: HistoryBackup,
-    pub(crate) documents: MaybeDocuments,
     /// The latest one.
     upload: Mutex<Option<Arc<Upload>>>,
 }
@@ -56,23 +54,12 @@ impl BrokerPart {
         directory: Arc<DataDirectory>,
         records: Records,
         history: HistoryBackup,
-        documents: MaybeDocuments,
         clock: Clock,
     ) -> Result<Self, Fatal> {
         let (io, _) = open_io(BackendChoice::Portable, 1)
             .map_err(|error| Fatal::new(ExitCode::Machine, format!("cannot initialize file I/O: {error}")))?;
         let files = io.files();
-        Ok(Self {
-            settings,
-            shards,
-            files,
-            directory,
-            records,
-            clock,
-            history,
-            documents,
-            upload: Mutex::default(),
-        })
+        Ok(Self { settings, shards, files, directory, records, clock, history, upload: Mutex::default() })
     }
 
     /// Opens the store.
@@ -190,19 +177,6 @@ impl BrokerPart {
             let mut manifest = tidemill_backup::upload(&store, &source, earlier.as_ref(), &upload.progress)?;
             drop(source);
             self.history.upload(&mut manifest, copy, (&store, earlier.as_ref()), &upload.progress)?;
-            // Release 0.2 would delete their chunks, but no document is accepted until the upgrade is finished.
-            if let Ok(documents) = &self.documents
-                && manifest.holds_documents()
-            {
-                let now_ms = self.clock.wall().ms();
-                back_up(
-                    documents.store(),
-                    &mut manifest,
-                    (&store, earlier.as_ref()),
-                    now_ms,
-                    &upload.progress,
-                )?;
-            }
             keep_partition(&store, id, &manifest)?;
         }
         Ok(())

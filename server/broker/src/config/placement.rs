@@ -42,6 +42,5 @@ pub fn resolve(settings: &Settings, file: &Settings) -> Result<PlacementSettings
         let value = format!("{name:?}");
         return Err(ConfigError::OutOfRange { setting: "placement-variable", value, range });
     }
-    let has_unique_business_ids = settings.unique_business_ids.or(file.unique_business_ids).unwrap_or(false);
-    Ok(PlacementSettings { policy, variable, has_unique_business_ids })
+    Ok(PlacementSettings { policy, variable })
 }

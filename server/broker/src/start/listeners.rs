@@ -134,7 +134,6 @@ pub fn open(
     if let Some(rpc) = &rpc {
         backup.serve_peers(rpc).map_err(|error| no_thread("rpc-backup", &error))?;
     }
-    let documents = backup.documents.clone();
     let maker = Maker::new(backup, view.clone(), rpc.clone());
     if config.sends_log {
         maker.ensure_base_backup().map_err(|error| no_thread("backup-base", &error))?;
@@ -160,7 +159,6 @@ pub fn open(
         metrics: Arc::new(move |out| metrics.render(out)),
         health: health((config, machine), topology.clone(), registry.clone(), loading.clone(), copying),
         records: Arc::new(records),
-        documents,
         history: history.map_err(|error| no_thread("rpc-history", &error))?.map(|search| search as _),
         audit: audit.map_err(|error| no_thread("rpc-audit", &error))?.map(|search| search as _),
     };

@@ -117,10 +117,8 @@ pub(super) fn settings(plan: &Plan, place: usize, partition: u32) -> PartitionSe
         engine: EngineConfig {
             compiled_bytes_max: compiled_bytes_max(plan),
             zone: plan.config.time_zone.zone,
-            global_listeners: plan.config.global_listeners.clone(),
             level: plan.view.level().clone(),
             is_restored: identity.is_restored(),
-            has_unique_business_ids: plan.config.placement.has_unique_business_ids,
             ..EngineConfig::in_topic(partition, first, count)
         },
         directory: plan.directory.partition_path(partition),

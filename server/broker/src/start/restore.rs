@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tidemill_backup::{
-    BackupId, Begun, KeptTopic, Location, Moment, Progress, Store, Verified, Wanted, join_copy, restore_token,
+    BackupId, Begun, KeptTopic, Moment, Progress, Store, Verified, Wanted, join_copy, restore_token,
 };
 use tidemill_cluster::{ClusterRow, Policy, ReplicaPlacement, Topic, cluster_file, topics_file};
 use tidemill_core::level::Level;
@@ -26,7 +26,6 @@ use super::Survivor;
 use super::data_directory::{DataDirectory, Identity, RESTORING, make_durable};
 use crate::backup::{StoreSettings, restore_history};
 use crate::config::HistoryChoice;
-use crate::documents;
 use crate::history::store_mode;
 
 /// What is to be restored, and for whom.
@@ -48,8 +47,6 @@ pub struct Restore {
     pub replication_factor: Option<u32>,
     /// The new cluster's name; the old one's unless said otherwise.
     pub cluster_name: Option<String>,
-    /// The new cluster's document store; `None` for the data directory of a standalone broker.
-    pub document_store: Option<Location>,
 }
 
 /// What was restored.
@@ -69,8 +66,6 @@ pub struct Restored {
     pub without_data: Vec<u32>,
     /// The topics besides the default one. Their replication factors are part of the restored state.
     pub topics: Vec<Topic>,
-    /// The number of documents that this broker restored, and their store.
-    pub documents: Option<(u64, Location)>,
     /// Corruption in the store that was worked around.
     pub warnings: Vec<String>,
 }
@@ -198,13 +193,6 @@ impl Restore {
         learn_changes(&store, &mut moment, progress)?;
         let begun = &moment.begun;
         let mut identity = self.identity(begun)?;
-        let has_documents = moment.has_documents(&store).map_err(|error| error.to_string())?;
-        if has_documents && identity.cluster_size > 1 && self.document_store.is_none() {
-            return Err(
-                "the backup contains documents; specify the new cluster's store with --document-store"
-                    .to_owned(),
-            );
-        }
         let path = &self.data_dir;
         let token = take_empty(path)?;
         let copy = self.name(&mut identity, (&store, &moment), token)?;
@@ -215,29 +203,13 @@ impl Restore {
         topics_file::save(path, &topics).map_err(told(path))?;
         let directory = DataDirectory::create(path, &identity).map_err(|error| error.to_string())?;
         let (with_data, without_data) = self.write(directory, &store, &moment, progress)?;
-        // One broker restores them for the whole cluster.
-        let restores_documents = has_documents && with_data.contains(&1);
-        let documents =
-            restores_documents.then(|| self.write_documents(&store, &moment, progress)).transpose()?;
         store_mode(path, HistoryChoice::Full).map_err(told(path))?;
         let marker = path.join(RESTORING);
         fs::remove_file(&marker).map_err(told(&marker))?;
         File::open(path).and_then(|directory| directory.sync_all()).map_err(told(path))?;
         let (backup, time_ms) = (begun.id, moment.time_ms());
         let warnings = moment.warnings;
-        Ok(Restored { identity, backup, time_ms, copy, with_data, without_data, topics, documents, warnings })
-    }
-
-    fn write_documents(
-        &self,
-        store: &Store,
-        moment: &Moment,
-        progress: &Progress,
-    ) -> Result<(u64, Location), String> {
-        let target =
-            self.document_store.clone().map_or_else(|| documents::default_location(&self.data_dir), Ok)?;
-        let count = documents::restore((store, moment), &target, progress);
-        Ok((count.map_err(|error| format!("cannot restore the documents to {target}: {error}"))?, target))
+        Ok(Restored { identity, backup, time_ms, copy, with_data, without_data, topics, warnings })
     }
 
     fn write(
@@ -287,7 +259,6 @@ pub fn verify_backup(settings: StoreSettings, id: BackupId, progress: &Progress)
         cluster_size: None,
         replication_factor: None,
         cluster_name: None,
-        document_store: None,
     };
     let plan = |moment: &mut Moment| {
         learn_changes(&store, moment, progress)?;

@@ -167,7 +167,6 @@ impl Running {
             directory.clone(),
             records.clone(),
             HistoryBackup::new(following.clone(), view.level().clone()),
-            crate::documents::start(config, directory, &view, (&clock, &registry))?,
             clock.clone(),
         )?;
         let backup = Arc::new(backup);

@@ -7,8 +7,6 @@ import { topicHeader } from "./topic";
 
 /** The time after which a request is given up. */
 const REQUEST_MS_MAX = 20_000;
-/** The same for a request that uploads files. */
-const UPLOAD_MS_MAX = 300_000;
 
 /** What went wrong, in the broker's words where it has any. */
 export class Problem extends Error {
@@ -69,8 +67,7 @@ async function send(method: string, path: string, body?: BodyInit, type?: string
     const headers = new Headers({ ...topicHeader(path), ...(type && { "content-type": type }) });
     let response: Response;
     try {
-      const timeout = AbortSignal.timeout(body instanceof FormData ? UPLOAD_MS_MAX : REQUEST_MS_MAX);
-      response = await fetch(urlOf(path), { method, headers, body, signal: timeout });
+      response = await fetch(urlOf(path), { method, headers, body, signal: AbortSignal.timeout(REQUEST_MS_MAX) });
     } catch (error) {
       isConnected.value = false;
       throw error;
@@ -106,14 +103,10 @@ export async function getText(path: string): Promise<string> {
   return (await checked(await send("GET", path))).text();
 }
 
-export async function postForm(path: string, form: FormData): Promise<string> {
-  return (await checked(await send("POST", path, form))).text();
-}
-
 export async function deploy(files: File[]): Promise<Deployment> {
   const form = new FormData();
   files.forEach((file) => form.append("resources", file, file.name));
-  return JSON.parse(await postForm("deployments", form)) as Deployment;
+  return (await (await checked(await send("POST", "deployments", form))).json()) as Deployment;
 }
 
 /** The completeness of a search response. */
@@ -170,7 +163,6 @@ export interface Definition {
   name: string | null;
   version: number;
   resourceName: string;
-  tenantId?: string;
 }
 
 export interface Instance {
@@ -183,7 +175,7 @@ export interface Instance {
   businessId: string | null;
   startDate: string;
   endDate: string | null;
-  state: "ACTIVE" | "SUSPENDED" | "COMPLETED" | "TERMINATED";
+  state: "ACTIVE" | "COMPLETED" | "TERMINATED";
   hasIncident: boolean;
 }
 
@@ -217,7 +209,7 @@ export interface Incident {
 
 /** The job type of user tasks that are implemented as jobs. */
 export const USER_TASK_JOB = "io.camunda.zeebe:userTask";
-export const OPEN_JOB_STATES = ["CREATED", "FAILED", "TIMED_OUT", "RETRIES_UPDATED", "PRIORITY_UPDATED", "MIGRATED"];
+export const OPEN_JOB_STATES = ["CREATED", "FAILED", "TIMED_OUT", "RETRIES_UPDATED", "MIGRATED"];
 
 export interface Job {
   jobKey: string;
@@ -225,7 +217,6 @@ export interface Job {
   worker: string;
   state: string;
   retries: number;
-  priority: number;
   errorMessage: string | null;
   creationTime: string;
   lastUpdateTime: string | null;
@@ -299,6 +290,3 @@ export interface Topology {
   replicationFactor: number;
   gatewayVersion: string;
 }
-
-/** The states of the user tasks in a task list. In all but the first, a task waits for its listeners. */
-export const OPEN_TASK_STATES = ["CREATED", "ASSIGNING", "UPDATING", "COMPLETING"];

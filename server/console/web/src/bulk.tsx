@@ -156,7 +156,7 @@ export function BatchDialog(props: {
 /** A button that opens such a dialog. */
 export function Bulk(props: {
   name: string;
-  what: Exclude<BatchKind, "migration">;
+  what: "incident-resolution" | "cancellation";
   body: Body;
   /** The label of a box that has to be ticked before anything is planned. */
   consent?: string;
@@ -167,12 +167,6 @@ export function Bulk(props: {
   const [opened, setOpened] = useState<typeof props>();
   const [hasConsent, setConsent] = useState(false);
   if (!may("process:change")) return null;
-  const effects = {
-    "incident-resolution": text.batches.retryEffect,
-    cancellation: text.batches.cancelEffect,
-    suspension: text.batches.suspendEffect,
-    resumption: text.batches.resumeEffect,
-  };
   const open = () => {
     setConsent(props.consent === undefined);
     setOpened(props);
@@ -190,7 +184,7 @@ export function Bulk(props: {
           onStart={props.onStart}
           onClose={() => setOpened(undefined)}
         >
-          <p>{effects[opened.what]}</p>
+          <p>{opened.what === "cancellation" ? text.batches.cancelEffect : text.batches.retryEffect}</p>
           {opened.consent && (
             <label class="inline">
               <input type="checkbox" checked={hasConsent} onChange={(event) => setConsent(event.currentTarget.checked)} />

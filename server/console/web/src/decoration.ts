@@ -1,7 +1,7 @@
 // Draws the state of instances on a diagram: colors, and badges with counts.
 
 import type { ElementCount } from "./api";
-import { INNER_INSTANCE, type Model, scopesOf } from "./model";
+import { type Model, scopesOf } from "./model";
 import { formatted, text } from "./text";
 import type { Viewer } from "./viewer";
 
@@ -38,14 +38,9 @@ export function rolledUp(counts: ElementCount[], model: Model, isCollapsed: (id:
       inside.set(scope, { active: sum.active + (scopes.has(elementId) ? 0 : active), incidents: sum.incidents + incidents });
     }
   }
-  const innerIncidents = new Map(counts.map(({ elementId, incidents }) => [elementId, incidents]));
   return counts.map((count) => {
     const sum = inside.get(count.elementId);
-    if (!sum || sum.active + sum.incidents === 0) {
-      // The inner instances of an ad-hoc subprocess have no shape for their incidents.
-      const hidden = innerIncidents.get(count.elementId + INNER_INSTANCE) ?? 0;
-      return hidden > 0 ? { ...count, incidents: count.incidents + hidden } : count;
-    }
+    if (!sum || sum.active + sum.incidents === 0) return count;
     return { ...count, active: sum.active, incidents: count.incidents + sum.incidents };
   });
 }

@@ -1,6 +1,5 @@
 // Camunda's forms; their library is loaded with the first one.
 
-import { documentEndpointBuilder, withFiles } from "./documents";
 import { type Component, type Filled, type FormData, changes, guarded, isLongInteger, withoutMasks } from "./form-data";
 import { lateStyle } from "./late-style";
 import type * as Library from "./libraries/forms";
@@ -13,7 +12,7 @@ export interface OpenForm {
   /** The withheld variables that the form uses. */
   withheld: string[];
   /** Undefined while something is missing or wrong, which the form then shows. */
-  submit(): Filled | undefined;
+  submit(): (Filled & { hasFiles: boolean }) | undefined;
   setReadOnly(isReadOnly: boolean): void;
   destroy(): void;
 }
@@ -62,9 +61,7 @@ export async function openForm(
   keepDigits(library);
   const options = {
     container,
-    additionalModules: [
-      { translate: ["value", translate], documentEndpointBuilder: ["value", documentEndpointBuilder], ...escapingServices(library) },
-    ],
+    additionalModules: [{ translate: ["value", translate], ...escapingServices(library) }],
     // The library drops what it has not taken over yet when it draws the form again.
     debounce: false,
   };
@@ -80,8 +77,7 @@ export async function openForm(
     submit() {
       const { data, errors, files } = form.submit();
       if (Object.keys(errors).length > 0) return undefined;
-      const resolved = (values: unknown) => withFiles(values, initial, files) as FormData;
-      return { fields: resolved(data), initial, current: resolved(form._getState().data) };
+      return { fields: data as FormData, initial, current: form._getState().data as FormData, hasFiles: files.size > 0 };
     },
     setReadOnly: (isReadOnly) => form.setProperty("readOnly" as never, isReadOnly),
     destroy: () => form.destroy(),

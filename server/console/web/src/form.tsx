@@ -56,6 +56,7 @@ export function TaskForm(props: {
   answer.current = () => {
     const filled = form?.submit();
     if (!filled) container.current?.querySelector<HTMLElement>(".fjs-has-errors input, .fjs-has-errors textarea")?.focus();
+    if (filled?.hasFiles) throw new Error(text.tasks.noFiles);
     return filled && withExactNumbers(submitted(filled, loaded), JSON.parse(schema) as Component);
   };
   return (

@@ -8,19 +8,18 @@ import type { Named } from "./names";
 import { Act, Choice, CopyAs, Dialog, Field, tell } from "./parts";
 import { text } from "./text";
 
-const ACTIONS = ["complete", "retries", "priority", "timeout", "fail", "error"] as const;
+const ACTIONS = ["complete", "retries", "timeout", "fail", "error"] as const;
 type Action = (typeof ACTIONS)[number];
 
 interface Written {
   variables: string;
   retries: number;
-  priority: string;
   message: string;
   code: string;
 }
 
 /** The request for an action; undefined while something is missing. */
-function callOf(job: Job, action: Action, { variables, retries, priority, message, code }: Written): Call | undefined {
+function callOf(job: Job, action: Action, { variables, retries, message, code }: Written): Call | undefined {
   const path = `jobs/${job.jobKey}`;
   const hasVariables = action === "complete" || action === "error";
   if (hasVariables && fault(variables, true)) return undefined;
@@ -30,9 +29,6 @@ function callOf(job: Job, action: Action, { variables, retries, priority, messag
       return { method: "POST", path: `${path}/completion`, body: { variables: sent } };
     case "retries":
       return { method: "PATCH", path, body: { changeset: { retries } } };
-    case "priority":
-      if (priority === "" || (Number(priority) | 0) !== Number(priority)) return undefined;
-      return { method: "PATCH", path, body: { changeset: { priority: Number(priority) } } };
     case "timeout":
       return { method: "PATCH", path, body: { changeset: { timeout: 1 } } };
     case "fail":
@@ -45,13 +41,7 @@ function callOf(job: Job, action: Action, { variables, retries, priority, messag
 
 export function JobDialog({ job, onClose }: { job: Job & Named; onClose: () => void }) {
   const [action, setAction] = useState<Action>();
-  const [written, setWritten] = useState<Written>({
-    variables: "{}",
-    retries: Math.max(job.retries, 1),
-    priority: String(job.priority),
-    message: "",
-    code: "",
-  });
+  const [written, setWritten] = useState<Written>({ variables: "{}", retries: Math.max(job.retries, 1), message: "", code: "" });
   const write = (change: Partial<Written>) => setWritten({ ...written, ...change });
   const { job: words, common } = text;
   const call = action && callOf(job, action, written);
@@ -87,11 +77,6 @@ export function JobDialog({ job, onClose }: { job: Job & Named; onClose: () => v
             value={written.retries}
             onInput={(event) => write({ retries: Math.max(0, event.currentTarget.valueAsNumber || 0) })}
           />
-        </Field>
-      )}
-      {action === "priority" && (
-        <Field label={words.priority}>
-          <input type="number" value={written.priority} onInput={(event) => write({ priority: event.currentTarget.value })} />
         </Field>
       )}
       {(action === "complete" || action === "error") && (

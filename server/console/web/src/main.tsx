@@ -30,7 +30,6 @@ const Audit = late(async () => (await import("./pages/audit")).Audit);
 const BatchPage = late(async () => (await import("./pages/batches")).BatchPage);
 const Batches = late(async () => (await import("./pages/batches")).Batches);
 const Cluster = late(async () => (await import("./pages/cluster")).Cluster);
-const ClusterVariables = late(async () => (await import("./pages/cluster-variables")).ClusterVariables);
 const CompareVersions = late(async () => (await import("./pages/versions")).CompareVersions);
 const DecisionPage = late(async () => (await import("./pages/decision")).DecisionPage);
 const Decisions = late(async () => (await import("./pages/decisions")).Decisions);
@@ -70,8 +69,6 @@ function Content() {
     }
     case "messages":
       return <Messages />;
-    case "variables":
-      return <ClusterVariables />;
     case "batches":
       return key ? <BatchPage key={key} of={key} /> : <Batches />;
     case "live":

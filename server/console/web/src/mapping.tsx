@@ -1,6 +1,6 @@
 // Which element of one version becomes which one of another.
 
-import { INNER_INSTANCE, type Model } from "./model";
+import type { Model } from "./model";
 import { Field } from "./parts";
 import { text } from "./text";
 
@@ -14,8 +14,7 @@ function targets(id: string, from: Model, to: Model): string[] {
 
 /** What each element becomes: what was chosen, else its namesake; empty where that is open. */
 export function mapped(ids: string[], from: Model, to: Model, chosen: Record<string, string>): Mapping[] {
-  // The broker maps inner instances along with their ad-hoc subprocess.
-  return ids.filter((id) => !id.endsWith(INNER_INSTANCE)).map((sourceElementId) => {
+  return ids.map((sourceElementId) => {
     const possible = targets(sourceElementId, from, to);
     const wanted = chosen[sourceElementId] ?? sourceElementId;
     return { sourceElementId, targetElementId: possible.includes(wanted) ? wanted : "" };

@@ -22,8 +22,6 @@ const REACHED_BY_FLOWS = /(task|gateway|subProcess|callActivity|transaction|endE
 /** Elements that tokens pass and scopes that hold them, by the names of their XML elements. */
 export const SCOPES_AND_FLOWS = /^(process|transaction|sequenceFlow|callActivity|\w*(Event|Task|Gateway|SubProcess)|task)$/i;
 const SCOPES = "process, subProcess, adHocSubProcess, transaction";
-/** Each activation in an ad-hoc subprocess has a scope that is not in the diagram. Its id has this suffix. */
-export const INNER_INSTANCE = "#innerInstance";
 
 /** Ids that a modeler has generated, such as `Gateway_0bgtcqq` and `StartEvent_1`. */
 const GENERATED_ID = /^[A-Z][A-Za-z]+_([0-9a-z]{7}|1)$/;
@@ -46,15 +44,8 @@ export function readModel(xml: string): Model {
       const source = element.getAttribute("sourceRef");
       const target = element.getAttribute("targetRef");
       if (type === "sequenceFlow" && source && target) model.flows.push({ id, source, target });
-      const parent = element.parentElement?.closest(SCOPES);
-      const isInFlow = parent?.localName === "adHocSubProcess" && element.getAttribute("triggeredByEvent") !== "true";
-      const scope = element === process ? "" : (parent?.id ?? process.id) + (isInFlow ? INNER_INSTANCE : "");
-      const name = nameOf(element);
-      model.elements.set(id, { id, type, scope, process: process.id, name });
-      if (type === "adHocSubProcess") {
-        const inner = id + INNER_INSTANCE;
-        model.elements.set(inner, { id: inner, type: "innerInstance", scope: id, process: process.id, name: `${name} ~` });
-      }
+      const scope = element === process ? "" : (element.parentElement?.closest(SCOPES)?.id ?? process.id);
+      model.elements.set(id, { id, type, scope, process: process.id, name: nameOf(element) });
     }
   }
   return model;

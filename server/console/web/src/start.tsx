@@ -6,7 +6,6 @@ import { useRef, useState } from "preact/hooks";
 import { href } from "./address";
 import { type Call, type Definition, type Json, RawJson, ask, get } from "./api";
 import { tidemill } from "./command";
-import { uploaded } from "./documents";
 import { type Answer, TaskForm } from "./form";
 import { loadedOf } from "./form-data";
 import { JsonField, fault } from "./json";
@@ -14,7 +13,7 @@ import { useData } from "./live";
 import { Act, CopyAs, Dialog, Loaded, tell } from "./parts";
 import { text } from "./text";
 
-type Started = Pick<Definition, "processDefinitionKey" | "processDefinitionId" | "name" | "version" | "tenantId">;
+type Started = Pick<Definition, "processDefinitionKey" | "processDefinitionId" | "name" | "version">;
 
 interface Way {
   definition: Started;
@@ -40,7 +39,7 @@ function WithForm({ definition, onClose, onOther, schema }: Way & { schema: stri
   const call = () => callOf(definition, answer.current() ?? {});
   const go = async () => {
     const variables = answer.current();
-    if (variables) await start(callOf(definition, await uploaded(variables, definition)), onClose);
+    if (variables) await start(callOf(definition, variables), onClose);
     else tell(text.tasks.incomplete);
   };
   return (

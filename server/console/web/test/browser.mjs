@@ -10,7 +10,6 @@ import assert from "node:assert/strict";
 import { atProvider } from "./at-provider.mjs";
 import { clerk } from "./clerk.mjs";
 import { developer } from "./developer.mjs";
-import { documents } from "./documents.mjs";
 import { lists } from "./lists.mjs";
 import { models } from "./models.mjs";
 import { night } from "./night.mjs";
@@ -130,9 +129,8 @@ async function operator() {
     await drop(drawn);
     await page().locator("dialog").getByRole("button", { name: "Deploy files" }).click();
     await told("Deployed:");
-    for (const name of ["Overview", "Incidents", "Processes", "Jobs", "Tasks", "Decisions", "Messages", "Cluster variables",
-      "Batch operations", "Live records", "Audit log", "Cluster"]) {
-      await visit(await page().getByRole("navigation").getByRole("link", { name, exact: true }).getAttribute("href"), name);
+    for (const name of ["Overview", "Incidents", "Processes", "Jobs", "Tasks", "Decisions", "Messages", "Batch operations", "Live records", "Audit log", "Cluster"]) {
+      await visit(await page().getByRole("navigation").getByRole("link", { name }).getAttribute("href"), name);
       assert.equal(await page().locator(".trouble").count(), 0, name);
       await shoot(name.toLowerCase());
     }
@@ -157,6 +155,6 @@ async function withoutHistory() {
   });
 }
 
-const TESTS = { operator, withoutHistory, night, targets, developer, models, lists, clerk, documents, people, atProvider };
+const TESTS = { operator, withoutHistory, night, targets, developer, models, lists, clerk, people, atProvider };
 const chosen = process.env.ONLY?.split(",") ?? Object.keys(TESTS);
 await run(chosen.map((name) => TESTS[name]));

@@ -176,7 +176,6 @@ fn http_parts(registry: Registry) -> HttpParts {
         records: Arc::new(Lines),
         history: Some(Arc::new(EchoSearch)),
         audit: Some(Arc::new(EchoSearch)),
-        documents: Err("There is no document store".to_owned()),
     };
     HttpParts { backends, routes }
 }

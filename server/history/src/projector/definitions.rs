@@ -1,15 +1,11 @@
-//! PROCESS, DECISION, DECISION_REQUIREMENTS, FORM and RESOURCE: what was deployed.
+//! PROCESS, DECISION, DECISION_REQUIREMENTS and FORM: what was deployed.
 
-use tidemill_record::value::{
-    DecisionRequirementsValue, DecisionValue, FormValue, ProcessValue, ResourceValue, Value,
-};
-use tidemill_record::{
-    DecisionIntent, DecisionRequirementsIntent, FormIntent, ProcessIntent, RecordView, ResourceIntent,
-};
+use tidemill_record::value::{DecisionRequirementsValue, DecisionValue, FormValue, ProcessValue, Value};
+use tidemill_record::{DecisionIntent, DecisionRequirementsIntent, FormIntent, ProcessIntent, RecordView};
 
 use super::{Projected, Projector};
 use crate::row::Text;
-use crate::tables::{Decision, Form, Process, Requirements, Resource};
+use crate::tables::{Decision, Form, Process, Requirements};
 
 impl Projector {
     pub(super) fn process(&mut self, record: &RecordView<'_>) -> Projected {
@@ -37,10 +33,7 @@ impl Projector {
             Some(ProcessIntent::Deleted) => {
                 definitions.deleted.push(ProcessValue::take(record.body)?.process_definition_key)
             }
-            Some(ProcessIntent::Deleting) => {
-                definitions.draining.push(ProcessValue::take(record.body)?.process_definition_key)
-            }
-            None => {}
+            _ => {}
         }
         Ok(())
     }
@@ -83,24 +76,6 @@ impl Projector {
             Some(DecisionRequirementsIntent::Deleted) => {
                 self.draft.definitions.deleted.push(value.decision_requirements_key)
             }
-            None => {}
-        }
-        Ok(())
-    }
-
-    pub(super) fn resource(&mut self, record: &RecordView<'_>) -> Projected {
-        let value = ResourceValue::take(record.body)?;
-        match ResourceIntent::from_intent(record.header.intent) {
-            Some(ResourceIntent::Created) => self.draft.definitions.resources.push(Resource {
-                key: value.resource_key,
-                resource_id: value.resource_id.into(),
-                version: i64::from(value.version),
-                version_tag: value.version_tag.into(),
-                resource_name: value.resource_name.into(),
-                deployment: value.deployment_key,
-                state: 0,
-            }),
-            Some(ResourceIntent::Deleted) => self.draft.definitions.deleted.push(value.resource_key),
             None => {}
         }
         Ok(())

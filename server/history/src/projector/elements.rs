@@ -13,15 +13,7 @@ pub(super) fn changes(intent: tidemill_record::Intent) -> bool {
     use Intent::*;
     matches!(
         Intent::from_intent(intent),
-        Some(
-            SequenceFlowTaken
-                | ElementActivating
-                | ElementCompleted
-                | ElementTerminated
-                | ElementMigrated
-                | Suspended
-                | Resumed
-        )
+        Some(SequenceFlowTaken | ElementActivating | ElementCompleted | ElementTerminated | ElementMigrated)
     )
 }
 

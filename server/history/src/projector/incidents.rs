@@ -99,7 +99,7 @@ impl Projector {
     ) -> rusqlite::Result<()> {
         let Draft { instances, elements, counts, .. } = &mut self.draft;
         while change != 0
-            && let Some(owner) = instances.get(instance, stored)?.filter(|it| it.is_running())
+            && let Some(owner) = instances.get(instance, stored)?.filter(|it| it.state == state::ACTIVE)
         {
             if let Some(element) = elements.get(element, stored)?.filter(|it| it.state == state::ACTIVE) {
                 counts.add_running(element, -1, time_ms);

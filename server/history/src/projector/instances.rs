@@ -1,10 +1,10 @@
 //! Process instances.
 
 use tidemill_record::value::{
-    BatchOperationChunkValue, BusinessIdValue, ProcessInstanceCreationValue,
-    ProcessInstanceModificationValue, ProcessInstanceValue, Value,
+    BatchOperationChunkValue, ProcessInstanceCreationValue, ProcessInstanceModificationValue,
+    ProcessInstanceValue, Value,
 };
-use tidemill_record::{BusinessIdIntent, ProcessInstanceIntent as Intent, RecordHeader, RecordView};
+use tidemill_record::{ProcessInstanceIntent as Intent, RecordHeader, RecordView};
 
 use super::{Projected, Projector, json_list, some};
 use crate::draft::{Ended, Stored};
@@ -56,10 +56,6 @@ impl Projector {
                 instance.started = time_ms;
                 self.draft.counts.of(definition, value.element_id, time_ms).activated += 1;
             }
-            Intent::Suspended => {
-                (instance.state, instance.suspended, instance.is_remarkable) = (state::SUSPENDED, time_ms, 1);
-            }
-            Intent::Resumed => (instance.state, instance.suspended) = (state::ACTIVE, 0),
             Intent::ElementMigrated => {
                 let (before, is_stopped) =
                     (std::mem::replace(&mut instance.definition, definition), instance.incidents > 0);
@@ -81,7 +77,7 @@ impl Projector {
 
     fn end_instance(&mut self, header: &RecordHeader, ended_as: i64) {
         let instance = self.draft.instances.0.get_mut(&header.key).expect("it was loaded");
-        (instance.state, instance.ended, instance.suspended) = (ended_as, header.timestamp, 0);
+        (instance.state, instance.ended) = (ended_as, header.timestamp);
         instance.is_remarkable |= i64::from(ended_as == state::TERMINATED);
         self.draft.counts.of_instances(instance.definition).leave(false);
         let level = match self.mode {
@@ -108,18 +104,6 @@ impl Projector {
             let instance =
                 self.ensure_instance(value.process_instance_key, value.process_definition_key, stored)?;
             (instance.tags, instance.business_id) = (json_list(value.tags.iter()), value.business_id.into());
-        }
-        Ok(())
-    }
-
-    /// Stores a business id. The instance may not have started yet.
-    pub(super) fn business_id(&mut self, record: &RecordView<'_>, stored: &Stored<'_>) -> Projected {
-        if record.header.intent == BusinessIdIntent::Assigned.into() {
-            let value = BusinessIdValue::take(record.body)?;
-            let instance =
-                self.ensure_instance(value.process_instance_key, value.process_definition_key, stored)?;
-            instance.business_id = value.business_id.into();
-            instance.business_id_key = if value.is_late { record.header.key } else { 0 };
         }
         Ok(())
     }

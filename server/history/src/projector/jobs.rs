@@ -34,11 +34,7 @@ impl Projector {
         };
         let before = self.draft.jobs.get(header.key, stored)?;
         let (created, before_state) = before.map_or((header.timestamp, 0), |job| (job.created, job.state));
-        // A job that waits after a failure stays visible as such.
-        let has_failed = [Intent::Failed as i64, Intent::ErrorThrown as i64].contains(&before_state);
-        let state = state.filter(|state| *state != Intent::PriorityUpdated || !has_failed);
         let is_over = matches!(intent, Intent::Completed | Intent::Canceled | Intent::ErrorThrown);
-        let result = (!value.result.is_none()).then(|| value.result.decode()).filter(|result| result.denied);
         self.draft.jobs.put(Job {
             key: header.key,
             instance,
@@ -58,9 +54,6 @@ impl Projector {
             created,
             updated: header.timestamp,
             ended: if is_over { header.timestamp } else { 0 },
-            denied: i64::from(result.is_some()),
-            denied_reason: result.map_or("", |result| result.denied_reason).into(),
-            priority: i64::from(value.priority),
         });
         Ok(())
     }

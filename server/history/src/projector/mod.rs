@@ -16,8 +16,8 @@ mod variables;
 use thiserror::Error;
 use tidemill_record::value::{HistoryDeletionValue, Value};
 use tidemill_record::{
-    HistoryDeletionIntent, KEY_PARTITION_SHIFT, Malformed, RawRecord, RecordHeader, RecordType, RecordView,
-    ValueType, partition_of_key,
+    KEY_PARTITION_SHIFT, Malformed, RawRecord, RecordHeader, RecordType, RecordView, ValueType,
+    partition_of_key,
 };
 use twox_hash::XxHash3_64;
 
@@ -109,7 +109,6 @@ impl Projector {
         match record.header.value_type {
             ValueType::ProcessInstance => self.element(record, stored),
             ValueType::ProcessInstanceCreation => self.creation(record, stored),
-            ValueType::ProcessInstanceBusinessId => self.business_id(record, stored),
             ValueType::ProcessInstanceModification => self.modification(record, stored),
             ValueType::BatchOperationChunk => self.batch_items(record, stored),
             ValueType::Variable => self.variable(record, stored),
@@ -126,8 +125,7 @@ impl Projector {
             ValueType::Decision => self.decision(record),
             ValueType::DecisionRequirements => self.requirements(record),
             ValueType::Form => self.form(record),
-            ValueType::Resource => self.resource(record),
-            ValueType::HistoryDeletion if record.header.intent == HistoryDeletionIntent::Deleted.into() => {
+            ValueType::HistoryDeletion => {
                 let value = HistoryDeletionValue::take(record.body)?;
                 self.draft.deletions.push((value.resource_type, value.resource_key));
                 Ok(())

@@ -11,8 +11,7 @@ use crate::tables::{UserTask, task_state};
 impl Projector {
     pub(super) fn user_task(&mut self, record: &RecordView<'_>, stored: &Stored<'_>) -> Projected {
         let header = &record.header;
-        let intent = Intent::from_intent(header.intent);
-        let mut state = match intent {
+        let state = match Intent::from_intent(header.intent) {
             Some(Intent::Creating) => task_state::CREATING,
             Some(Intent::Assigning | Intent::Claiming) => task_state::ASSIGNING,
             Some(Intent::Updating) => task_state::UPDATING,
@@ -20,9 +19,8 @@ impl Projector {
             Some(Intent::Completed) => task_state::COMPLETED,
             Some(Intent::Canceling) => task_state::CANCELING,
             Some(Intent::Canceled) => task_state::CANCELED,
-            // Corrections take effect when the transition ends.
-            Some(Intent::Corrected) | None => return Ok(()),
             Some(_) => task_state::CREATED,
+            None => return Ok(()),
         };
         let value = UserTaskValue::take(record.body)?;
         let instance = value.process_instance_key;
@@ -30,18 +28,6 @@ impl Projector {
         owner.bytes +=
             if state == task_state::CREATING { UserTask::own_bytes() + record.body.len() } else { 0 } as i64;
         owner.is_remarkable = 1;
-        // These events have version 2 if they belong to a transition that waits for task listeners.
-        if header.record_version > 1
-            && let Some(task) = self.draft.user_tasks.get(header.key, stored)?
-        {
-            if intent == Some(Intent::Migrated) {
-                state = task.state;
-            } else if matches!(state, task_state::ASSIGNING | task_state::UPDATING | task_state::COMPLETING) {
-                // The task keeps its attributes, because a listener can still deny the change.
-                task.state = state;
-                return Ok(());
-            }
-        }
         let is_over = matches!(state, task_state::COMPLETED | task_state::CANCELED);
         self.draft.user_tasks.put(UserTask {
             key: header.key,

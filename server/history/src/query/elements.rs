@@ -16,7 +16,7 @@ const MESSAGE_LENGTH_MAX: usize = 1024;
 /// `?1` lists the process instances and `?2` the element instances. The last column is null except for incidents.
 const SUMMARIES: &str = "
     SELECT key, started, root, business_id, NULL FROM instance
-    WHERE key IN (SELECT value FROM json_each(?2)) AND state IN (1, 2)
+    WHERE key IN (SELECT value FROM json_each(?2)) AND state != 0
     UNION ALL
     SELECT key, started, ifnull((SELECT root FROM instance i WHERE i.key = e.instance), e.instance), '', NULL FROM element e
     WHERE key IN (SELECT value FROM json_each(?2)) AND state != 0

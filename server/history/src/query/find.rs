@@ -7,7 +7,6 @@ use std::cmp::Ordering;
 use std::collections::HashSet;
 
 use rusqlite::types::ValueRef;
-use tidemill_search::entity::DRAINING;
 use tidemill_search::limits::{SEARCH_COUNT_MAX, SEARCH_PAGE_BYTES_MAX};
 use tidemill_search::{Found, Item, Kind, Page, Query, SearchError, Start, Value};
 
@@ -114,9 +113,8 @@ pub fn find_in_file(query: &Query, reader: &Reader) -> Result<Found, SearchError
 fn is_for_ended_instances(query: &Query) -> bool {
     let is_instance =
         pruning::table_of(query.entity).is_some_and(|table| TABLES[table].name == Instance::TABLE);
-    let runs =
-        |states: &[Value]| query.entity.running_states.iter().any(|it| states.contains(&Value::Integer(*it)));
-    is_instance && query.filter.required_values("state").is_some_and(|states| !runs(states))
+    is_instance
+        && query.filter.required_values("state").is_some_and(|states| !states.contains(&Value::Integer(0)))
 }
 
 fn has_ended_instances(running: &Reader) -> Result<bool, SearchError> {
@@ -392,10 +390,6 @@ fn merge(query: &Query, items: &Sql, reader: &Reader, merged: &mut Merged) -> Re
         };
         columns.map(value).collect::<rusqlite::Result<Vec<Value>>>()
     };
-    // A definition drains while it does so on any partition.
-    let mut returned =
-        query.entity.fields.iter().filter(|field| field.is_returned && !field.source.is_empty());
-    let draining_state = returned.position(|field| query.entity.is_deployed && field.name == "state");
     let take = |row: &rusqlite::Row<'_>| {
         let sort_key = read(row, 0..key_length)?;
         let at =
@@ -407,11 +401,6 @@ fn merge(query: &Query, items: &Sql, reader: &Reader, merged: &mut Merged) -> Re
         // All partitions have the same deployed resources, and a second plan finds the items of the first one again.
         if merged.found.get(at).is_none_or(|other| other.sort_key != sort_key) {
             merged.insert(at, Row { sort_key, values: read(row, key_length..row.as_ref().column_count())? });
-        } else if let Some(state) = draining_state {
-            let values = read(row, key_length..row.as_ref().column_count())?;
-            if values[state] == Value::Integer(DRAINING) {
-                merged.found[at].values = values;
-            }
         }
         Ok(true)
     };

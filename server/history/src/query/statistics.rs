@@ -5,7 +5,7 @@ use serde_json::json;
 use tidemill_search::entity::{JOBS, MESSAGE_SUBSCRIPTIONS, PROCESS_INSTANCES, VARIABLES};
 use tidemill_search::{
     Aggregates, Condition, Coverage, HOUR_MS, JobStatistic, Query, Response, SearchError, Statistic,
-    TimeSpan, Usage, add_to, rows_of,
+    TimeSpan, rows_of,
 };
 
 use super::pruning::{of_filter, of_query};
@@ -118,32 +118,7 @@ impl Sources {
                 self.sum(running, 3, &[filtered(Sql::new(sql, []), &query.filter, " GROUP BY t.definition")])
             }
             Statistic::Jobs(statistic, span) => self.jobs(statistic, span, &query.filter),
-            Statistic::Usage(ref usage) => self.usage(usage),
         }
-    }
-
-    /// An assignee counts if the task was open at some time in the period.
-    fn usage(&self, &Usage { start_ms, end_ms, .. }: &Usage) -> Result<Aggregates, SearchError> {
-        let statements = [
-            ("instance", "started", "'', count(*), 0", "parent = 0 AND started BETWEEN ? AND ?"),
-            ("decision_instance", "evaluated", "'', 0, count(*)", "evaluated BETWEEN ? AND ?"),
-            (
-                "user_task",
-                "ended",
-                "assignee, 0, 0",
-                "assignee <> '' AND (ended = 0 OR ended >= ?) AND created <= ?",
-            ),
-        ];
-        let mut total = Aggregates::new();
-        for (table, time, columns, condition) in statements {
-            let sql = format!("SELECT tenant(), {columns} FROM {table} WHERE {condition} GROUP BY 1, 2");
-            let last_ms = if table == "user_task" { i64::MAX } else { end_ms };
-            let archived = |_: &View| Ok(Selection::column(table, time, Values::Range(start_ms, last_ms)));
-            for (names, sums) in self.sum(archived, 2, &[Sql::new(sql, [start_ms.into(), end_ms.into()])])? {
-                add_to(&mut total, names, &sums);
-            }
-        }
-        Ok(total)
     }
 
     fn jobs(

@@ -4,11 +4,10 @@ use rusqlite::{Connection, params};
 
 use crate::draft::Definitions;
 use crate::row::Row;
-use crate::tables::{Decision, Form, Process, Requirements, Resource};
+use crate::tables::{Decision, Form, Process, Requirements};
 
 /// The tables with a row for each resource.
-pub const TABLES: [&str; 5] =
-    [Process::TABLE, Decision::TABLE, Requirements::TABLE, Form::TABLE, Resource::TABLE];
+pub const TABLES: [&str; 4] = [Process::TABLE, Decision::TABLE, Requirements::TABLE, Form::TABLE];
 
 /// Creates the tables, unless they exist.
 pub fn create(connection: &Connection) -> rusqlite::Result<()> {
@@ -16,7 +15,6 @@ pub fn create(connection: &Connection) -> rusqlite::Result<()> {
     Decision::create(connection)?;
     Requirements::create(connection)?;
     Form::create(connection)?;
-    Resource::create(connection)?;
     connection.execute_batch(
         "CREATE TABLE IF NOT EXISTS main.element_name (definition INTEGER NOT NULL, element_id TEXT NOT NULL,
            name TEXT NOT NULL, PRIMARY KEY (definition, element_id)) STRICT, WITHOUT ROWID",
@@ -37,10 +35,6 @@ pub fn write(connection: &mut Connection, new: &Definitions) -> rusqlite::Result
     put_all(&transaction, &new.decisions)?;
     put_all(&transaction, &new.requirements)?;
     put_all(&transaction, &new.forms)?;
-    put_all(&transaction, &new.resources)?;
-    for key in &new.draining {
-        transaction.execute("UPDATE main.process SET state = 2 WHERE key = ? AND state = 0", [key])?;
-    }
     for key in &new.deleted {
         for table in TABLES {
             // Ended instances still refer to it.
@@ -58,7 +52,7 @@ fn put_all<T: Row>(connection: &Connection, rows: &[T]) -> rusqlite::Result<()> 
 /// Deletes resources, with their elements and decisions.
 pub fn erase(connection: &mut Connection, keys: &[i64]) -> rusqlite::Result<()> {
     let transaction = connection.transaction()?;
-    for (table, column) in [Process::TABLE, Requirements::TABLE, Form::TABLE, Resource::TABLE]
+    for (table, column) in [Process::TABLE, Requirements::TABLE, Form::TABLE]
         .map(|table| (table, "key"))
         .into_iter()
         .chain([("decision", "requirements"), ("element_name", "definition")])

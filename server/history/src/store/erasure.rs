@@ -13,6 +13,7 @@ use super::{Store, definitions};
 use crate::archive::{Erasure, Selection, Values};
 use crate::database::{self, io_error};
 use crate::draft::Draft;
+use crate::tables::state;
 
 /// The delay before an erasure is repeated, if a reader has kept old pages.
 const REPEAT_NS: u64 = 250_000_000;
@@ -36,7 +37,7 @@ pub(super) fn note(connection: &Connection, draft: &Draft) -> rusqlite::Result<(
             connection.execute("INSERT OR IGNORE INTO main.erased_resource VALUES (?)", [key])?;
         }
     }
-    let ended = draft.instances.0.values().filter(|instance| !instance.is_running());
+    let ended = draft.instances.0.values().filter(|instance| instance.state != state::ACTIVE);
     let sql = "INSERT OR IGNORE INTO main.deletion (kind, key) SELECT ?, key FROM main.erased_resource WHERE key = ?";
     let mut definitions = BTreeSet::new();
     for instance in ended.filter(|instance| definitions.insert(instance.definition)) {
@@ -74,7 +75,7 @@ impl Store {
             )?);
             instances.extend(keys(
                 &self.running,
-                "SELECT key FROM main.instance WHERE definition = ? AND state IN (1, 2)",
+                "SELECT key FROM main.instance WHERE definition = ? AND state <> 0",
                 *resource,
             )?);
         }

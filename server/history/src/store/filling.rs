@@ -55,11 +55,7 @@ impl Store {
         let (record, _) = RecordView::read(record).expect("the state is told in whole records");
         let is_deployed = matches!(
             record.header.value_type,
-            ValueType::Process
-                | ValueType::Decision
-                | ValueType::DecisionRequirements
-                | ValueType::Form
-                | ValueType::Resource
+            ValueType::Process | ValueType::Decision | ValueType::DecisionRequirements | ValueType::Form
         );
         deployed.extend(is_deployed.then_some(record.header.key));
         let stored = Stored { connection: &self.running, key_max: self.marks.key_max };
@@ -70,7 +66,7 @@ impl Store {
 
     /// Removes the instances that may have changed in the gap, and returns the others.
     fn forget_unsure(&self, unsure: i64) -> rusqlite::Result<HashSet<i64>> {
-        const IS_KNOWN: &str = "(state IN (1, 2) OR (started > 0 AND key > ?))";
+        const IS_KNOWN: &str = "(state <> 0 OR (started > 0 AND key > ?))";
         let transaction = self.running.unchecked_transaction()?;
         for Table { name, owner, .. } in TABLES.iter().filter(|table| table.name != Instance::TABLE) {
             // This includes the subscriptions of start events, which the snapshot has as well.
@@ -90,7 +86,7 @@ impl Store {
         let deployed: HashSet<i64> = deployed.iter().copied().collect();
         for table in definitions::TABLES {
             let mut statement =
-                self.definitions.prepare(&format!("SELECT key FROM main.{table} WHERE state <> 1"))?;
+                self.definitions.prepare(&format!("SELECT key FROM main.{table} WHERE state = 0"))?;
             let keys = statement.query_map([], |row| row.get(0))?.collect::<rusqlite::Result<Vec<i64>>>()?;
             self.projector
                 .draft

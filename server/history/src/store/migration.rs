@@ -18,16 +18,27 @@ use crate::archive::{DAY_MS, Summary, Values};
 use crate::counts::Counts;
 use crate::database::{self, io_error};
 use crate::draft::{Document, Ended};
-use crate::row::{Row, default_of, existing_columns};
+use crate::row::Row;
 use crate::tables::*;
 use crate::values;
 
 /// Instances between two commits.
 const INSTANCES_PER_COMMIT: usize = 20_000;
 
+fn columns(connection: &Connection, table: &str) -> rusqlite::Result<Vec<String>> {
+    connection
+        .prepare("SELECT name FROM pragma_table_info(?)")?
+        .query_map([table], |row| row.get(0))?
+        .collect()
+}
+
+fn default_of(kind: &str) -> &'static str {
+    if kind == "TEXT" { "''" } else { "0" }
+}
+
 /// A statement that reads the rows of an instance from a day file, with all current columns.
 fn selection(connection: &Connection, table: &Table) -> rusqlite::Result<String> {
-    let existing = existing_columns(connection, table.name)?;
+    let existing = columns(connection, table.name)?;
     if existing.is_empty() {
         return Ok("SELECT ? WHERE 0".to_owned());
     }
@@ -56,7 +67,7 @@ impl Store {
 
     fn migrate_day(&mut self, path: &Path, is_repeated: bool) -> rusqlite::Result<()> {
         let day = database::open_existing(path)?;
-        if existing_columns(&day, Instance::TABLE)?.is_empty() {
+        if columns(&day, Instance::TABLE)?.is_empty() {
             return Ok(());
         }
         let statements =
@@ -127,6 +138,15 @@ impl Store {
     /// Upgrades the tables of running instances. It must be called in a transaction.
     pub(super) fn migrate_running(&mut self) -> rusqlite::Result<()> {
         let running = &self.running;
+        for table in TABLES {
+            let existing = columns(running, table.name)?;
+            for (name, kind) in table.columns.iter().skip(existing.len()).filter(|_| !existing.is_empty()) {
+                let (table, default) = (table.name, default_of(kind));
+                running.execute_batch(&format!(
+                    "ALTER TABLE main.{table} ADD COLUMN {name} {kind} NOT NULL DEFAULT {default}"
+                ))?;
+            }
+        }
         running.execute_batch("DROP INDEX IF EXISTS main.variable_by_1")?;
         create_tables(running)?;
         running.create_scalar_function("value_hash", 1, FunctionFlags::SQLITE_UTF8, |call| {

@@ -24,7 +24,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, LazyLock};
 
 use rusqlite::Connection;
-use tidemill_record::{HistoryDeletionIntent, ValueType};
+use tidemill_record::ValueType;
 use tidemill_sinks::{Batch, Failure, Gap, Place, Present, Sink};
 
 use crate::archive::Archive;
@@ -257,9 +257,7 @@ impl Store {
                 self.marks.known_since = Some(time_ms);
             }
             self.marks.last_ms = time_ms;
-            let is_deletion = record.header.value_type == ValueType::HistoryDeletion
-                && record.header.intent == HistoryDeletionIntent::Deleted.into();
-            if is_deletion || record.header.value_type == ValueType::Purge {
+            if matches!(record.header.value_type, ValueType::Purge | ValueType::HistoryDeletion) {
                 self.gate.erasure_position.store(record.header.position, Ordering::Release);
             }
             if record.header.value_type == ValueType::Purge {

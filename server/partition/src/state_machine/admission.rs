@@ -66,7 +66,6 @@ pub fn is_new_work(value_type: ValueType, intent: Intent) -> bool {
         }
         ValueType::Message => intent == MessageIntent::Publish.into(),
         ValueType::MessageCorrelation => intent == MessageCorrelationIntent::Correlate.into(),
-        ValueType::ConditionalEvaluation => true,
         ValueType::JobBatch => intent == JobBatchIntent::Activate.into(),
         _ => false,
     }
@@ -151,12 +150,11 @@ pub fn refusal(value_type: ValueType, intent: Intent, bytes: usize, pressure: &P
 /// Whether there is no memory for what a command stores. Workers get their jobs, because instances that end free memory.
 fn lacks_memory(value_type: ValueType, bytes: usize, pressure: &Pressure) -> bool {
     let most = match value_type {
-        ValueType::ProcessInstanceCreation | ValueType::ConditionalEvaluation => pressure.state_bytes_max,
+        ValueType::ProcessInstanceCreation => pressure.state_bytes_max,
         ValueType::Deployment => pressure.state_bytes_max.saturating_sub(DEPLOYMENT_COPY_COUNT * bytes),
         ValueType::Message
         | ValueType::MessageCorrelation
         | ValueType::Signal
-        | ValueType::ClusterVariable
         | ValueType::VariableDocument => pressure.state_bytes_max.saturating_add(pressure.state_bytes_beyond),
         // Its items may be the cancellations that free memory.
         ValueType::BatchOperationChunk => return false,
@@ -177,7 +175,6 @@ fn intent_writes_much(value_type: ValueType) -> bool {
             | ValueType::VariableDocument
             | ValueType::JobBatch
             | ValueType::DecisionEvaluation
-            | ValueType::ConditionalEvaluation
     )
 }
 

@@ -2,7 +2,7 @@
 
 use tidemill_identity::Permission;
 
-use super::{PROCESS_ID, ROOT, TENANT, business_id};
+use super::{BUSINESS_ID, PROCESS_ID, ROOT, TENANT};
 use crate::schema::{Entity, Field, choice, concat, date, flag, integer, json, key, text};
 
 pub(super) const ALL: &[&Entity] = &[&DECISION_DEFINITIONS, &DECISION_REQUIREMENTS, &DECISION_INSTANCES];
@@ -101,7 +101,7 @@ const EVALUATED: Entity = Entity {
         )
         .hidden(),
         TENANT,
-        business_id!("t.evaluation"),
+        BUSINESS_ID,
     ],
     ..Entity::DEFAULT
 };

@@ -49,7 +49,7 @@ pub const ELEMENT_INSTANCES: Entity = Entity {
     fields: &[
         KEY,
         key("processInstanceKey", "t.instance"),
-        key(ROOT.name, ROOT.source).unsortable(),
+        ROOT,
         key("processDefinitionKey", "t.definition"),
         PROCESS_ID,
         date("startDate", "t.started"),
@@ -65,19 +65,6 @@ pub const ELEMENT_INSTANCES: Entity = Entity {
     ],
     ..Entity::DEFAULT
 };
-
-const WAIT_STATE_TYPES: &[(i64, &str)] =
-    &[(1, "CONDITION"), (2, "JOB"), (3, "MESSAGE"), (4, "SIGNAL"), (5, "TIMER"), (6, "USER_TASK")];
-
-/// What active element instances wait for. The history does not store this, so the items are searched in memory.
-pub const WAIT_STATES: Entity = Entity::with_fields(&[
-    key("elementInstanceKey", "elementInstanceKey"),
-    key("processInstanceKey", "processInstanceKey"),
-    key("rootProcessInstanceKey", "rootProcessInstanceKey"),
-    text("elementId", "elementId").required(),
-    choice("elementType", "elementType", TYPES).unsortable(),
-    choice("waitStateType", "waitStateType", WAIT_STATE_TYPES).unsortable(),
-]);
 
 #[cfg(test)]
 mod tests {

@@ -1,7 +1,7 @@
 //! Jobs.
 
 use super::{BUSINESS_ID, PROCESS_ID, ROOT, TENANT};
-use crate::schema::{Entity, Field, choice, date, flag, integer, json, key, text};
+use crate::schema::{Entity, Field, choice, constant, date, flag, integer, json, key, text};
 
 pub(super) const ALL: &[&Entity] = &[&JOBS];
 
@@ -15,7 +15,6 @@ const STATES: &[(i64, &str)] = &[
     (12, "ERROR_THROWN"),
     (6, "FAILED"),
     (19, "MIGRATED"),
-    (22, "PRIORITY_UPDATED"),
     (8, "RETRIES_UPDATED"),
     (4, "TIMED_OUT"),
 ];
@@ -25,8 +24,6 @@ const KINDS: &[(i64, &str)] =
 
 const LISTENER_EVENTS: &[(i64, &str)] = &[
     (4, "ASSIGNING"),
-    (8, "BEFORE_ALL"),
-    (9, "CANCEL"),
     (7, "CANCELING"),
     (6, "COMPLETING"),
     (3, "CREATING"),
@@ -41,7 +38,7 @@ pub const JOBS: Entity = Entity {
     tag: "Job",
     from: "job t LEFT JOIN d.process p ON p.key = t.definition",
     key: &KEY,
-    running_states: &[0, 4, 6, 8, 19, 22],
+    running_states: &[0, 4, 6, 8, 19],
     fields: &[
         KEY,
         text("type", "t.job_type").required(),
@@ -51,10 +48,9 @@ pub const JOBS: Entity = Entity {
         choice("listenerEventType", "t.listener_event", LISTENER_EVENTS),
         integer("retries", "t.retries"),
         flag("hasFailedWithRetriesLeft", "(t.state = 6 AND t.retries > 0)").of_running(),
-        flag("isDenied", "t.denied").unreturned(),
-        // Only the completed job of a task listener has a verdict.
-        json("isDenied", "iif(t.kind = 2 AND t.state = 2, iif(t.denied, 'true', 'false'), '')", "null"),
-        text("deniedReason", "t.denied_reason"),
+        flag("isDenied", "0").unreturned(),
+        constant("isDenied", "null"),
+        text("deniedReason", "''"),
         text("errorCode", "t.error_code"),
         text("errorMessage", "t.error_message"),
         json("customHeaders", "t.headers", "{}"),
@@ -70,7 +66,7 @@ pub const JOBS: Entity = Entity {
         key("elementInstanceKey", "t.element"),
         TENANT,
         BUSINESS_ID,
-        integer("priority", "t.priority"),
+        integer("priority", "0"),
     ],
     ..Entity::DEFAULT
 };

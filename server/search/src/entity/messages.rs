@@ -1,6 +1,6 @@
 //! Open and correlated message subscriptions.
 
-use super::{BUSINESS_ID, PROCESS_ID, ROOT, TENANT, business_id};
+use super::{BUSINESS_ID, PROCESS_ID, ROOT, TENANT};
 use crate::schema::{Entity, Field, choice, constant, date, integer, key, text};
 
 pub(super) const ALL: &[&Entity] = &[&MESSAGE_SUBSCRIPTIONS, &CORRELATED_MESSAGE_SUBSCRIPTIONS];
@@ -61,7 +61,7 @@ pub const CORRELATED_MESSAGE_SUBSCRIPTIONS: Entity = Entity {
         text("elementId", "t.element_id").required(),
         key("elementInstanceKey", "t.element"),
         TENANT,
-        business_id!("t.subscription"),
+        BUSINESS_ID,
     ],
     ..Entity::DEFAULT
 };

@@ -9,20 +9,18 @@ mod jobs;
 mod messages;
 mod process_definitions;
 mod process_instances;
-mod resources;
 pub(crate) mod statistics;
 mod user_tasks;
 mod variables;
 
 pub use audit_logs::AUDIT_LOGS;
 pub use decisions::{DECISION_DEFINITIONS, DECISION_INSTANCES, DECISION_REQUIREMENTS};
-pub use elements::{ELEMENT_INSTANCES, WAIT_STATES};
+pub use elements::ELEMENT_INSTANCES;
 pub use incidents::INCIDENTS;
 pub use jobs::JOBS;
 pub use messages::{CORRELATED_MESSAGE_SUBSCRIPTIONS, MESSAGE_SUBSCRIPTIONS};
-pub use process_definitions::{DRAINING, PROCESS_DEFINITIONS};
+pub use process_definitions::PROCESS_DEFINITIONS;
 pub use process_instances::PROCESS_INSTANCES;
-pub use resources::RESOURCES;
 pub use user_tasks::USER_TASKS;
 pub use variables::VARIABLES;
 
@@ -53,22 +51,8 @@ const ROOT: Field =
     key("rootProcessInstanceKey", "ifnull((SELECT root FROM instance i WHERE i.key = t.instance), 0)")
         .unfilterable()
         .unsortable();
-/// The business id of the instance, unless it was assigned after the entity with the key in this column was created.
-macro_rules! business_id {
-    ($column:literal) => {
-        crate::schema::text(
-            "businessId",
-            concat!(
-                "ifnull((SELECT business_id FROM instance i WHERE i.key = t.instance AND i.business_id_key < ",
-                $column,
-                "), '')"
-            ),
-        )
-    };
-}
-use business_id;
-
-const BUSINESS_ID: Field = business_id!("t.key");
+const BUSINESS_ID: Field =
+    text("businessId", "ifnull((SELECT business_id FROM instance i WHERE i.key = t.instance), '')");
 
 /// States of instances and elements.
 const STATES: &[(i64, &str)] = &[(0, "ACTIVE"), (1, "COMPLETED"), (2, "TERMINATED")];

@@ -8,11 +8,7 @@ pub(super) const ALL: &[&Entity] = &[&PROCESS_DEFINITIONS];
 const KEY: Field = key("processDefinitionKey", "t.key");
 
 /// Shared by all kinds of definitions.
-pub(super) const STATES: &[(i64, &str)] = &[(0, "ACTIVE"), (1, "DELETED"), (DRAINING, "DRAINING")];
-
-/// The state of a deleted process definition whose instances still run. Each partition knows only its own instances, so this
-/// state takes precedence over those of other partitions.
-pub const DRAINING: i64 = 2;
+pub(super) const STATES: &[(i64, &str)] = &[(0, "ACTIVE"), (1, "DELETED"), (2, "DRAINING")];
 
 pub const PROCESS_DEFINITIONS: Entity = Entity {
     name: "process-definitions",

@@ -10,9 +10,6 @@ const OF_ELEMENT: &str = "t.key IN (SELECT e.instance FROM element e WHERE {})";
 const OF_INCIDENT: &str = "t.key IN (SELECT i.instance FROM incident i WHERE i.state = 0 AND {})";
 const OF_BATCH: &str = "t.key IN (SELECT b.instance FROM batch_item b WHERE {})";
 
-const INSTANCE_STATES: &[(i64, &str)] =
-    &[(0, "ACTIVE"), (1, "COMPLETED"), (3, "SUSPENDED"), (2, "TERMINATED")];
-
 const HAS_TAG: &str = "EXISTS (SELECT 1 FROM json_each(iif(t.tags = '', '[]', t.tags)) c WHERE {})";
 
 pub const PROCESS_INSTANCES: Entity = Entity {
@@ -21,7 +18,7 @@ pub const PROCESS_INSTANCES: Entity = Entity {
     id: Some("processInstanceKey"),
     from: "instance t LEFT JOIN d.process p ON p.key = t.definition",
     key: &KEY,
-    running_states: &[0, 3],
+    running_states: &[0],
     fields: &[
         KEY,
         PROCESS_ID,
@@ -35,12 +32,12 @@ pub const PROCESS_INSTANCES: Entity = Entity {
         key("rootProcessInstanceKey", "t.root"),
         date("startDate", "t.started"),
         date("endDate", "t.ended"),
-        choice("state", "t.state", INSTANCE_STATES),
+        choice("state", "t.state", STATES),
         flag("hasIncident", "(t.incidents > 0)").of_running(),
         TENANT,
         json("tags", "t.tags", "[]").all_of(HAS_TAG, "c.value"),
         text("businessId", "t.business_id"),
-        date("suspendedDate", "t.suspended"),
+        date("suspendedDate", "0"),
         variables("variables", "t.key IN (SELECT v.instance FROM variable v WHERE {})"),
         text("elementId", "e.element_id").within(OF_ELEMENT),
         choice("elementInstanceState", "e.state", STATES).within(OF_ELEMENT),

@@ -48,10 +48,3 @@ pub const JOB_COUNTS: Entity = Entity::with_fields(&[
     text("errorCode", "t.error_code").hidden(),
     text("errorMessage", "t.error_message").hidden(),
 ]);
-
-pub const USAGE: Entity = Entity::with_fields(&[
-    date("startTime", "").parameter(),
-    date("endTime", "").parameter(),
-    text("tenantId", "").parameter(),
-    text("withTenants", "").parameter(),
-]);

@@ -136,12 +136,7 @@ impl<H: LocalHistory> HistorySearch<H> {
         Some(response.unwrap_or_else(|error| HistoryResponse::of_result(Err(error))))
     }
 
-    pub(super) fn lookup(
-        &self,
-        request: &Request,
-        lookup: &Lookup,
-        scope: &Scope,
-    ) -> Result<Response, SearchError> {
+    fn lookup(&self, request: &Request, lookup: &Lookup, scope: &Scope) -> Result<Response, SearchError> {
         let (mut replicas, deadline_ns) = (self.replicas(), self.peers.deadline_ns());
         let partition = request.key.and_then(|key| Key::from_raw(key).partition());
         let partition =
@@ -235,7 +230,7 @@ impl<H: LocalHistory> HistorySearch<H> {
     }
 
     /// Gathers a page. While parts end early because of their size, it continues after the last item that is certain.
-    pub(super) fn list(&self, request: &Request, query: &Query, scope: &Scope) -> Result<Page, SearchError> {
+    fn list(&self, request: &Request, query: &Query, scope: &Scope) -> Result<Page, SearchError> {
         let gather = |request: &Request| {
             let Search::All(query, None) = &request.search else { unreachable!("it is a list search") };
             let (parts, coverage) = self.gather(request, query, None, scope)?;
@@ -274,18 +269,12 @@ impl<H: LocalHistory> Searcher for HistorySearch<H> {
 
     fn search(&self, request: &Request, scope: &Scope) -> Result<Response, SearchError> {
         match &request.search {
-            Search::All(query, None) if query.entity.name == crate::entity::PROCESS_DEFINITIONS.name => {
-                self.list_definitions(request, query, scope).map(Response::Page)
-            }
             Search::All(query, None) => self.list(request, query, scope).map(Response::Page),
             Search::All(query, statistic) => {
                 let (parts, coverage) = self.gather(request, query, statistic.as_ref(), scope)?;
                 Response::merge(query, statistic.as_ref(), parts, coverage)
             }
-            Search::One(lookup) => {
-                let result = self.lookup(request, lookup, scope);
-                self.lookup_draining(request, lookup, &result, scope).map_or(result, Ok)
-            }
+            Search::One(lookup) => self.lookup(request, lookup, scope),
         }
     }
 }

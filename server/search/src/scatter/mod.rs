@@ -2,7 +2,6 @@
 
 mod audit;
 mod audit_replication;
-mod draining;
 mod history;
 mod messages;
 

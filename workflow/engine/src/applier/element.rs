@@ -24,20 +24,9 @@ pub fn remove_element(state: &mut State, instance: &Instance<'_>, end: ElementEn
     remove_triggers(state, key);
     remove_from_loop(state, key, scope_key, end);
     reset_listener_count(state, key);
-    if !state.frozen_collections.is_empty() {
-        state.frozen_collections.remove(&mut state.undo, &key);
-    }
-    if instance.element.ad_hoc.is_some() {
-        state.fulfilled_ad_hoc.remove(&mut state.undo, key);
-    }
     if scope_key < 0 {
         count_instance(state, instance.definition.key, -1);
         message_start::instance_ended(state, key);
-        if !state.business_ids.is_empty() {
-            super::business_id::unindex(state, &instance.definition.process.id, key);
-        }
-        super::suspension::instance_ended(state, key);
-        super::runtime_instruction::instance_ended(state, key);
         if !state.labels.is_empty() {
             state.labels.remove(&mut state.undo, &key);
         }

@@ -46,7 +46,7 @@ fn spend_tokens(state: &mut State, instance: &Instance<'_>, is_v2: bool) -> i32 
             take_start_trigger(state, instance);
             0
         }
-        ElementType::StartEvent | ElementType::BoundaryEvent | ElementType::AdHocSubProcessInnerInstance => 0,
+        ElementType::StartEvent | ElementType::BoundaryEvent => 0,
         ElementType::InclusiveGateway if element.is_inclusive_join() => {
             // A gateway that a client activates has its own token besides the waiting ones.
             let own = if is_v2 { 0 } else { 1 };

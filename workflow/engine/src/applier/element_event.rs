@@ -9,7 +9,6 @@ use tidemill_record::value::ProcessInstanceValue;
 use super::{
     ApplierContext, element_activated, element_activating, element_completed, element_completing,
     element_terminated, element_terminating, migrated, sequence_flow_deleted, sequence_flow_taken,
-    suspension,
 };
 use crate::definition::Definitions;
 use crate::instance::Instance;
@@ -32,8 +31,6 @@ pub fn applier(intent: Element, record_version: u16) -> Option<ElementApplier> {
         (Element::SequenceFlowTaken, 1) => sequence_flow_taken::apply,
         (Element::SequenceFlowTaken, 2) => sequence_flow_taken::apply_v2,
         (Element::SequenceFlowDeleted, 1) => sequence_flow_deleted::apply,
-        (Element::Suspended, 1) => suspension::apply_suspended,
-        (Element::Resumed, 1) => suspension::apply_resumed,
         _ => return None,
     })
 }

@@ -3,39 +3,40 @@
 use tidemill_record::value::{JobPlace, JobValue};
 use tidemill_record::{Document, Out, put_nested};
 
-use crate::state::{JobRow, JobState, State, prioritized_type};
+use crate::state::{JobRow, JobState, State};
 use crate::table::text_hash_wide;
 
 /// Stores a job and updates the indexes. Variables in commands and activations are not stored.
 pub fn put_job(state: &mut State, key: i64, job_state: JobState, job: &JobValue<'_>) {
     let row = JobRow { state: job_state as i32, job: JobValue { variables: Document::EMPTY, ..*job } };
     state.undo.stage(&row);
-    put_staged(state, key, job_state, job);
+    put_staged(state, key, job_state, (job.job_type, job.deadline));
 }
 
 /// Like [`put_job`], for a job without variables that this version has just encoded.
-pub fn put_encoded_job(state: &mut State, key: i64, job_state: JobState, job: &JobValue<'_>, encoded: &[u8]) {
+pub fn put_encoded_job(
+    state: &mut State,
+    key: i64,
+    job_state: JobState,
+    (job_type, deadline): (&str, i64),
+    job: &[u8],
+) {
     state.undo.stage_with(|row| {
         row.put_signed(job_state as i64);
-        put_nested(encoded, row);
+        put_nested(job, row);
     });
-    put_staged(state, key, job_state, job);
+    put_staged(state, key, job_state, (job_type, deadline));
 }
 
-fn put_staged(state: &mut State, key: i64, job_state: JobState, job: &JobValue<'_>) {
+fn put_staged(state: &mut State, key: i64, job_state: JobState, (job_type, deadline): (&str, i64)) {
     unindex(state, key);
     state.jobs.put_staged(&mut state.undo, key);
     match job_state {
-        JobState::Activatable if job.priority == 0 => {
-            state.activatable.insert(&mut state.undo, (text_hash_wide(job.job_type), key));
-        }
         JobState::Activatable => {
-            let job_type = text_hash_wide(job.job_type);
-            state.activatable.insert(&mut state.undo, (prioritized_type(job_type), key));
-            state.prioritized.insert(&mut state.undo, (job_type, -i64::from(job.priority), key));
+            state.activatable.insert(&mut state.undo, (text_hash_wide(job_type), key));
         }
         JobState::Activated => {
-            state.deadlines.insert(&mut state.undo, (job.deadline, key));
+            state.deadlines.insert(&mut state.undo, (deadline, key));
         }
         JobState::Failed | JobState::ErrorThrown => {}
     }
@@ -73,8 +74,8 @@ pub fn set_job_of_element(state: &mut State, element_instance_key: i64, job_key:
 /// The entry of a job in the index of its state.
 #[derive(Clone, Copy, Debug)]
 pub enum IndexEntry {
-    /// The hash of its type, and its priority.
-    Activatable(u128, i32),
+    /// The hash of its type.
+    Activatable(u128),
     /// The end of its activation, epoch ms.
     Activated(i64),
     /// The end of its back-off, epoch ms. There is no entry for a job that does not wait for it.
@@ -85,7 +86,7 @@ impl IndexEntry {
     /// The entry of a job in this state.
     pub fn new(job_state: JobState, place: &JobPlace<'_>) -> Self {
         match job_state {
-            JobState::Activatable => Self::Activatable(text_hash_wide(place.job_type), place.priority),
+            JobState::Activatable => Self::Activatable(text_hash_wide(place.job_type)),
             JobState::Activated => Self::Activated(place.deadline),
             JobState::Failed | JobState::ErrorThrown => Self::Resting(place.recurring_time),
         }
@@ -93,11 +94,7 @@ impl IndexEntry {
 
     fn remove(self, state: &mut State, key: i64) {
         match self {
-            Self::Activatable(job_type, 0) => state.activatable.remove(&mut state.undo, (job_type, key)),
-            Self::Activatable(job_type, priority) => {
-                state.activatable.remove(&mut state.undo, (prioritized_type(job_type), key));
-                state.prioritized.remove(&mut state.undo, (job_type, -i64::from(priority), key))
-            }
+            Self::Activatable(job_type) => state.activatable.remove(&mut state.undo, (job_type, key)),
             Self::Activated(deadline) => state.deadlines.remove(&mut state.undo, (deadline, key)),
             Self::Resting(until) => state.backoffs.remove(&mut state.undo, (until, key)),
         };
@@ -118,7 +115,7 @@ mod tests {
             let mut state = State::new();
             state.begin_entry(1);
             match is_encoded {
-                true => put_encoded_job(&mut state, 7, JobState::Activated, &job, &bytes),
+                true => put_encoded_job(&mut state, 7, JobState::Activated, ("ship", 5), &bytes),
                 false => put_job(&mut state, 7, JobState::Activated, &job),
             }
             assert!(state.deadlines.contains(&(5, 7)));

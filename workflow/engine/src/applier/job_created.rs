@@ -1,4 +1,4 @@
-//! JOB CREATED: stores a job, which can be activated now. Jobs of listeners are counted.
+//! JOB CREATED: stores a job, which can be activated now. Jobs of execution listeners are counted.
 
 use tidemill_record::JobKind;
 use tidemill_record::value::JobValue;
@@ -15,12 +15,12 @@ pub fn apply(context: &mut ApplierContext<'_, '_>) {
 
 /// Stores a new job that has just been encoded.
 pub fn add_job(state: &mut State, key: i64, job: &JobValue<'_>, encoded: &[u8]) {
-    put_encoded_job(state, key, JobState::Activatable, job, encoded);
+    put_encoded_job(state, key, JobState::Activatable, (job.job_type, job.deadline), encoded);
     set_in_element(state, key, job);
 }
 
 fn set_in_element(state: &mut State, key: i64, job: &JobValue<'_>) {
-    if matches!(job.job_kind, JobKind::ExecutionListener | JobKind::TaskListener) {
+    if job.job_kind == JobKind::ExecutionListener {
         let NumberRow { number } = state.listener_indexes.row(&job.element_instance_key).unwrap_or_default();
         state.listener_indexes.put(
             &mut state.undo,

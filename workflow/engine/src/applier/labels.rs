@@ -9,12 +9,7 @@ use crate::state::{LabelsRow, State};
 
 pub fn apply(context: &mut ApplierContext<'_, '_>) {
     let value: ProcessInstanceCreationValue<'_> = context.value();
-    let row = LabelsRow {
-        tags: value.tags,
-        business_id: value.business_id,
-        traceparent: value.traceparent,
-        ..LabelsRow::default()
-    };
+    let row = LabelsRow { tags: value.tags, business_id: value.business_id, traceparent: value.traceparent };
     let state = &mut *context.state;
     state.labels.put(&mut state.undo, value.process_instance_key, &row);
 }
@@ -23,8 +18,7 @@ pub fn apply(context: &mut ApplierContext<'_, '_>) {
 pub fn inherit_trace_context(state: &mut State, called: &Instance<'_>) {
     let traceparent = state.labels_of(called.caller.process_instance_key).traceparent.to_owned();
     if !traceparent.is_empty() {
-        let business_id = state.labels_of(called.key).business_id.to_owned();
-        let row = LabelsRow { traceparent: &traceparent, business_id: &business_id, ..LabelsRow::default() };
+        let row = LabelsRow { traceparent: &traceparent, ..LabelsRow::default() };
         state.labels.put(&mut state.undo, called.key, &row);
     }
 }

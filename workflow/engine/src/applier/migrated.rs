@@ -19,14 +19,6 @@ pub fn apply_element(state: &mut State, _: &mut Definitions, instance: &Instance
     if before.flow_scope_key < 0 {
         count_instance(state, before.process_definition_key, -1);
         count_instance(state, definition_key, 1);
-        if !state.business_ids.is_empty() {
-            super::business_id::migrated(
-                state,
-                instance.key,
-                before.process_definition_key,
-                &instance.definition.process.id,
-            );
-        }
     } else if let Some(scope) = state.element_mut(before.flow_scope_key)
         && scope.interrupted_by == before.element_index
     {

@@ -3,15 +3,11 @@
 //! processor that has just written it, or from the record. An event whose meaning changes gets a new record version and
 //! a new applier.
 
-mod ad_hoc;
 mod banned;
 mod batch_operation;
-mod business_id;
 mod clock;
 mod cluster_changed;
-mod cluster_variable;
 mod compensation_subscription;
-mod conditional_subscription;
 mod decision_created;
 mod decision_deleted;
 mod decision_requirements_created;
@@ -27,7 +23,6 @@ mod element_terminated;
 mod element_terminating;
 mod form_created;
 mod form_deleted;
-mod global_listeners;
 mod incident_created;
 mod incident_resolved;
 mod job;
@@ -37,7 +32,6 @@ mod job_completed;
 mod job_created;
 mod job_error_thrown;
 mod job_failed;
-mod job_priority_updated;
 mod job_recurred;
 mod job_retries_updated;
 mod job_timed_out;
@@ -57,15 +51,11 @@ mod process_event;
 mod process_instance_modified;
 mod process_message_subscription;
 mod purged;
-mod resource;
 mod retained_messages;
-mod runtime_instruction;
 mod sequence_flow_deleted;
 mod sequence_flow_taken;
 mod signal;
 mod signal_subscription;
-mod suspension;
-mod task_transition;
 mod timer_created;
 mod timer_removed;
 mod topic_created;
@@ -76,21 +66,17 @@ mod variable_item;
 use tidemill_core::level::Level;
 use tidemill_record::value::Value;
 use tidemill_record::{
-    AdHocSubProcessInstructionIntent, BatchOperationChunkIntent, BatchOperationCreationIntent,
-    BatchOperationExecutionIntent, BatchOperationLifecycleIntent, ClockIntent, ClusterIntent,
-    CommandDistributionIntent as Distribution, CompensationSubscriptionIntent, DecisionEvaluationIntent,
-    DecisionIntent, DecisionRequirementsIntent, DeploymentIntent, ErrorIntent, FormIntent,
-    HistoryDeletionIntent, IncidentIntent, Intent, JobBatchIntent, JobIntent, MessageCorrelationIntent,
-    MessageIntent, MessageStartEventSubscriptionIntent, MessageSubscriptionIntent, ProcessEventIntent,
-    ProcessInstanceCreationIntent, ProcessInstanceIntent as Element, ProcessInstanceMigrationIntent,
-    ProcessInstanceModificationIntent, ProcessInstanceResultIntent, ProcessIntent,
-    ProcessMessageSubscriptionIntent, PurgeIntent, RecordView, ResourceDeletionIntent, ResourceIntent,
-    SignalIntent, SignalSubscriptionIntent, TimerIntent, TopicIntent, UserTaskIntent, ValueType,
-    VariableDocumentIntent, VariableIntent, VariableItemIntent,
+    BatchOperationChunkIntent, BatchOperationCreationIntent, BatchOperationExecutionIntent,
+    BatchOperationLifecycleIntent, ClockIntent, ClusterIntent, CommandDistributionIntent as Distribution,
+    CompensationSubscriptionIntent, DecisionEvaluationIntent, DecisionIntent, DecisionRequirementsIntent,
+    DeploymentIntent, ErrorIntent, FormIntent, HistoryDeletionIntent, IncidentIntent, Intent, JobBatchIntent,
+    JobIntent, MessageCorrelationIntent, MessageIntent, MessageStartEventSubscriptionIntent,
+    MessageSubscriptionIntent, ProcessEventIntent, ProcessInstanceCreationIntent,
+    ProcessInstanceIntent as Element, ProcessInstanceMigrationIntent, ProcessInstanceModificationIntent,
+    ProcessInstanceResultIntent, ProcessIntent, ProcessMessageSubscriptionIntent, PurgeIntent, RecordView,
+    ResourceDeletionIntent, SignalIntent, SignalSubscriptionIntent, TimerIntent, TopicIntent, UserTaskIntent,
+    ValueType, VariableDocumentIntent, VariableIntent, VariableItemIntent,
 };
-use tidemill_record::{ConditionalEvaluationIntent, ConditionalSubscriptionIntent};
-use tidemill_record::{DeferralIntent, RuntimeInstructionIntent};
-use tidemill_record::{GlobalListenerBatchIntent, GlobalListenerIntent};
 
 use crate::definition::Definitions;
 use crate::instance::Instance;
@@ -149,29 +135,6 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
             Some(process_instance_modified::apply)
         }
         (ValueType::UserTask, 1) => user_task::applier(UserTaskIntent::from_intent(intent)?),
-        (ValueType::UserTask, 2) => task_transition::applier(UserTaskIntent::from_intent(intent)?),
-        (ValueType::VariableDocument, 2) => match VariableDocumentIntent::from_intent(intent)? {
-            VariableDocumentIntent::Updating => Some(task_transition::document_updating),
-            VariableDocumentIntent::UpdateDenied => Some(none),
-            VariableDocumentIntent::Update | VariableDocumentIntent::Updated => None,
-        },
-        // The batch that follows these events stores the change.
-        (ValueType::GlobalListener, 1) => match GlobalListenerIntent::from_intent(intent)? {
-            GlobalListenerIntent::Created | GlobalListenerIntent::Updated | GlobalListenerIntent::Deleted => {
-                Some(none)
-            }
-            _ => None,
-        },
-        (ValueType::GlobalListenerBatch, 1) if intent == GlobalListenerBatchIntent::Configured.into() => {
-            Some(global_listeners::apply)
-        }
-        (ValueType::AdHocSubProcessInstruction, 1) => {
-            match AdHocSubProcessInstructionIntent::from_intent(intent)? {
-                AdHocSubProcessInstructionIntent::Activated => Some(none),
-                AdHocSubProcessInstructionIntent::Completed => Some(ad_hoc::apply_completed),
-                AdHocSubProcessInstructionIntent::Activate => None,
-            }
-        }
         (ValueType::Variable, 1) => match VariableIntent::from_intent(intent)? {
             VariableIntent::Created | VariableIntent::Updated => Some(variable::apply),
             VariableIntent::Migrated => Some(none),
@@ -219,12 +182,6 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
             SignalSubscriptionIntent::Deleted => Some(signal_subscription::apply_deleted),
             SignalSubscriptionIntent::Migrated => Some(migrated::apply_signal),
         },
-        (ValueType::ConditionalSubscription, 1) => {
-            conditional_subscription::applier(ConditionalSubscriptionIntent::from_intent(intent)?)
-        }
-        (ValueType::ConditionalEvaluation, 1) if intent == ConditionalEvaluationIntent::Evaluated.into() => {
-            Some(none)
-        }
         (ValueType::CompensationSubscription, 1) => {
             match CompensationSubscriptionIntent::from_intent(intent)? {
                 CompensationSubscriptionIntent::Created
@@ -275,24 +232,10 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
         },
         (ValueType::Form, 2) if intent == FormIntent::Created.into() => Some(form_created::apply),
         (ValueType::Form, 1) if intent == FormIntent::Deleted.into() => Some(form_deleted::apply),
-        (ValueType::Resource, 1) => match ResourceIntent::from_intent(intent)? {
-            ResourceIntent::Created => Some(resource::apply_created),
-            ResourceIntent::Deleted => Some(resource::apply_deleted),
-        },
         (ValueType::ResourceDeletion, 1) if intent != ResourceDeletionIntent::Delete.into() => Some(none),
-        (ValueType::HistoryDeletion, 1) => match HistoryDeletionIntent::from_intent(intent)? {
-            HistoryDeletionIntent::Deleted => Some(none),
-            HistoryDeletionIntent::Scheduled => Some(process_deleted::apply_history_scheduled),
-            HistoryDeletionIntent::Delete => None,
-        },
-        (ValueType::Deferral, 1) => suspension::applier(DeferralIntent::from_intent(intent)?),
-        (ValueType::RuntimeInstruction, 1) if RuntimeInstructionIntent::from_intent(intent).is_some() => {
-            Some(runtime_instruction::apply)
-        }
+        (ValueType::HistoryDeletion, 1) if intent == HistoryDeletionIntent::Deleted.into() => Some(none),
         (ValueType::Signal, 2) if intent == SignalIntent::Broadcasted.into() => Some(signal::apply_received),
         (ValueType::Purge, 1) if intent == PurgeIntent::Purged.into() => Some(purged::apply),
-        (ValueType::ProcessInstanceBusinessId, 1) => business_id::applier(intent),
-        (ValueType::ClusterVariable, 1) => cluster_variable::applier(intent),
         (ValueType::Clock, 1) => clock::applier(ClockIntent::from_intent(intent)?),
         (ValueType::Signal, 1) if intent == SignalIntent::Broadcasted.into() => Some(none),
         (ValueType::Escalation, 1) => Some(none),
@@ -346,15 +289,8 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
 /// The level whose releases can apply an event. Earlier ones stop at it.
 pub fn level_of((value_type, intent, record_version): (ValueType, Intent, u16)) -> Level {
     let is_newer = match (value_type, record_version) {
-        (ValueType::Job, _)
-            if intent == JobIntent::Updated.into() || intent == JobIntent::PriorityUpdated.into() =>
-        {
-            return Level::RELEASE_0_3;
-        }
         (ValueType::ProcessInstanceCreation, 3) => return Level::RELEASE_0_3,
-        (ValueType::ProcessInstance, _) if intent.0 >= Element::Suspend as u8 => return Level::RELEASE_0_3,
         (ValueType::ProcessInstance, version) => version > 1 || intent == Element::SequenceFlowDeleted.into(),
-        (ValueType::UserTask | ValueType::VariableDocument, 2) => return Level::RELEASE_0_3,
         (ValueType::CompensationSubscription, _) => intent == CompensationSubscriptionIntent::Migrated.into(),
         (
             ValueType::Message
@@ -381,8 +317,6 @@ fn job_applier(intent: JobIntent) -> Option<fn(&mut ApplierContext<'_, '_>)> {
         JobIntent::RecurredAfterBackoff => Some(job_recurred::apply),
         JobIntent::Yielded => Some(job_yielded::apply),
         JobIntent::TimeoutUpdated => Some(job_timeout_updated::apply),
-        JobIntent::PriorityUpdated => Some(job_priority_updated::apply),
-        JobIntent::Updated => Some(none),
         JobIntent::Migrated => Some(migrated::apply_job),
         _ => None,
     }

@@ -1,6 +1,6 @@
 //! PROCESS DELETING: a version of a process can no longer be instantiated. PROCESS DELETED: removes the version.
 
-use tidemill_record::value::{HistoryDeletionValue, ProcessValue};
+use tidemill_record::value::ProcessValue;
 
 use super::ApplierContext;
 use crate::state::{LatestProcessRow, texts_hash};
@@ -41,13 +41,5 @@ pub fn apply_deleted(context: &mut ApplierContext<'_, '_>) {
     let state = &mut *context.state;
     state.processes.remove(&mut state.undo, &key);
     state.deleting.remove(&mut state.undo, key);
-    state.deleting_history.remove(&mut state.undo, key);
     context.definitions.remove(key);
-}
-
-/// HISTORY_DELETION SCHEDULED: the history of a process will be deleted after its last instance.
-pub fn apply_history_scheduled(context: &mut ApplierContext<'_, '_>) {
-    let value: HistoryDeletionValue<'_> = context.value();
-    let state = &mut *context.state;
-    state.deleting_history.insert(&mut state.undo, value.resource_key);
 }

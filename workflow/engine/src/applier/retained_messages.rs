@@ -4,6 +4,7 @@
 //! A retained message is removed when each of these processes has correlated it, or has no subscription to its name and
 //! correlation key left.
 
+use tidemill_record::Document;
 use tidemill_record::value::{MessageSubscriptionValue, MessageValue};
 
 use super::ApplierContext;
@@ -33,80 +34,64 @@ fn retain(state: &mut State, slot: u128, key: i64) {
 /// expired message is stored again.
 pub fn retain_uncorrelated(state: &mut State, uncorrelated: &MessageSubscriptionValue<'_>) {
     let key = uncorrelated.message_key;
-    if state.is_waiting(key)
-        || !has_subscription(
-            state,
-            uncorrelated,
-            uncorrelated.bpmn_process_id,
-            uncorrelated.message_business_id,
-        )
-    {
+    if state.is_waiting(key) || !has_subscription(state, uncorrelated, uncorrelated.bpmn_process_id) {
         return;
     }
     if !state.messages.contains(&key) {
         let (name, correlation_key) = (uncorrelated.message_name, uncorrelated.correlation_key);
-        state.messages.put(&mut state.undo, key, &uncorrelated.message());
+        let variables = Document(uncorrelated.variables.0);
+        let message = MessageValue { name, correlation_key, variables, ..MessageValue::default() };
+        state.messages.put(&mut state.undo, key, &message);
         state.messages_by_name.insert(&mut state.undo, (texts_hash(&[name, correlation_key]), key));
     }
-    retain(state, slot_of(uncorrelated, uncorrelated.message_business_id), key);
+    retain(state, slot_of(uncorrelated), key);
 }
 
 /// A process correlates the message of its subscription.
 pub fn correlated(state: &mut State, value: &MessageSubscriptionValue<'_>) {
     if !state.retained_messages.is_empty() {
-        remove(state, slot_of(value, value.message_business_id), value.message_key);
+        remove(state, slot_of(value), value.message_key);
     }
 }
 
 /// A subscription was removed. If it was the last one of its process, the messages that are retained for that process
 /// are removed.
 pub fn subscription_removed(state: &mut State, value: &MessageSubscriptionValue<'_>) {
-    for business_id in value.accepted_business_ids() {
-        let slot = slot_of(value, business_id);
-        let first = |state: &State| {
-            state.retained_messages.first_from((slot, i64::MIN)).filter(|(other, _)| *other == slot)
-        };
-        if first(state).is_none() || has_subscription(state, value, value.bpmn_process_id, business_id) {
-            continue;
-        }
-        while let Some((_, key)) = first(state) {
-            remove(state, slot, key);
-        }
+    let slot = slot_of(value);
+    let first = |state: &State| {
+        state.retained_messages.first_from((slot, i64::MIN)).filter(|(other, _)| *other == slot)
+    };
+    if first(state).is_none() || has_subscription(state, value, value.bpmn_process_id) {
+        return;
+    }
+    while let Some((_, key)) = first(state) {
+        remove(state, slot, key);
     }
 }
 
 /// A subscription was migrated to another process than `before`. The messages retained for the old process are retained
 /// for the new one, unless the old one has other subscriptions.
 pub fn subscription_migrated(state: &mut State, value: &MessageSubscriptionValue<'_>, before: &str) {
-    for business_id in value.accepted_business_ids() {
-        let old = retention_slot(value.message_name, value.correlation_key, before, business_id);
-        let new = slot_of(value, business_id);
-        if old == new || has_subscription(state, value, before, business_id) {
-            continue;
-        }
-        while let Some((_, key)) =
-            state.retained_messages.first_from((old, i64::MIN)).filter(|(slot, _)| *slot == old)
-        {
-            retain(state, new, key);
-            remove(state, old, key);
-        }
+    let old = retention_slot(value.message_name, value.correlation_key, before);
+    let new = slot_of(value);
+    if old == new || has_subscription(state, value, before) {
+        return;
+    }
+    while let Some((_, key)) =
+        state.retained_messages.first_from((old, i64::MIN)).filter(|(slot, _)| *slot == old)
+    {
+        retain(state, new, key);
+        remove(state, old, key);
     }
 }
 
-fn slot_of(value: &MessageSubscriptionValue<'_>, business_id: &str) -> u128 {
-    retention_slot(value.message_name, value.correlation_key, value.bpmn_process_id, business_id)
+fn slot_of(value: &MessageSubscriptionValue<'_>) -> u128 {
+    retention_slot(value.message_name, value.correlation_key, value.bpmn_process_id)
 }
 
-/// Whether a process has a subscription that accepts messages with this business id.
-fn has_subscription(
-    state: &State,
-    value: &MessageSubscriptionValue<'_>,
-    bpmn_process_id: &str,
-    business_id: &str,
-) -> bool {
-    let rows = state.subscriptions_to(value.message_name, value.correlation_key);
-    rows.map(|row| row.decoded())
-        .any(|other| other.bpmn_process_id == bpmn_process_id && other.accepts(business_id))
+fn has_subscription(state: &State, value: &MessageSubscriptionValue<'_>, bpmn_process_id: &str) -> bool {
+    let mut rows = state.subscriptions_to(value.message_name, value.correlation_key);
+    rows.any(|row| row.decoded().bpmn_process_id == bpmn_process_id)
 }
 
 fn remove(state: &mut State, slot: u128, key: i64) {

@@ -3,7 +3,7 @@
 use tidemill_record::value::UserTaskValue;
 use tidemill_record::{Document, List, UserTaskIntent as Intent};
 
-use super::{ApplierContext, none, task_transition};
+use super::{ApplierContext, none};
 use crate::state::NumberRow;
 
 /// The applier for an intent. Events that announce a transition change nothing.
@@ -19,26 +19,18 @@ pub fn applier(intent: Intent) -> Option<fn(&mut ApplierContext<'_, '_>)> {
 }
 
 /// Stores a user task without the properties of the current transition.
-pub fn put(context: &mut ApplierContext<'_, '_>) {
+fn put(context: &mut ApplierContext<'_, '_>) {
     let (key, value): (i64, UserTaskValue<'_>) = (context.key(), context.value());
-    let row = UserTaskValue {
-        action: "",
-        changed_attributes: List::EMPTY,
-        variables: Document::EMPTY,
-        global_listeners: List::EMPTY,
-        listener_index: 0,
-        ..value
-    };
+    let row =
+        UserTaskValue { action: "", changed_attributes: List::EMPTY, variables: Document::EMPTY, ..value };
     let state = &mut *context.state;
     state.user_tasks.put(&mut state.undo, key, &row);
     state.user_task_of.put(&mut state.undo, value.element_instance_key, &NumberRow { number: key });
 }
 
-/// Removes a user task, and the transition that its end interrupts.
-pub fn remove(context: &mut ApplierContext<'_, '_>) {
+fn remove(context: &mut ApplierContext<'_, '_>) {
     let (key, value): (i64, UserTaskValue<'_>) = (context.key(), context.value());
     let state = &mut *context.state;
     assert!(state.user_tasks.remove(&mut state.undo, &key), "user task {key} ends once");
     state.user_task_of.remove(&mut state.undo, &value.element_instance_key);
-    task_transition::remove(state, value.element_instance_key);
 }

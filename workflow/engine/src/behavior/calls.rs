@@ -4,11 +4,10 @@ use std::sync::Arc;
 
 use tidemill_model::ElementIndex;
 use tidemill_model::graph::Binding;
-use tidemill_record::value::BusinessIdValue;
 use tidemill_record::{ErrorType, List};
 
+use super::transitions;
 use super::variables::{self, Owner};
-use super::{business_ids, transitions};
 use crate::context::Context;
 use crate::definition::Definition;
 use crate::expression;
@@ -89,17 +88,8 @@ fn depth(context: &Context<'_, '_, '_>, process_instance_key: i64) -> usize {
 }
 
 /// Starts an instance of the called process. It gets all variables that the caller can see, or only its local ones.
-pub fn start(
-    context: &mut Context<'_, '_, '_>,
-    instance: &Instance<'_>,
-    called: &Definition,
-    business_id: &str,
-) {
+pub fn start(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>, called: &Definition) {
     let key = context.next_key();
-    business_ids::assign_at_start(
-        context,
-        &BusinessIdValue { is_called: true, ..business_ids::assignment(called, key, business_id) },
-    );
     let child = Instance {
         definition: called,
         element: called.element(ElementIndex::PROCESS),

@@ -68,62 +68,18 @@ pub fn activate_throw_event(context: &mut Context<'_, '_, '_>, instance: &Instan
     let scope = context.state.element(instance.flow_scope_key).expect("an event has a scope");
     let scope_element = instance.definition.element(ElementIndex(scope.element_index as u32));
     let mut scopes = vec![instance.flow_scope_key];
-    if matches!(
-        scope_element.element_type,
-        ElementType::EventSubProcess | ElementType::AdHocSubProcessInnerInstance
-    ) {
+    if scope_element.element_type == ElementType::EventSubProcess {
         scopes.push(scope.flow_scope_key);
     }
     let activity = instance.element.compensation.as_ref().and_then(|c| c.activity.clone());
     let mut is_triggered = false;
     for scope_key in scopes {
         is_triggered |= trigger_in_scope(context, instance, scope_key, activity.as_deref());
-        if let Some(activity) = &activity {
-            is_triggered |= trigger_in_inner_flows(context, instance, scope_key, activity);
-        }
     }
     if !is_triggered {
         transitions::request_completion(context, instance);
     }
     Ok(())
-}
-
-/// Triggers compensation for one activity in the completed inner flows of an ad-hoc sub-process.
-fn trigger_in_inner_flows(
-    context: &mut Context<'_, '_, '_>,
-    thrower: &Instance<'_>,
-    scope_key: i64,
-    activity: &str,
-) -> bool {
-    let row = context.state.element(scope_key).expect("the scopes of an active event exist");
-    let Some(ad_hoc) = &thrower.definition.element(ElementIndex(row.element_index as u32)).ad_hoc else {
-        return false;
-    };
-    let inner_id = &*thrower.definition.element(ad_hoc.inner_instance).id;
-    let is_waiting_in = |value: &CompensationSubscriptionValue<'_>, scope_key: i64| {
-        value.compensable_activity_scope_key == scope_key && value.throw_event_instance_key < 0
-    };
-    let flows = context.state.compensations_of(thrower.process_instance_key);
-    let flows = flows
-        .filter(|(_, value)| is_waiting_in(value, scope_key) && value.compensable_activity_id == inner_id);
-    let flows: Vec<(i64, i64)> =
-        flows.map(|(key, value)| (key, value.compensable_activity_instance_key)).collect();
-    let mut is_triggered = false;
-    for (key, flow_key) in flows {
-        if !trigger_in_scope(context, thrower, flow_key, Some(activity)) {
-            continue;
-        }
-        is_triggered = true;
-        // The subscription of the flow ends with those in it, unless other activities can still be compensated.
-        if !context
-            .state
-            .compensations_of(thrower.process_instance_key)
-            .any(|(_, value)| is_waiting_in(&value, flow_key))
-        {
-            trigger(context, thrower, key);
-        }
-    }
-    is_triggered
 }
 
 /// Triggers compensation for the completed activities in a scope and in the scopes inside.

@@ -46,34 +46,21 @@ fn find(context: &mut Context<'_, '_, '_>, message_key: i64) -> Option<Vec<u8>> 
     Some(context.buffers.copy(bytes))
 }
 
-/// Whether a subscription is being correlated with the message, the message is retained for a busy one, or it is
-/// claiming its business id.
+/// Whether a subscription is being correlated with the message, or the message is retained for a busy one.
 fn can_be_received(context: &Context<'_, '_, '_>, value: &MessageCorrelationValue<'_>) -> bool {
     let key = value.message_key;
     let mut subscriptions = context.state.subscriptions_to(value.name, value.correlation_key);
     let retention = context.state.retentions_by_message.first_from((key, 0));
     retention.is_some_and(|(message, _)| message == key)
-        || context.state.pending_starts_of(key).next().is_some()
         || subscriptions.any(|row| row.correlating && row.decoded().message_key == key)
 }
 
 fn reject(context: &mut Context<'_, '_, '_>, value: &MessageCorrelationValue<'_>) {
     let Some(client) = context.awaiting.remove(value.message_key) else { return };
-    let mut reason = format!(
+    let reason = format!(
         "Expected to find subscription for message with name '{}' and correlation key '{}', but none was found.",
         value.name, value.correlation_key
     );
-    if !value.business_id.is_empty() {
-        let unique = if context.config.has_unique_business_ids {
-            ", and starts an instance only if the id is free"
-        } else {
-            ""
-        };
-        reason.push_str(&format!(
-            " The message only reaches instances with business id '{}'{unique}.",
-            value.business_id
-        ));
-    }
     let frame = AnswerFrame {
         request_id: client.request_id,
         partition_id: context.config.partition_id as i32,

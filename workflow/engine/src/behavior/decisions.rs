@@ -1,7 +1,7 @@
 //! Finds and evaluates decisions for clients and business rule tasks.
 
 use tidemill_dmn::{EvaluatedElement, MatchedRule, Outcome, Program};
-use tidemill_feel::{Value, Variables, budget};
+use tidemill_feel::{MessagePackMap, Value, Variables, budget};
 use tidemill_model::graph::Binding;
 use tidemill_record::value::{
     DecisionEvaluationValue, EvaluatedDecisionValue, EvaluatedInputValue, EvaluatedOutputValue,
@@ -11,7 +11,6 @@ use tidemill_record::{DecisionEvaluationIntent, ListBuffer, PackedValue, ValueTy
 
 use super::incidents::truncated;
 use crate::context::Context;
-use crate::expression::camunda::DocumentVariables;
 use crate::expression::{self, ScopeVariables};
 use crate::log::WrittenRecord;
 use crate::state::State;
@@ -160,7 +159,7 @@ fn run(
             &in_scope
         }
         Source::Document(document) => {
-            in_document = DocumentVariables::new(state, document);
+            in_document = MessagePackMap(document);
             &in_document
         }
     };

@@ -1,12 +1,7 @@
-//! Deletion of processes, decisions, forms and other resources.
+//! Deletion of processes, decisions and forms.
 
-use tidemill_record::value::{
-    DecisionRequirementsValue, DecisionValue, FormValue, HistoryDeletionValue, ProcessValue, ResourceValue,
-};
-use tidemill_record::{
-    DecisionIntent, DecisionRequirementsIntent, FormIntent, HistoryDeletionIntent, HistoryDeletionType,
-    ProcessIntent, ResourceIntent, ValueType,
-};
+use tidemill_record::value::{DecisionRequirementsValue, DecisionValue, FormValue, ProcessValue};
+use tidemill_record::{DecisionIntent, DecisionRequirementsIntent, FormIntent, ProcessIntent, ValueType};
 
 use super::start_events::{self, VersionChange};
 use crate::context::Context;
@@ -29,20 +24,13 @@ pub fn process(context: &mut Context<'_, '_, '_>, process_definition_key: i64) {
     instance_ended(context, process_definition_key);
 }
 
-/// A process instance ended or was migrated. Deletes the definition if that drains and has no instance left.
+/// A process instance ended. Deletes its definition if it was the last instance of a process that is being deleted.
 pub fn instance_ended(context: &mut Context<'_, '_, '_>, process_definition_key: i64) {
     if !context.state.deleting.is_empty()
         && context.state.deleting.contains(&process_definition_key)
         && !context.state.running.contains(&process_definition_key)
     {
-        let deletes_history = context.state.deleting_history.contains(&process_definition_key);
         write_process_event(context, process_definition_key, ProcessIntent::Deleted);
-        if deletes_history {
-            let (resource_key, resource_type) = (process_definition_key, HistoryDeletionType::Resource);
-            let value = HistoryDeletionValue { resource_key, resource_type, ..Default::default() };
-            let key = context.next_key();
-            context.event(key, ValueType::HistoryDeletion, HistoryDeletionIntent::Deleted, &value);
-        }
     }
 }
 
@@ -80,14 +68,5 @@ pub fn form(context: &mut Context<'_, '_, '_>, form_key: i64) {
     let key = context.next_key();
     let value: FormValue<'_> = context.state.form(form_key).expect("a form is deleted once");
     let written = context.log.event(key, ValueType::Form, FormIntent::Deleted, &value);
-    context.apply(written);
-}
-
-/// Writes RESOURCE DELETED.
-pub fn resource(context: &mut Context<'_, '_, '_>, resource_key: i64) {
-    let key = context.next_key();
-    let row = context.state.resource(resource_key).expect("a resource is deleted once");
-    let value = ResourceValue { resource: &[], ..row };
-    let written = context.log.event(key, ValueType::Resource, ResourceIntent::Deleted, &value);
     context.apply(written);
 }

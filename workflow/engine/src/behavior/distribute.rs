@@ -1,7 +1,5 @@
 //! Distribution of commands to all partitions of the topic.
 
-use std::ops::Range;
-
 use tidemill_record::value::{CommandDistributionValue, Value};
 use tidemill_record::{CommandDistributionIntent, Intent, ValueType, partition_of_key};
 
@@ -18,39 +16,8 @@ pub fn command<'a>(
     command: &impl Value<'a>,
     answer: WrittenRecord,
 ) {
-    let first = context.config.first_partition as i32;
-    let partitions = first..first + context.config.partition_count as i32;
-    if send_until_acknowledged(context, key, partitions, (command_type, intent), command) {
-        context.await_distribution(key, answer);
-    } else {
-        context.respond(answer);
-    }
-}
-
-/// Sends a command to one partition, which acknowledges it if it has a key. On the own partition it is a follow-up command.
-pub fn to_partition<'a>(
-    context: &mut Context<'_, '_, '_>,
-    partition_id: i32,
-    (command_type, intent): (ValueType, Intent),
-    command: &impl Value<'a>,
-) {
-    if context.is_own_partition(partition_id) {
-        return context.command(-1, command_type, intent, command);
-    }
-    let key = context.next_key();
-    send_until_acknowledged(context, key, partition_id..partition_id + 1, (command_type, intent), command);
-}
-
-/// Sends a command to the partitions of a range except the own one. Returns false if there are none.
-pub fn send_until_acknowledged<'a>(
-    context: &mut Context<'_, '_, '_>,
-    key: i64,
-    partitions: Range<i32>,
-    (command_type, intent): (ValueType, Intent),
-    command: &impl Value<'a>,
-) -> bool {
-    if partitions.clone().all(|partition_id| context.is_own_partition(partition_id)) {
-        return false;
+    if context.config.partition_count == 1 {
+        return context.respond(answer);
     }
     let mut encoded = context.buffers.take();
     command.put(&mut encoded);
@@ -63,7 +30,8 @@ pub fn send_until_acknowledged<'a>(
     };
     let value_type = ValueType::CommandDistribution;
     context.event(key, value_type, CommandDistributionIntent::Started, &value);
-    for partition_id in partitions {
+    let first = context.config.first_partition as i32;
+    for partition_id in first..first + context.config.partition_count as i32 {
         if context.is_own_partition(partition_id) {
             continue;
         }
@@ -72,7 +40,7 @@ pub fn send_until_acknowledged<'a>(
         partitions::send_keyed(context, partition_id, key, command_type, intent, command);
     }
     context.buffers.give(encoded);
-    true
+    context.await_distribution(key, answer);
 }
 
 /// Acknowledges a distributed command to the partition that sent it.

@@ -5,7 +5,7 @@
 
 use tidemill_model::ElementIndex;
 
-use super::{jobs, scopes, transitions, waiting};
+use super::{scopes, transitions, waiting};
 use crate::context::Context;
 use crate::instance::Instance;
 
@@ -14,9 +14,6 @@ pub fn trigger(context: &mut Context<'_, '_, '_>, scope: &Instance<'_>, start: E
     let event = scope.definition.element(start);
     if event.interrupting {
         waiting::unsubscribe_starts(context, scope);
-        if scope.element.ad_hoc.is_some() {
-            jobs::cancel_of(context, scope);
-        }
         if scopes::terminate_each_child(context, scope) {
             return;
         }

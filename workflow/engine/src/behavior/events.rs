@@ -163,7 +163,7 @@ pub fn can_trigger(context: &Context<'_, '_, '_>, element_instance_key: i64) -> 
     let Some(row) = context.state.element(element_instance_key) else { return false };
     let scope = context.state.element(row.flow_scope_key);
     row.element_state() == ElementState::Activated
-        // Elements in an interrupted scope are about to end and catch nothing, except for the interrupting one.
-        && scope.is_none_or(|scope| scope.interrupted_by < 0 || scope.interrupted_by == row.element_index)
+        // Elements in an interrupted scope are about to end and catch nothing, as in Zeebe.
+        && scope.is_none_or(|scope| scope.interrupted_by < 0)
         && context.state.first_trigger(element_instance_key).is_none()
 }

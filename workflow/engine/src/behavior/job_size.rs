@@ -35,33 +35,24 @@ impl BatchSize {
 
 /// Whether a job alone is larger than a message may be.
 pub fn is_too_large(job: &JobValue<'_>, bytes_max: usize) -> bool {
-    let texts =
-        [job.job_type, job.bpmn_process_id, job.element_id, job.worker, job.lease_token].map(str::len);
+    let texts = [job.job_type, job.bpmn_process_id, job.element_id, job.worker].map(str::len);
     let documents = job.variables.0.len() + job.custom_headers.0.len();
     let json_bytes_at_most = (documents + job.traceparent.len()) * JSON_BYTES_PER_BYTE_MAX;
-    let bytes_at_most =
-        JOB_FIELDS_BYTES + texts.iter().sum::<usize>() + json_bytes_at_most + user_task_bytes(job);
+    let bytes_at_most = JOB_FIELDS_BYTES + texts.iter().sum::<usize>() + json_bytes_at_most;
     bytes_at_most > bytes_max && (documents > bytes_max || message_bytes(job) > bytes_max)
 }
 
 /// An upper bound for the bytes of a job in a message, close to the true number.
 fn message_bytes(job: &JobValue<'_>) -> usize {
-    let texts =
-        [job.job_type, job.bpmn_process_id, job.element_id, job.worker, job.lease_token].map(str::len);
+    let texts = [job.job_type, job.bpmn_process_id, job.element_id, job.worker].map(str::len);
     JOB_FIELDS_BYTES
         + texts.iter().sum::<usize>()
         + json_length(job.custom_headers.0)
         + json_length(job.variables.0)
-        + user_task_bytes(job)
         + job.business_id.len()
         // The name of the header is shorter than its value.
         + 2 * job.traceparent.len()
         + job.tags.iter().map(str::len).sum::<usize>()
-}
-
-/// The message of a task listener's job repeats its reserved headers as `userTask`.
-fn user_task_bytes(job: &JobValue<'_>) -> usize {
-    if job.job_kind == tidemill_record::JobKind::TaskListener { job.custom_headers.0.len() } else { 0 }
 }
 
 /// Raises an incident for a job that is too large for any message. Without it the job would be activated again and again.

@@ -1,13 +1,12 @@
 //! Creation and cancellation of the jobs of element instances.
 
-use tidemill_core::level::Level;
 use tidemill_record::value::JobValue;
-use tidemill_record::{Document, ErrorType, JobIntent, ValueType};
+use tidemill_record::{ErrorType, JobIntent, ValueType};
 
-use super::{incidents, linked_resources, push};
+use super::{incidents, push};
 use crate::applier;
 use crate::context::Context;
-use crate::definition::{JobOptions, JobProgram};
+use crate::definition::JobProgram;
 use crate::expression::{self, Property};
 use crate::failure::Failure;
 use crate::instance::Instance;
@@ -18,12 +17,9 @@ pub struct JobProperties {
     /// The job type; `None` if it is static.
     job_type: Option<String>,
     retries: i32,
-    priority: i32,
-    /// The value of the header for linked resources.
-    links: Option<String>,
 }
 
-/// Evaluates the type, the retries and the priority of a job, and resolves its linked resources.
+/// Evaluates the type and the retries of a job.
 pub fn evaluate(
     context: &mut Context<'_, '_, '_>,
     program: &JobProgram,
@@ -37,27 +33,7 @@ pub fn evaluate(
         Some(retries) => retries,
         None => expression::retries(context, &program.retries, scope_key)?,
     };
-    let (priority, links) = match &program.options {
-        None => (0, None),
-        Some(options) => evaluate_options(context, options, scope_key)?,
-    };
-    Ok(JobProperties { job_type, retries, priority, links })
-}
-
-fn evaluate_options(
-    context: &mut Context<'_, '_, '_>,
-    options: &JobOptions,
-    scope_key: i64,
-) -> Result<(i32, Option<String>), Failure> {
-    let priority = match &options.priority {
-        // Earlier releases deployed such processes, and ignore the priority.
-        _ if context.level < Level::RELEASE_0_3 => 0,
-        Some(priority) => expression::job_priority(context, priority, scope_key)?,
-        None => options.static_priority,
-    };
-    let links = (!options.links.is_empty())
-        .then(|| linked_resources::resolve(context.state, &options.links, scope_key));
-    Ok((priority, links.transpose()?))
+    Ok(JobProperties { job_type, retries })
 }
 
 fn evaluate_type(
@@ -86,12 +62,8 @@ pub fn create(
 ) {
     let static_type = program.job_type.static_text();
     let job_type = properties.job_type.as_deref().or(static_type).expect("a type is static or evaluated");
-    let with_links = |links| instance.element.task_headers.with(&[(linked_resources::HEADER, links)]);
-    let headers = properties.links.as_ref().map(with_links);
     let value = JobValue {
         job_type,
-        priority: properties.priority,
-        custom_headers: headers.as_deref().map_or(job.custom_headers, Document),
         retries: properties.retries,
         bpmn_process_id: &instance.definition.process.id,
         process_definition_version: instance.definition.version,

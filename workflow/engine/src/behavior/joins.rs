@@ -67,9 +67,7 @@ pub fn ready_joins(
         return Vec::new();
     }
     let mut active = active_elements(context.state, scope_key);
-    let has_unsearched = context.state.pending.len() > LEFTOVERS_SEARCHED_MAX
-        || context.state.first_deferral(row.process_instance_key).is_some();
-    if has_unsearched && has_moving_tokens(context.state, scope_key) {
+    if context.state.pending.len() > LEFTOVERS_SEARCHED_MAX && has_moving_tokens(context.state, scope_key) {
         // The tokens may belong to commands beyond the searched ones. Processing those checks the scope again.
         return Vec::new();
     }

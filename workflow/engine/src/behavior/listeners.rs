@@ -3,7 +3,7 @@
 
 use tidemill_model::ElementType;
 use tidemill_record::value::JobValue;
-use tidemill_record::{Document, JobKind, JobListenerEventType};
+use tidemill_record::{JobKind, JobListenerEventType};
 
 use super::variables::{self, Owner};
 use super::{events, jobs};
@@ -19,8 +19,6 @@ pub enum ListenerPhase {
     Start,
     /// After the element's work; its outputs are set.
     End,
-    /// Before a process instance is terminated; all of its elements have ended.
-    Cancel,
 }
 
 /// Creates the job of the next listener. Returns false if all were called.
@@ -33,10 +31,9 @@ pub fn create_next_job(
     phase: ListenerPhase,
 ) -> Result<bool, Failure> {
     let program = instance.definition.program(instance.element.index);
-    let listeners = match phase {
-        ListenerPhase::Start => &program.start_listeners,
-        ListenerPhase::End => &program.end_listeners,
-        ListenerPhase::Cancel => &program.cancel_listeners,
+    let (listeners, event) = match phase {
+        ListenerPhase::Start => (&program.start_listeners, JobListenerEventType::Start),
+        ListenerPhase::End => (&program.end_listeners, JobListenerEventType::End),
     };
     if listeners.is_empty() {
         return Ok(false);
@@ -45,22 +42,7 @@ pub fn create_next_job(
         context.state.listener_indexes.row(&instance.key).map_or(0, |NumberRow { number }| number as usize);
     let Some(listener) = listeners.get(called) else { return Ok(false) };
     let properties = jobs::evaluate(context, listener, instance.key)?;
-    let element = instance.element;
-    let (models, event) = match phase {
-        ListenerPhase::Start if element.element_type == ElementType::MultiInstanceBody => {
-            (&element.start_listeners, JobListenerEventType::BeforeAll)
-        }
-        ListenerPhase::Start => (&element.start_listeners, JobListenerEventType::Start),
-        ListenerPhase::End => (&element.end_listeners, JobListenerEventType::End),
-        ListenerPhase::Cancel => (&element.cancel_listeners, JobListenerEventType::Cancel),
-    };
-    let own = &models[called].headers;
-    let merged = (!own.is_empty()).then(|| element.task_headers.with(own.pairs()));
-    // Elements that are not read from the model have no encoded headers.
-    let inherited =
-        if element.task_headers.is_empty() { Document::EMPTY.0 } else { &*element.task_headers.message_pack };
     let job = JobValue {
-        custom_headers: Document(merged.as_deref().unwrap_or(inherited)),
         job_kind: JobKind::ExecutionListener,
         job_listener_event_type: event,
         ..JobValue::default()

@@ -8,7 +8,6 @@ use tidemill_record::message_pack::{Reader, Token};
 use tidemill_record::value::VariableItemValue;
 use tidemill_record::{PackedValue, ValueType, VariableItemIntent};
 
-use super::condition_triggers;
 use super::variables::{self, Owner};
 use crate::context::Context;
 use crate::limits::LIST_BYTES_WRITTEN_WHOLE;
@@ -46,7 +45,6 @@ pub fn set_item(
     }
     let key = row.key;
     context.input_collections.invalidate_variable(scope_key, name);
-    condition_triggers::variable_changed(context, owner, scope_key, name, false);
     let record = VariableItemValue {
         name,
         index: i32::try_from(at).expect("item indices fit 32 bits"),

@@ -25,31 +25,28 @@ pub enum Subscriber {
     Returning,
 }
 
-/// The oldest accepted message for a subscription that was not correlated to this process before.
+/// The oldest message for a subscription that was not correlated to this process before.
 pub fn next_for(
     context: &Context<'_, '_, '_>,
     name: &str,
     correlation_key: &str,
     process_id: &str,
     subscriber: Subscriber,
-    accepts: impl Fn(i64, &MessageValue<'_>) -> bool,
 ) -> Option<i64> {
     let hash = texts_hash(&[name, correlation_key]);
     let process = text_hash_wide(process_id);
     let state = &context.state;
     let mut keys =
         state.messages_by_name.range_from((hash, i64::MIN)).take_while(|(other, _)| *other == hash);
+    let slot = retention_slot(name, correlation_key, process_id);
     let found = keys.find(|(_, key)| {
-        let message = state.message(*key).expect("an indexed message exists");
-        let deadline = message.deadline;
-        let slot = || retention_slot(name, correlation_key, process_id, message.business_id);
+        let deadline = state.message(*key).expect("an indexed message exists").deadline;
         let is_in_time = match subscriber {
             Subscriber::New => deadline > context.log.timestamp,
             Subscriber::Returning => state.message_deadlines.contains(&(deadline, *key)),
         };
-        (is_in_time || state.retained_messages.contains(&(slot(), *key)))
+        (is_in_time || state.retained_messages.contains(&(slot, *key)))
             && !state.correlated.contains(&(*key, process))
-            && accepts(*key, &message)
     });
     found.map(|(_, key)| key)
 }
@@ -63,9 +60,7 @@ pub fn correlate_next(
 ) -> bool {
     let value = subscription;
     let (name, correlation_key) = (value.message_name, value.correlation_key);
-    let found = next_for(context, name, correlation_key, value.bpmn_process_id, subscriber, |_, message| {
-        value.accepts(message.business_id)
-    });
+    let found = next_for(context, name, correlation_key, value.bpmn_process_id, subscriber);
     let Some(message_key) = found else { return false };
     correlating(context, subscription, key, message_key);
     send_correlating(context, subscription);
@@ -89,12 +84,7 @@ pub fn correlating(
     message_key: i64,
 ) {
     let message = context.state.message(message_key).expect("the caller checked that the message exists");
-    let value = MessageSubscriptionValue {
-        message_key,
-        variables: message.variables,
-        message_business_id: message.business_id,
-        ..*subscription
-    };
+    let value = MessageSubscriptionValue { message_key, variables: message.variables, ..*subscription };
     let intent = MessageSubscriptionIntent::Correlating;
     let written = context.log.event(key, ValueType::MessageSubscription, intent, &value);
     context.apply(written);
@@ -131,7 +121,6 @@ pub fn end_uncorrelated(
         let other = row.decoded();
         other.bpmn_process_id == uncorrelated.bpmn_process_id
             && other.element_instance_key != uncorrelated.element_instance_key
-            && other.accepts(uncorrelated.message_business_id)
     };
     let (mut has_others, mut free) = (false, None);
     for row in context.state.subscriptions_to(name, correlation_key).filter(is_other) {
@@ -149,12 +138,9 @@ pub fn end_uncorrelated(
             context.event(key, value_type, intent, shown);
         }
         if !has_others {
-            start_instance(
-                context,
-                &uncorrelated.message(),
-                uncorrelated.message_key,
-                uncorrelated.bpmn_process_id,
-            );
+            let variables = Document(uncorrelated.variables.0);
+            let message = MessageValue { name, correlation_key, variables, ..MessageValue::default() };
+            start_instance(context, &message, uncorrelated.message_key, uncorrelated.bpmn_process_id);
         }
     });
     if let Some((key, bytes)) = free {
@@ -182,20 +168,15 @@ pub fn end_subscription(
     end: impl FnOnce(&mut Context<'_, '_, '_>),
 ) {
     let (name, correlation_key) = (subscription.message_name, subscription.correlation_key);
-    let retained = subscription.accepted_business_ids().flat_map(|business_id| {
-        let slot = retention_slot(name, correlation_key, subscription.bpmn_process_id, business_id);
-        context
-            .state
-            .retained_messages
-            .range_from((slot, i64::MIN))
-            .take_while(move |(other, _)| *other == slot)
-    });
-    let retained = retained.take(STARTED_BY_RETAINED_MAX).map(|(slot, key)| {
-        (slot, key, context.state.messages.get(&key).expect("a retained message exists").to_vec())
-    });
-    let retained: Vec<(u128, i64, Vec<u8>)> = retained.collect();
+    let slot = retention_slot(name, correlation_key, subscription.bpmn_process_id);
+    let retained =
+        context.state.retained_messages.range_from((slot, i64::MIN)).take_while(|(other, _)| *other == slot);
+    let retained = retained
+        .take(STARTED_BY_RETAINED_MAX)
+        .map(|(_, key)| (key, context.state.messages.get(&key).expect("a retained message exists").to_vec()));
+    let retained: Vec<(i64, Vec<u8>)> = retained.collect();
     end(context);
-    for (slot, key, bytes) in retained {
+    for (key, bytes) in retained {
         if !context.state.retained_messages.contains(&(slot, key)) {
             let message = MessageValue::take(&bytes).expect("rows contain valid values");
             start_instance(context, &message, key, subscription.bpmn_process_id);

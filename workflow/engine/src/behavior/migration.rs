@@ -7,10 +7,7 @@ use tidemill_core::level::Level;
 use tidemill_record::value::{IncidentValue, JobValue, Value, VariableValue};
 use tidemill_record::{IncidentIntent, JobIntent, PackedValue, ValueType, VariableIntent};
 
-use super::{
-    ad_hoc, conditions, signals, subscriptions, timers, transitions, user_task_migration, user_tasks, waiting,
-    waiting_tokens,
-};
+use super::{signals, subscriptions, timers, transitions, user_tasks, waiting, waiting_tokens};
 use crate::context::Context;
 use crate::definition::Definition;
 use crate::instance::Instance;
@@ -47,18 +44,14 @@ pub fn migrate(
     plan: &Plan<'_>,
     instance: &Instance<'_>,
 ) -> Result<(), String> {
-    let row = context.state.element(instance.key).expect("the caller checked that the instance exists");
-    let source = Instance::from_row(&plan.source, instance.key, &row);
     migrate_element(context, plan, instance)?;
     migrate_job(context, instance);
-    user_tasks::migrate_of(context, &source, instance);
-    user_task_migration::convert(context, &source, instance)?;
+    user_tasks::migrate_of(context, instance);
     let incident = context.state.element_incidents.row(&instance.key);
     if let Some(NumberRow { number }) = incident {
         migrate_incident(context, instance, number);
     }
     migrate_variables(context, instance);
-    ad_hoc::describe_elements(context, instance);
     let stays = |id: &str| plan.target_of(id).is_some();
     let row = context.state.element(instance.key).expect("a migrated instance exists");
     if row.element_state() == ElementState::Activated {
@@ -70,7 +63,6 @@ pub fn migrate(
     subscriptions::migrate_all(context, instance, |id| plan.target_of(id));
     timers::migrate_all(context, instance, |id| plan.target_of(id));
     signals::migrate_all(context, instance, |id| plan.target_of(id));
-    conditions::migrate_all(context, instance, |id| plan.target_of(id));
     Ok(())
 }
 

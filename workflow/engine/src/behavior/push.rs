@@ -5,7 +5,6 @@ use tidemill_record::value::{JobBatchValue, JobValue, Value};
 use tidemill_record::{Document, JobBatchIntent, ValueType};
 
 use super::job_size::{create_size_incident, is_too_large};
-use super::{leases, task_listener_jobs};
 use crate::applier;
 use crate::context::Context;
 use crate::state::{JobRow, JobState, LabelsRow};
@@ -46,36 +45,19 @@ pub fn with_job<'e, 'b, 'm, T>(
 /// Writes JOB_BATCH ACTIVATED and pushes the job to the next stream. Returns false if no stream for it has credit. A job that is
 /// too large for a message gets an incident instead.
 pub fn push(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'_>) -> bool {
-    if context.state.is_suspended(job.process_instance_key) {
-        super::suspension::defer_entity(context, job.process_instance_key, ValueType::Job, job_key);
-        return true;
-    }
-    let Some(stream) = context.streams.select(job.job_type, job.bpmn_process_id, !job.lease_token.is_empty())
-    else {
+    let Some(stream) = context.streams.select(job.job_type, job.bpmn_process_id) else {
         return false;
     };
     let mut variables = context.buffers.take();
     let names = stream.fetch_variables.as_list();
     let scratch = &mut context.buffers.collection;
     context.state.collect_variables(job.element_instance_key, names, false, scratch, &mut variables);
-    task_listener_jobs::add_request_variables(context.state, job, names, &mut variables);
-    let LabelsRow { tags, business_id, traceparent, .. } =
-        context.state.labels_of_job(job.process_instance_key, job_key);
+    let LabelsRow { tags, business_id, traceparent } = context.state.labels_of(job.process_instance_key);
     let deadline = context.log.timestamp.saturating_add(stream.timeout);
     // Only the client gets the variables; the record does not contain them, as in Zeebe.
     let (worker, without_variables) = (&*stream.worker, Document::EMPTY);
-    let token = stream.with_lease.then(|| leases::next_token(job_key, job, context.log.timestamp));
-    let lease_token = token.as_deref().unwrap_or_default();
-    let activated = JobValue {
-        tags,
-        business_id,
-        traceparent,
-        lease_token,
-        worker,
-        deadline,
-        variables: without_variables,
-        ..*job
-    };
+    let activated =
+        JobValue { tags, business_id, traceparent, worker, deadline, variables: without_variables, ..*job };
     let for_client = JobValue { variables: Document(&variables), ..activated };
     if is_too_large(&for_client, context.config.max_message_bytes) {
         context.buffers.give(variables);
@@ -94,7 +76,6 @@ pub fn push(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'_>)
         job_type: job.job_type,
         worker,
         timeout: stream.timeout,
-        with_lease: stream.with_lease,
         job_keys: keys.as_list(),
         jobs: jobs.as_list(),
         ..JobBatchValue::default()
@@ -103,8 +84,8 @@ pub fn push(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'_>)
     context.effects.frame(FrameKind::Push, &frame);
     let _ = context.log.event(key, ValueType::JobBatch, JobBatchIntent::Activated, &value);
     if context.can_apply(ValueType::JobBatch, JobBatchIntent::Activated, 1) {
-        let indexed = JobValue { deadline, ..*job };
-        applier::put_encoded_job(context.state, job_key, JobState::Activated, &indexed, &encoded);
+        let place = (job.job_type, deadline);
+        applier::put_encoded_job(context.state, job_key, JobState::Activated, place, &encoded);
     }
     context.buffers.give_list(keys);
     context.buffers.give_list(jobs);

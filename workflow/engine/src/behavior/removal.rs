@@ -6,7 +6,7 @@ use super::{compensations, incidents, jobs, transitions, user_tasks, waiting};
 use crate::bpmn;
 use crate::context::Context;
 use crate::instance::{Instance, with_instance};
-use crate::state::{ElementRow, ElementState};
+use crate::state::ElementState;
 
 /// The process instance was called by another one and cannot be terminated from inside.
 #[derive(Debug)]
@@ -27,13 +27,7 @@ pub fn remove(context: &mut Context<'_, '_, '_>, key: i64, needed: &BTreeSet<i64
         let definition =
             context.definition(row.process_definition_key).expect("the definition of an instance exists");
         let instance = Instance::from_row(&definition, key, &row);
-        let is_awaited =
-            row.element_state() == ElementState::Terminating && is_termination_awaited(context, key, &row);
         terminate_with_children(context, key);
-        if is_awaited {
-            transitions::path_terminated(context, row.flow_scope_key);
-            break;
-        }
         if instance.element.is_for_compensation {
             compensations::handler_terminated(context, &instance);
         }
@@ -47,16 +41,6 @@ pub fn remove(context: &mut Context<'_, '_, '_>, key: i64, needed: &BTreeSet<i64
     Ok(())
 }
 
-/// Whether the scope continues when this terminating instance has ended, for example after its `canceling` listeners. This is
-/// not the case if a boundary event interrupted the instance, because the removal discards that event.
-fn is_termination_awaited(context: &Context<'_, '_, '_>, key: i64, row: &ElementRow) -> bool {
-    context.state.element(row.flow_scope_key).is_some_and(|scope| {
-        scope.element_state() != ElementState::Activated
-            || scope.interrupted_by >= 0
-            || context.state.first_trigger(key).is_none()
-    })
-}
-
 /// Terminates an instance with its children: first TERMINATING from the outside in, then TERMINATED in reverse order.
 fn terminate_with_children(context: &mut Context<'_, '_, '_>, key: i64) {
     let (mut waiting, mut ending) = (vec![key], Vec::new());
@@ -64,8 +48,6 @@ fn terminate_with_children(context: &mut Context<'_, '_, '_>, key: i64) {
         let row = context.state.element(key).expect("indexed children exist");
         if row.element_state() != ElementState::Terminating {
             with_instance(context, key, begin_termination);
-        } else {
-            with_instance(context, key, skip_listeners);
         }
         let mut from = i64::MIN;
         while let Some(child) = context.state.child_from(key, from) {
@@ -75,21 +57,8 @@ fn terminate_with_children(context: &mut Context<'_, '_, '_>, key: i64) {
         ending.push(key);
     }
     for key in ending.into_iter().rev() {
-        with_instance(context, key, |context, instance| {
-            // Called instances cannot wait for their cancel listeners, because their callers end in this command.
-            match instance.caller.element_instance_key < 0 && !instance.element.cancel_listeners.is_empty() {
-                true => bpmn::continue_canceling(context, instance),
-                false => bpmn::terminate_at_once(context, instance),
-            }
-        });
+        with_instance(context, key, bpmn::terminate_at_once);
     }
-}
-
-/// Ends the listeners that a terminating instance waits for.
-fn skip_listeners(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
-    jobs::cancel_of(context, instance);
-    user_tasks::cancel_of(context, instance);
-    incidents::resolve_of(context, instance);
 }
 
 fn begin_termination(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use tidemill_record::frame::{AnswerFrame, FrameKind};
 use tidemill_record::value::{ProcessInstanceResultValue, Value};
 use tidemill_record::{
-    Document, Intent, ListBuffer, ProcessInstanceCreationIntent, ProcessInstanceResultIntent, RejectionType,
-    ValueType,
+    Document, Intent, ProcessInstanceCreationIntent, ProcessInstanceResultIntent, RejectionType, ValueType,
 };
 
 use crate::awaiting_clients::AwaitingClient;
@@ -27,14 +26,6 @@ pub fn prepare(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> Pr
     let names = awaiting.fetch_variables.as_list();
     let scratch = &mut context.buffers.collection;
     context.state.collect_variables(instance.key, names, true, scratch, &mut variables);
-    let labels = context.state.labels_of(instance.process_instance_key);
-    if labels.assignment_key > 0 {
-        // The business id was assigned while the client was waiting.
-        let mut value = Vec::new();
-        labels.put(&mut value);
-        let (request_id, fetch_variables) = (awaiting.request_id, ListBuffer::default());
-        return Some((Arc::new(AwaitingClient { request_id, fetch_variables, value }), variables));
-    }
     Some((awaiting, variables))
 }
 

@@ -1,10 +1,8 @@
-//! Message, signal, conditional and timer start events. Only those of the latest version are active.
+//! Message, signal and timer start events. Only those of the latest version are active.
 
 use tidemill_model::{ElementIndex, EventType};
 use tidemill_record::message_pack::EMPTY_DOCUMENT;
-use tidemill_record::value::{
-    BusinessIdValue, MessageStartEventSubscriptionValue, MessageValue, TimerValue, Value,
-};
+use tidemill_record::value::{MessageStartEventSubscriptionValue, MessageValue, TimerValue, Value};
 use tidemill_record::{
     Document, MessageStartEventSubscriptionIntent as Intent, RejectionType, TimerIntent, ValueType,
     partition_of_key,
@@ -12,9 +10,7 @@ use tidemill_record::{
 
 use super::messages::{self, Subscriber};
 use super::variables::Owner;
-use super::{
-    business_id_claims, business_ids, conditions, correlation_clients, events, signals, timers, transitions,
-};
+use super::{correlation_clients, events, signals, timers, transitions};
 use crate::context::{Context, Outcome};
 use crate::definition::Definition;
 use crate::expression;
@@ -55,7 +51,7 @@ pub fn change_timers(context: &mut Context<'_, '_, '_>, change: VersionChange) -
     set_timers(context, change.to)
 }
 
-/// Replaces the message, signal and conditional subscriptions of the old version by those of the new one.
+/// Replaces the message and signal subscriptions of the old version by those of the new one.
 pub fn change_subscriptions(context: &mut Context<'_, '_, '_>, change: VersionChange) -> StartEventErrors {
     close(context, change.from);
     open(context, change.to)
@@ -128,7 +124,7 @@ pub fn on_timer(context: &mut Context<'_, '_, '_>, key: i64, timer: &TimerValue<
     }
 }
 
-/// Creates the message, signal and conditional subscriptions of a version.
+/// Creates the message and signal subscriptions of a version.
 fn open(context: &mut Context<'_, '_, '_>, process_definition_key: i64) -> StartEventErrors {
     let Some(definition) = context.definition(process_definition_key) else { return StartEventErrors::new() };
     let starts = definition.process.root().start_events.iter().rev().copied();
@@ -136,10 +132,6 @@ fn open(context: &mut Context<'_, '_, '_>, process_definition_key: i64) -> Start
         let outcome = match definition.element(start).event_type {
             EventType::Message => open_message(context, &definition, start),
             EventType::Signal => open_signal(context, &definition, start),
-            EventType::Conditional => {
-                conditions::open(context, &start_instance(&definition), definition.element(start));
-                Ok(())
-            }
             _ => Ok(()),
         };
         describe_failure(&definition, start, outcome)
@@ -179,7 +171,7 @@ fn open_message(
     Ok(())
 }
 
-/// Deletes the message, signal and conditional subscriptions of a version.
+/// Deletes the message and signal subscriptions of a version.
 fn close(context: &mut Context<'_, '_, '_>, process_definition_key: i64) {
     let first = |context: &Context<'_, '_, '_>| {
         let mut rows = context.state.message_starts.range_from((process_definition_key, 0));
@@ -192,7 +184,6 @@ fn close(context: &mut Context<'_, '_, '_>, process_definition_key: i64) {
         context.event(row.key, ValueType::MessageStartEventSubscription, Intent::Deleted, &value);
     }
     signals::close_all(context, process_definition_key, |_| true);
-    conditions::close_all(context, process_definition_key, |_| true);
 }
 
 /// Starts a process instance at a start event. The key of the instance is given.
@@ -248,7 +239,7 @@ fn is_running(context: &Context<'_, '_, '_>, bpmn_process_id: &str, correlation_
         && context.state.started_with.contains(&texts_hash(&[bpmn_process_id, correlation_key]))
 }
 
-/// Starts a process instance for a message, or first claims its business id if that has to be unique.
+/// Writes MESSAGE_START_EVENT_SUBSCRIPTION CORRELATED and starts the process instance.
 fn correlate(
     context: &mut Context<'_, '_, '_>,
     key: i64,
@@ -256,60 +247,7 @@ fn correlate(
     message: &MessageValue<'_>,
     message_key: i64,
 ) {
-    if business_id_claims::is_required(context, message) {
-        return business_id_claims::request(context, subscription.bpmn_process_id, message, message_key);
-    }
-    start_by_message(context, key, subscription, (message, message_key), None);
-}
-
-/// Starts the instance of a granted claim. Returns false if the latest version has no start event for the message, or an
-/// instance with its correlation key is running.
-pub fn on_granted(context: &mut Context<'_, '_, '_>, claim: &BusinessIdValue<'_>) -> bool {
-    let Some(latest) = context.state.latest_process(claim.bpmn_process_id) else { return false };
-    let row_key = (latest.process_definition_key, text_hash_wide(claim.message_name));
-    let Some(row) = context.state.message_starts.row::<StartSubscriptionRow<'_>>(&row_key) else {
-        return false;
-    };
-    if is_running(context, claim.bpmn_process_id, claim.correlation_key) {
-        return false;
-    }
-    let (key, bytes) = (row.key, row.value.to_vec());
-    let subscription = MessageStartEventSubscriptionValue::take(&bytes).expect("rows contain valid values");
-    let message = MessageValue {
-        name: claim.message_name,
-        correlation_key: claim.correlation_key,
-        variables: claim.variables,
-        business_id: claim.business_id,
-        ..MessageValue::default()
-    };
-    start_by_message(
-        context,
-        key,
-        &subscription,
-        (&message, claim.message_key),
-        Some(claim.process_instance_key),
-    );
-    true
-}
-
-/// The message of a claim cannot start an instance now, so the next one with its correlation key may.
-pub fn start_successor(context: &mut Context<'_, '_, '_>, claim: &BusinessIdValue<'_>) {
-    if !claim.correlation_key.is_empty() && !is_running(context, claim.bpmn_process_id, claim.correlation_key)
-    {
-        start_next(context, claim.bpmn_process_id, claim.correlation_key, claim.message_key);
-    }
-}
-
-/// Writes MESSAGE_START_EVENT_SUBSCRIPTION CORRELATED and starts the process instance. `claimed` is the instance key that
-/// the business id is reserved for.
-fn start_by_message(
-    context: &mut Context<'_, '_, '_>,
-    key: i64,
-    subscription: &MessageStartEventSubscriptionValue<'_>,
-    (message, message_key): (&MessageValue<'_>, i64),
-    claimed: Option<i64>,
-) {
-    let process_instance_key = claimed.unwrap_or_else(|| context.next_key());
+    let process_instance_key = context.next_key();
     let value = MessageStartEventSubscriptionValue {
         process_instance_key,
         correlation_key: message.correlation_key,
@@ -324,11 +262,6 @@ fn start_by_message(
         .process
         .find(subscription.start_event_id)
         .expect("the process contains the event of the subscription");
-    let assignment = business_ids::assignment(&definition, process_instance_key, message.business_id);
-    business_ids::assign_at_start(
-        context,
-        &BusinessIdValue { message_key: claimed.map_or(-1, |_| message_key), ..assignment },
-    );
     start(context, &definition, event.index, process_instance_key, message.variables.0);
     correlation_clients::answer(context, message_key, process_instance_key);
 }
@@ -346,27 +279,14 @@ pub fn started_by(context: &Context<'_, '_, '_>, process_instance_key: i64) -> O
 /// the next one.
 pub fn instance_ended(context: &mut Context<'_, '_, '_>, started_by: Option<(String, String)>) {
     let Some((process_id, correlation_key)) = started_by else { return };
-    start_next(context, &process_id, &correlation_key, i64::MIN);
-}
-
-/// Starts an instance for the oldest message with a key above `after` that does not wait for its business id.
-fn start_next(context: &mut Context<'_, '_, '_>, process_id: &str, correlation_key: &str, after: i64) {
-    let Some(latest) = context.state.latest_process(process_id) else { return };
+    let Some(latest) = context.state.latest_process(&process_id) else { return };
     let process = latest.process_definition_key;
     let rows = context.state.message_starts.range_from((process, 0));
     let found = rows.take_while(|((other, _), _)| *other == process).filter_map(|(_, bytes)| {
         let row = StartSubscriptionRow::take(bytes).expect("rows contain valid values");
         let value = MessageStartEventSubscriptionValue::take(row.value).expect("rows contain valid values");
-        let accepts =
-            |key, _: &MessageValue<'_>| key > after && context.state.pending_start(key, process_id).is_none();
-        let message_key = messages::next_for(
-            context,
-            value.message_name,
-            correlation_key,
-            process_id,
-            Subscriber::New,
-            accepts,
-        )?;
+        let (name, key) = (value.message_name, &correlation_key);
+        let message_key = messages::next_for(context, name, key, &process_id, Subscriber::New)?;
         Some((message_key, row.key, row.value.to_vec()))
     });
     let Some((message_key, key, bytes)) = found.min() else { return };

@@ -1,6 +1,5 @@
 //! Message subscriptions of element instances.
 
-use tidemill_core::level::Level;
 use tidemill_model::ElementIndex;
 use tidemill_record::value::{
     MessageSubscriptionValue, MessageValue, ProcessMessageSubscriptionValue, Value,
@@ -23,11 +22,6 @@ pub fn open(
 ) {
     let element = instance.definition.element(event);
     let partition = partitions::of_correlation_key(correlation_key, context.config);
-    let mut business_id = context.buffers.take();
-    if context.level >= Level::RELEASE_0_3 {
-        business_id
-            .extend_from_slice(context.state.labels_of(instance.process_instance_key).business_id.as_bytes());
-    }
     let value = ProcessMessageSubscriptionValue {
         process_instance_key: instance.process_instance_key,
         element_instance_key: instance.key,
@@ -37,7 +31,6 @@ pub fn open(
         correlation_key,
         element_id: &element.id,
         subscription_partition_id: partition,
-        business_id: std::str::from_utf8(&business_id).expect("copied from a text"),
         ..ProcessMessageSubscriptionValue::default()
     };
     let key = context.next_key();
@@ -48,23 +41,6 @@ pub fn open(
         &value,
     );
     send_create(context, &value);
-    context.buffers.give(business_id);
-}
-
-/// Opens a subscription again on the partition of the message, which has closed it during a suspension.
-pub fn reopen(context: &mut Context<'_, '_, '_>, element_instance_key: i64, message_name: &str) {
-    let row = context.state.process_subscription(element_instance_key, message_name);
-    let Some(row) = row.filter(|row| row.state != SubscriptionState::Deleting as i32) else { return };
-    let (key, bytes) = (row.key, context.buffers.copy(row.value));
-    let value = ProcessMessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
-    context.event(
-        key,
-        ValueType::ProcessMessageSubscription,
-        ProcessMessageSubscriptionIntent::Creating,
-        &value,
-    );
-    send_create(context, &value);
-    context.buffers.give(bytes);
 }
 
 /// Sends MESSAGE_SUBSCRIPTION CREATE.
@@ -76,14 +52,7 @@ fn send_create(context: &mut Context<'_, '_, '_>, value: &ProcessMessageSubscrip
         .is_own_partition(partition)
         .then(|| {
             let (name, correlation_key) = (value.message_name, value.correlation_key);
-            messages::next_for(
-                context,
-                name,
-                correlation_key,
-                value.bpmn_process_id,
-                Subscriber::New,
-                |_, message| command.accepts(message.business_id),
-            )
+            messages::next_for(context, name, correlation_key, value.bpmn_process_id, Subscriber::New)
         })
         .flatten();
     let Some(message_key) = found else {
@@ -117,7 +86,6 @@ pub fn create_command<'a>(value: &ProcessMessageSubscriptionValue<'a>) -> Messag
         message_name: value.message_name,
         correlation_key: value.correlation_key,
         interrupting: value.interrupting,
-        business_id: value.business_id,
         ..MessageSubscriptionValue::default()
     }
 }

@@ -4,8 +4,7 @@ use tidemill_core::level::Level;
 use tidemill_model::{Element, ElementIndex, ElementType};
 use tidemill_record::ProcessInstanceIntent as Intent;
 
-use super::{ad_hoc, compensations, event_sub_processes, events, incidents, joins, waiting};
-use super::{runtime_instructions, suspension};
+use super::{compensations, event_sub_processes, events, incidents, joins, waiting};
 use crate::bpmn;
 use crate::context::Context;
 use crate::instance::{Instance, with_instance, with_row};
@@ -52,7 +51,6 @@ pub fn completing(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
 /// Writes ELEMENT_COMPLETED.
 pub fn completed(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     context.element_end_event(instance, Intent::ElementCompleted);
-    runtime_instructions::element_ended(context, instance);
 }
 
 /// Writes ELEMENT_TERMINATING.
@@ -61,17 +59,12 @@ pub fn terminating(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     if instance.flow_scope_key < 0 {
         // Paused commands of the instance can be rejected now.
         context.backlog.resume(instance.key);
-        if context.state.is_suspended(instance.key) {
-            // The termination may have to wait for listeners.
-            suspension::resume(context, instance);
-        }
     }
 }
 
 /// Writes ELEMENT_TERMINATED.
 pub fn terminated(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     context.element_end_event(instance, Intent::ElementTerminated);
-    runtime_instructions::element_ended(context, instance);
 }
 
 /// Writes ELEMENT_MIGRATED for an element instance that now belongs to another definition.
@@ -118,9 +111,6 @@ pub fn take_outgoing_flows(context: &mut Context<'_, '_, '_>, instance: &Instanc
 
 /// Takes a flow and requests the activation of its target. At a joining inclusive gateway the token waits instead.
 pub fn take_flow(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>, flow: ElementIndex) {
-    if context.state.is_interrupted(instance.process_instance_key) {
-        return;
-    }
     let taken = instance.sibling(flow, context.next_key());
     flow_taken(context, &taken);
     let target = instance.definition.process.flow(flow).target;
@@ -156,11 +146,7 @@ pub fn path_completed(context: &mut Context<'_, '_, '_>, scope_key: i64) {
         return;
     }
     if scope.active_flows == 0 {
-        with_row(context, scope_key, &scope, |context, scope| {
-            if scope.element.ad_hoc.is_none() || !ad_hoc::remains_active(context, scope) {
-                request_completion(context, scope);
-            }
-        });
+        with_row(context, scope_key, &scope, request_completion);
     } else if scope.interrupted_by >= 0 {
         event_sub_processes::children_ended(context, scope_key);
     }
@@ -187,7 +173,7 @@ pub fn finish_termination(context: &mut Context<'_, '_, '_>, instance: &Instance
     let trigger = if goes_on { events::take_trigger(context, instance.key) } else { None };
     terminated(context, instance);
     incidents::resolve_of(context, instance);
-    match trigger.filter(|_| !context.state.is_interrupted(instance.process_instance_key)) {
+    match trigger {
         Some(trigger) => events::activate_triggered_event(context, instance, trigger),
         None => path_terminated(context, instance.flow_scope_key),
     }
@@ -195,7 +181,7 @@ pub fn finish_termination(context: &mut Context<'_, '_, '_>, instance: &Instance
 
 /// A child of a scope was terminated. Terminates the scope if it is terminating and this was the last child. Completes
 /// it if it is active and has nothing left to do.
-pub fn path_terminated(context: &mut Context<'_, '_, '_>, scope_key: i64) {
+fn path_terminated(context: &mut Context<'_, '_, '_>, scope_key: i64) {
     let Some(scope) = context.state.element(scope_key) else { return };
     match scope.element_state() {
         ElementState::Terminating if scope.child_count == 0 => {

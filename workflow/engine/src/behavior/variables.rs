@@ -2,10 +2,10 @@
 
 use tidemill_model::{ElementIndex, ElementType, EventType};
 use tidemill_record::message_pack::{put_map_header, put_text};
-use tidemill_record::value::{VariableDocumentValue, VariableValue};
-use tidemill_record::{List, PackedValue, ValueType, VariableDocumentUpdateSemantic, VariableIntent};
+use tidemill_record::value::VariableValue;
+use tidemill_record::{List, PackedValue, ValueType, VariableIntent};
 
-use super::{condition_triggers, events};
+use super::events;
 use crate::applier;
 use crate::context::Context;
 use crate::definition::Definition;
@@ -38,7 +38,6 @@ pub fn set(context: &mut Context<'_, '_, '_>, owner: &Owner<'_>, scope_key: i64,
         None => (context.next_key(), VariableIntent::Created),
     };
     context.input_collections.invalidate_variable(scope_key, name);
-    condition_triggers::variable_changed(context, owner, scope_key, name, found.is_none());
     let record = VariableValue {
         name,
         value: PackedValue(value),
@@ -66,21 +65,6 @@ pub fn merge_local(context: &mut Context<'_, '_, '_>, owner: &Owner<'_>, scope_k
     *context.document_order = order;
 }
 
-/// Sets the variables of a client's update, starting in the scope of `instance`.
-pub fn update(
-    context: &mut Context<'_, '_, '_>,
-    instance: &Instance<'_>,
-    update: &VariableDocumentValue<'_>,
-) {
-    let (owner, document) = (instance.into(), update.variables.0);
-    match update.update_semantics {
-        VariableDocumentUpdateSemantic::Local => merge_local(context, &owner, instance.key, document),
-        VariableDocumentUpdateSemantic::Propagate => {
-            merge(context, &owner, Writer::Client, instance.key, document)
-        }
-    }
-}
-
 /// The origin of variables.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Writer {
@@ -88,8 +72,6 @@ pub enum Writer {
     Client,
     /// An element that propagates its variables. They often include unchanged variables that it received before.
     Element,
-    /// A called process that returns all of its variables, including the copies that it received at its start.
-    CalledProcess,
 }
 
 /// Sets each variable of a document in the innermost scope that defines it, from `scope_key` outwards. Variables that
@@ -113,8 +95,7 @@ pub fn merge(
             let is_defined = context.state.local_variable(scope_key, name).is_some();
             // An unchanged variable is not set in outer scopes either, because their variable of this name is another one.
             if is_defined
-                && (writer == Writer::Client
-                    || !is_output_collection(context, owner, writer, scope_key, name))
+                && (writer == Writer::Client || !is_output_collection(context, owner, scope_key, name))
             {
                 set(context, owner, scope_key, name, value);
             }
@@ -129,20 +110,16 @@ pub fn merge(
     *context.document_order = order;
 }
 
-/// Whether this variable is an output collection that the writer must not replace, because its value lacks the results
-/// that others have added in the meantime. That of an ad-hoc sub-process can be changed on purpose, such as by its worker.
+/// Whether this variable is the output collection of a multi-instance body. The value that an instance propagates lacks
+/// the results that others have added in the meantime.
 fn is_output_collection(
     context: &Context<'_, '_, '_>,
     owner: &Owner<'_>,
-    writer: Writer,
     scope_key: i64,
     name: &str,
 ) -> bool {
     let row = context.state.element(scope_key).expect("the scope of a variable exists");
     let scope = owner.definition.element(ElementIndex(row.element_index as u32));
-    if let Some(model) = &scope.ad_hoc {
-        return writer == Writer::CalledProcess && model.output_collection.as_deref() == Some(name);
-    }
     scope.multi_instance.as_ref().is_some_and(|model| model.output_collection.as_deref() == Some(name))
 }
 
@@ -180,9 +157,7 @@ pub fn apply_outputs(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>)
         }
         None => {
             if has_variables {
-                let is_call = instance.element.element_type == ElementType::CallActivity;
-                let writer = if is_call { Writer::CalledProcess } else { Writer::Element };
-                merge(context, &owner, writer, instance.key, &variables);
+                merge(context, &owner, Writer::Element, instance.key, &variables);
             } else if holds_event_variables(instance) {
                 merge_locals_up(context, &owner, instance);
             }

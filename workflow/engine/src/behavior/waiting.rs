@@ -1,9 +1,9 @@
-//! Subscriptions of element instances to messages, timers, signals and conditions.
+//! Subscriptions of element instances to messages, timers and signals.
 
 use tidemill_model::{Element, ElementIndex, ElementType, EventType};
 use tidemill_record::{Input, Malformed, Out};
 
-use super::{conditions, signals, subscriptions, timers};
+use super::{signals, subscriptions, timers};
 use crate::context::Context;
 use crate::expression;
 use crate::instance::{Instance, StepResult};
@@ -34,7 +34,6 @@ pub fn subscribe(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> 
     let evaluated = evaluate(context, instance, |_| true, &mut found);
     if evaluated.is_ok() {
         open(context, instance, &found).expect("encoded just before");
-        conditions::open_all(context, instance, |_| true);
     }
     for buffer in [found.messages, found.timers, found.signals] {
         context.buffers.give(buffer);
@@ -63,11 +62,10 @@ pub fn renew(
     check_names(context, instance, &found.messages)?;
     close(context, instance.key, |event| !stays(event));
     open(context, instance, &found).expect("encoded just before");
-    conditions::open_all(context, instance, is_new);
     Ok(())
 }
 
-/// Deletes the selected subscriptions of an element instance: timers, messages, signals, conditions.
+/// Deletes the selected subscriptions of an element instance: timers, messages, signals.
 pub fn close(
     context: &mut Context<'_, '_, '_>,
     element_instance_key: i64,
@@ -76,7 +74,6 @@ pub fn close(
     timers::cancel_all(context, element_instance_key, &is_selected);
     subscriptions::close_all(context, element_instance_key, &is_selected);
     signals::close_all(context, element_instance_key, &is_selected);
-    conditions::close_all(context, element_instance_key, &is_selected);
 }
 
 /// Checks that the instance has only one subscription for each message name.
@@ -130,8 +127,6 @@ fn evaluate(
                 found.signals.put_unsigned(u64::from(index.0));
                 found.signals.put_bytes(name.as_bytes());
             }
-            // Conditions are evaluated when the command ends.
-            EventType::Conditional => {}
             // Receive tasks have no event type, but also wait for a message.
             _ => evaluate_message(context, instance, index, &mut found.messages)?,
         }

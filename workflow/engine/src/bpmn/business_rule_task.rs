@@ -1,7 +1,6 @@
 //! The business rule task: a decision that is evaluated at once, or a job. A task with a decision has no wait state, so
 //! its boundary events get no subscriptions.
 
-use tidemill_model::graph::Binding;
 use tidemill_record::ErrorType;
 use tidemill_record::message_pack::{put_map_header, put_text};
 use tidemill_record::value::DecisionEvaluationValue;
@@ -21,11 +20,7 @@ pub fn activate(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> S
     };
     let decision_id = expression::text(context, decision_id, instance.key)?;
     let definition_key = instance.definition.key;
-    let binding = match &program.decision_version_tag {
-        Some(tag) => &Binding::VersionTag(expression::string(context, tag, instance.key)?.into()),
-        None => &called.binding,
-    };
-    let decision_key = decisions::find_by_binding(context, &decision_id, binding, definition_key)
+    let decision_key = decisions::find_by_binding(context, &decision_id, &called.binding, definition_key)
         .map_err(|message| Failure::new(ErrorType::CalledDecisionError, message))?;
     let caller = DecisionEvaluationValue {
         bpmn_process_id: &instance.definition.process.id,

@@ -1,16 +1,15 @@
 //! The call activity waits for an instance of another process.
 
-use crate::behavior::{business_ids, calls, incidents, transitions, waiting};
+use crate::behavior::{calls, incidents, transitions, waiting};
 use crate::context::Context;
 use crate::instance::{Instance, StepResult, with_instance};
 use crate::state::ElementState;
 
 pub fn activate(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> StepResult {
     let called = calls::find(context, instance)?;
-    let business_id = business_ids::of_called(context, instance)?;
     waiting::subscribe(context, instance)?;
     transitions::activated(context, instance);
-    calls::start(context, instance, &called, &business_id);
+    calls::start(context, instance, &called);
     Ok(())
 }
 

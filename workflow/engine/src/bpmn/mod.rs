@@ -8,7 +8,6 @@
 //! completing ─▶ outputs ─▶ end listeners   ─▶ finish ─▶ completed
 //! ```
 
-mod ad_hoc_sub_process;
 mod business_rule_task;
 mod call_activity;
 mod catch_event;
@@ -31,8 +30,7 @@ use tidemill_model::{Element, ElementType, EventType};
 
 use crate::behavior::listeners::{self, ListenerPhase};
 use crate::behavior::{
-    activities, ad_hoc, compensations, incidents, jobs, multi_instance, transitions, user_tasks, variables,
-    waiting,
+    activities, compensations, incidents, jobs, multi_instance, transitions, user_tasks, variables, waiting,
 };
 use crate::context::Context;
 use crate::instance::{Instance, StepResult};
@@ -56,10 +54,6 @@ pub fn activate(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
 
 /// Completes an active element instance.
 pub fn complete(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
-    if instance.definition.has_conditions {
-        // A condition that failed no longer matters.
-        incidents::resolve_of(context, instance);
-    }
     transitions::completing(context, instance);
     go_on_completing(context, instance);
 }
@@ -81,22 +75,6 @@ pub fn listener_completed(context: &mut Context<'_, '_, '_>, instance: &Instance
     incidents::raise(context, instance, step);
 }
 
-/// Calls the next cancel listener of a terminating process instance whose elements have ended, or ends the instance.
-pub fn continue_canceling(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
-    let step = continue_with_listeners(context, instance, ListenerPhase::Cancel);
-    incidents::raise(context, instance, step);
-}
-
-/// The job of a cancel listener completed with these variables.
-pub fn cancel_listener_completed(
-    context: &mut Context<'_, '_, '_>,
-    instance: &Instance<'_>,
-    document: &[u8],
-) {
-    variables::merge_local(context, &instance.into(), instance.key, document);
-    continue_canceling(context, instance);
-}
-
 /// Creates the job of the next listener. After the last one the element itself starts or completes.
 fn continue_with_listeners(
     context: &mut Context<'_, '_, '_>,
@@ -109,10 +87,6 @@ fn continue_with_listeners(
     match phase {
         ListenerPhase::Start => begin(context, instance),
         ListenerPhase::End => finish(context, instance),
-        ListenerPhase::Cancel => {
-            sub_process::process_terminated(context, instance);
-            Ok(())
-        }
     }
 }
 
@@ -130,9 +104,6 @@ fn initialize_variables(context: &mut Context<'_, '_, '_>, instance: &Instance<'
         | ElementType::SubProcess
         | ElementType::EventSubProcess
         | ElementType::IntermediateCatchEvent => variables::apply_inputs(context, instance),
-        ElementType::AdHocSubProcess => {
-            variables::apply_inputs(context, instance).map(|()| ad_hoc::initialize(context, instance))
-        }
         _ if throws_message(instance.element) => variables::apply_inputs(context, instance),
         // Input mappings of other elements are ignored.
         _ => Ok(()),
@@ -145,7 +116,6 @@ fn begin(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> StepResu
         ElementType::Process => process::activate(context, instance),
         ElementType::SubProcess | ElementType::EventSubProcess => sub_process::activate(context, instance),
         ElementType::MultiInstanceBody => multi_instance_body::activate(context, instance),
-        ElementType::AdHocSubProcess => ad_hoc_sub_process::activate(context, instance),
         ElementType::CallActivity => call_activity::activate(context, instance),
         ElementType::StartEvent => start_event::activate(context, instance),
         ElementType::Task | ElementType::ManualTask => manual_task::activate(context, instance),
@@ -182,10 +152,6 @@ fn apply_outputs(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> 
             }
             return Ok(());
         }
-        ElementType::AdHocSubProcess => {
-            ad_hoc::propagate_output(context, instance);
-            variables::apply_outputs(context, instance)?;
-        }
         _ => variables::apply_outputs(context, instance)?,
     }
     waiting::unsubscribe(context, instance);
@@ -202,11 +168,6 @@ fn finish(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> StepRes
         ElementType::IntermediateThrowEvent
         | ElementType::IntermediateCatchEvent
         | ElementType::BoundaryEvent => throw_event::complete(context, instance),
-        ElementType::AdHocSubProcessInnerInstance | ElementType::EventSubProcess
-            if instance.definition.element(instance.element.scope).ad_hoc.is_some() =>
-        {
-            ad_hoc::complete_flow(context, instance)
-        }
         _ => activities::complete(context, instance),
     }
 }
@@ -215,9 +176,7 @@ fn finish(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> StepRes
 pub fn terminate(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     transitions::terminating(context, instance);
     jobs::cancel_of(context, instance);
-    if user_tasks::cancel_with_listeners(context, instance) {
-        return;
-    }
+    user_tasks::cancel_of(context, instance);
     match instance.element.element_type {
         _ if instance.element.element_type.is_scope() => sub_process::terminate(context, instance),
         ElementType::CallActivity => call_activity::terminate(context, instance),

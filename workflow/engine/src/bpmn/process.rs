@@ -1,6 +1,6 @@
 //! The process as an element.
 
-use crate::behavior::{business_ids, calls, deletions, events, results, start_events, transitions};
+use crate::behavior::{calls, deletions, events, results, start_events, transitions};
 use crate::bpmn;
 use crate::context::Context;
 use crate::instance::{Instance, StepResult, with_instance};
@@ -22,11 +22,9 @@ pub fn complete(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> S
     // The result is read before the variables are removed with the instance.
     let result = results::prepare(context, instance);
     let started_by = start_events::started_by(context, instance.key);
-    let business_id = business_ids::held_by(context, instance.key);
     transitions::completed(context, instance);
     results::answer(context, instance, result);
     deletions::instance_ended(context, instance.definition.key);
-    business_ids::release(context, business_id);
     start_events::instance_ended(context, started_by);
     let caller = instance.caller.element_instance_key;
     match context.state.element(caller).map(|row| row.element_state()) {

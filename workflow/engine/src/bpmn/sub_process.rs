@@ -1,7 +1,7 @@
 //! Embedded and event sub-processes. The termination of scopes is also used for processes and multi-instance bodies.
 
 use crate::behavior::{
-    business_ids, compensations, deletions, incidents, results, scopes, start_events, transitions, waiting,
+    compensations, deletions, incidents, results, scopes, start_events, transitions, waiting,
 };
 use crate::bpmn;
 use crate::context::Context;
@@ -28,11 +28,6 @@ pub fn terminated(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     if instance.flow_scope_key >= 0 {
         return transitions::finish_termination(context, instance);
     }
-    bpmn::continue_canceling(context, instance);
-}
-
-/// The elements and the cancel listeners of a terminating process instance have ended.
-pub fn process_terminated(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     end_process(context, instance, transitions::finish_termination);
     let caller = instance.caller.element_instance_key;
     if context.state.has_element(caller) {
@@ -46,16 +41,9 @@ pub fn end_process(
     instance: &Instance<'_>,
     end: fn(&mut Context<'_, '_, '_>, &Instance<'_>),
 ) {
-    if context.state.is_interrupted(instance.key) {
-        // The client has asked for this end, so it gets a result.
-        let result = results::prepare(context, instance);
-        results::answer(context, instance, result);
-    }
     results::cancel(context, instance);
     let started_by = start_events::started_by(context, instance.key);
-    let business_id = business_ids::held_by(context, instance.key);
     end(context, instance);
     deletions::instance_ended(context, instance.definition.key);
-    business_ids::release(context, business_id);
     start_events::instance_ended(context, started_by);
 }

@@ -1,7 +1,6 @@
 //! A cache of compiled process definitions and decisions. It is not part of the state. Definitions are compiled from
 //! their resource when they are needed.
 
-mod ad_hoc_program;
 mod cache;
 mod multi_instance_program;
 mod program;
@@ -17,9 +16,8 @@ use tidemill_model::{
 use tidemill_record::value::{ElementTemplate, ProcessInstanceValue};
 use tidemill_record::{BpmnElementType, BpmnEventType};
 
-pub use ad_hoc_program::AdHocProgram;
 pub use multi_instance_program::MultiInstanceProgram;
-pub use program::{ElementProgram, JobOptions, JobProgram};
+pub use program::{ElementProgram, JobProgram};
 pub use user_task::UserTaskProgram;
 
 use crate::limits::{COMPILED_BYTES, STEPS_PER_COMPILED_BYTE};
@@ -35,8 +33,6 @@ pub struct Definition {
     pub version: i32,
     /// The graph.
     pub process: Process,
-    /// Whether the process has conditional events.
-    pub has_conditions: bool,
     /// The compiled expressions of each element, by index.
     programs: Box<[ElementProgram]>,
     types: Box<[(BpmnElementType, BpmnEventType)]>,
@@ -49,9 +45,7 @@ impl Definition {
     pub fn new(key: i64, version: i32, process: Process) -> Self {
         let programs = process.elements.iter().map(ElementProgram::new).collect();
         let types = process.elements.iter().map(record_types).collect();
-        let has_conditions = process.has_conditional_events();
-        let mut definition =
-            Self { key, version, process, has_conditions, programs, types, templates: Box::default() };
+        let mut definition = Self { key, version, process, programs, types, templates: Box::default() };
         let indexes = definition.process.elements.iter().map(|element| element.index);
         definition.templates =
             indexes.map(|index| ElementTemplate::new(&definition.value(index, -1, -1))).collect();
@@ -71,8 +65,7 @@ impl Definition {
     fn memory_bytes(&self) -> usize {
         let elements = self.process.elements.iter().zip(&self.programs).map(|(element, program)| {
             // The factor accounts for names and lists of the element.
-            let ad_hoc = element.ad_hoc.as_ref().map_or(0, |model| model.elements_variable.len());
-            let graph = 2 * size_of::<Element>() + element.id.len() + ad_hoc;
+            let graph = 2 * size_of::<Element>() + element.id.len();
             let template = size_of::<ElementTemplate>() + self.template(element.index).byte_count();
             graph + template + size_of::<ElementProgram>() + program.memory_bytes()
         });
@@ -99,13 +92,7 @@ impl Definition {
     /// any type.
     pub fn may_have_jobs(&self, job_type: &str) -> bool {
         let jobs = self.programs.iter().flat_map(|program| {
-            program
-                .job
-                .iter()
-                .chain(&program.start_listeners)
-                .chain(&program.end_listeners)
-                .chain(&program.cancel_listeners)
-                .chain(program.user_task.iter().flat_map(|task| &task.listeners).map(|(_, job)| job))
+            program.job.iter().chain(&program.start_listeners).chain(&program.end_listeners)
         });
         jobs.into_iter().any(|job| job.job_type.static_text().is_none_or(|text| text == job_type))
     }

@@ -1,10 +1,8 @@
 //! The compiled expressions of user tasks.
 
 use tidemill_model::PropertyText;
-use tidemill_model::graph::{Listener, ListenerEvent, UserTask};
-use tidemill_record::JobListenerEventType;
+use tidemill_model::graph::UserTask;
 
-use super::JobProgram;
 use crate::expression::Property;
 
 /// Assignment and schedule of a user task.
@@ -26,8 +24,6 @@ pub struct UserTaskProgram {
     pub external_form: Option<Property>,
     /// The priority.
     pub priority: Option<Property>,
-    /// The task listeners and their events, in the order of the model.
-    pub listeners: Box<[(JobListenerEventType, JobProgram)]>,
 }
 
 impl UserTaskProgram {
@@ -43,7 +39,6 @@ impl UserTaskProgram {
             form_id: property(&task.form_id),
             external_form: property(&task.external_form_reference),
             priority: property(&task.priority),
-            listeners: task.task_listeners.iter().filter_map(listener).collect(),
         }
     }
 
@@ -51,22 +46,8 @@ impl UserTaskProgram {
     pub fn properties(&self) -> impl Iterator<Item = &Property> {
         let lists = self.candidate_groups.iter().chain(&self.candidate_users);
         let rest = self.form_id.iter().chain(&self.external_form).chain(&self.priority);
-        let rest = rest.chain(self.listeners.iter().flat_map(|(_, job)| [&job.job_type, &job.retries]));
         self.assignee.iter().chain(lists).chain(&self.due_date).chain(&self.follow_up_date).chain(rest)
     }
-}
-
-fn listener(listener: &Listener) -> Option<(JobListenerEventType, JobProgram)> {
-    let event = match listener.event {
-        ListenerEvent::Creating => JobListenerEventType::Creating,
-        ListenerEvent::Assigning => JobListenerEventType::Assigning,
-        ListenerEvent::Updating => JobListenerEventType::Updating,
-        ListenerEvent::Completing => JobListenerEventType::Completing,
-        ListenerEvent::Canceling => JobListenerEventType::Canceling,
-        // Validation rejects the events of execution listeners.
-        _ => return None,
-    };
-    Some((event, JobProgram::new(&listener.job_type, &listener.retries)))
 }
 
 /// Compiles an expression, or a static list of comma-separated names.

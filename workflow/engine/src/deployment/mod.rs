@@ -5,8 +5,7 @@ mod form;
 mod plan;
 mod planned_form;
 mod read;
-mod resource;
 
 pub use decisions::PlannedDecisions;
-pub use plan::{Planned, checksum, metadata, plan};
+pub use plan::{checksum, metadata, plan};
 pub use read::{ReadResource, read_all};

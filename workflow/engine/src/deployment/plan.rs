@@ -10,7 +10,6 @@ use tidemill_record::value::{DeploymentResource, ProcessMetadata};
 
 use super::planned_form::{self, PlannedForm};
 use super::read::Content;
-use super::resource::PlannedResource;
 use super::{PlannedDecisions, ReadResource, decisions};
 use crate::context::Context;
 
@@ -38,8 +37,6 @@ pub enum Planned<'r> {
     Decisions(PlannedDecisions<'r>),
     /// A form.
     Form(PlannedForm<'r>),
-    /// An RPA script or a generic resource.
-    Resource(PlannedResource<'r>),
 }
 
 impl Planned<'_> {
@@ -48,7 +45,6 @@ impl Planned<'_> {
             Self::Process(planned) => planned.duplicate_of.is_some(),
             Self::Decisions(planned) => planned.is_duplicate,
             Self::Form(planned) => planned.is_duplicate(),
-            Self::Resource(planned) => planned.duplicate_of.is_some(),
         }
     }
 
@@ -58,7 +54,6 @@ impl Planned<'_> {
             Self::Process(planned) => planned.duplicate_of.into_iter().collect(),
             Self::Decisions(planned) => planned.previous_deployments().collect(),
             Self::Form(planned) => planned.duplicate_of.into_iter().collect(),
-            Self::Resource(planned) => planned.duplicate_of.into_iter().collect(),
         }
     }
 
@@ -69,24 +64,8 @@ impl Planned<'_> {
             let called = element.called_element.as_ref().map(|called| &called.binding);
             let decision = element.called_decision.as_ref().map(|called| &called.binding);
             let form = element.user_task.as_ref().map(|task| &task.form_binding);
-            let links = element.linked_resources.iter().map(|link| &link.binding);
-            [called, decision, form]
-                .into_iter()
-                .flatten()
-                .chain(links)
-                .any(|binding| *binding == Binding::Deployment)
+            [called, decision, form].into_iter().flatten().any(|binding| *binding == Binding::Deployment)
         })
-    }
-
-    /// Whether this is a process with task listeners.
-    pub fn has_task_listeners(&self) -> bool {
-        let Self::Process(planned) = self else { return false };
-        planned
-            .process
-            .elements
-            .iter()
-            .flat_map(|element| &element.user_task)
-            .any(|task| !task.task_listeners.is_empty())
     }
 
     /// Replaces a duplicate by a new version.
@@ -98,7 +77,6 @@ impl Planned<'_> {
             }
             Self::Decisions(planned) => planned.make_new_version(context),
             Self::Form(planned) => planned.make_new_version(context),
-            Self::Resource(planned) => planned.make_new_version(context),
         }
     }
 }
@@ -123,9 +101,6 @@ pub fn plan<'r>(context: &mut Context<'_, '_, '_>, read: Vec<ReadResource<'r>>) 
             }
             Content::Decisions(graph) => {
                 planned.push(Planned::Decisions(decisions::plan(context, resource, checksum, graph)));
-            }
-            Content::Resource(stored) => {
-                planned.push(Planned::Resource(PlannedResource::new(context, resource, checksum, stored)));
             }
             Content::Form(form) => {
                 planned.push(Planned::Form(planned_form::plan(context, resource, checksum, form)));
@@ -179,8 +154,6 @@ pub struct Metadata {
     pub requirements: ListBuffer,
     /// Of forms.
     pub forms: ListBuffer,
-    /// Of RPA scripts and generic resources.
-    pub resources: ListBuffer,
 }
 
 /// Creates the metadata for the DEPLOYMENT record.
@@ -201,7 +174,6 @@ pub fn metadata(planned: &[Planned<'_>], deployment_key: i64) -> Metadata {
             }),
             Planned::Decisions(planned) => planned.put_metadata(deployment_key, &mut metadata),
             Planned::Form(planned) => planned.put_metadata(deployment_key, &mut metadata.forms),
-            Planned::Resource(planned) => metadata.resources.push(&planned.metadata(deployment_key)),
         }
     }
     metadata

@@ -4,14 +4,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use tidemill_feel::budget;
 
-use tidemill_model::graph::ListenerEvent;
-use tidemill_model::{
-    DecisionRequirements, Definitions, Element, Violation, read_bpmn, read_dmn, render, supported,
-};
+use tidemill_model::{DecisionRequirements, Definitions, Violation, read_bpmn, read_dmn, render, supported};
 use tidemill_record::value::{DeploymentResource, DeploymentValue};
 
 use super::form::{Form, read_form};
-use super::resource::{Resource, read_generic, read_rpa};
 use crate::definition::Definition;
 
 /// The content of a resource.
@@ -22,31 +18,6 @@ pub enum Content {
     Decisions(Arc<DecisionRequirements>),
     /// A form.
     Form(Form),
-    /// An RPA script or a generic resource.
-    Resource(Resource),
-}
-
-impl Content {
-    /// Whether an input mapping has no source. Releases before 0.3 take an empty source for an empty string.
-    pub fn has_inputs_without_source(&self) -> bool {
-        let Self::Processes(definitions) = self else { return false };
-        let elements = definitions.executable_processes().flat_map(|process| process.elements.iter());
-        elements.flat_map(|element| element.inputs.iter()).any(|input| input.source.is_none())
-    }
-
-    /// Whether a call has a business id or a computed version tag, which releases before 0.3 ignore.
-    pub fn has_call_expressions(&self) -> bool {
-        let Self::Processes(definitions) = self else { return false };
-        definitions.executable_processes().flat_map(|process| process.elements.iter()).any(|element| {
-            element.called_element.as_ref().is_some_and(|called| called.business_id.is_some())
-                || element.called_decision.as_ref().is_some_and(|called| called.version_tag.is_some())
-        })
-    }
-
-    /// Whether an executable process has conditional events.
-    pub fn has_conditional_events(&self) -> bool {
-        matches!(self, Self::Processes(all) if all.executable_processes().any(|process| process.has_conditional_events()))
-    }
 }
 
 /// A resource and its content.
@@ -58,32 +29,6 @@ pub struct Read<'r> {
     pub resources: Vec<ReadResource<'r>>,
     /// The error, if the deployment is rejected.
     pub error: Option<DeploymentError>,
-}
-
-impl Read<'_> {
-    /// Whether an element of an executable process fulfills the predicate.
-    pub fn has_element(&self, predicate: impl Fn(&tidemill_model::Element) -> bool) -> bool {
-        self.resources.iter().any(|(_, content)| match content {
-            Content::Processes(file) => {
-                file.executable_processes().flat_map(|it| &it.elements).any(&predicate)
-            }
-            _ => false,
-        })
-    }
-
-    /// Whether a valid deployment has job priorities, linked resources or execution listeners that release 0.2 lacks.
-    pub fn uses_new_job_features(&self) -> bool {
-        let is_new = |element: &Element| {
-            let mut listeners = element.start_listeners.iter().chain(&element.end_listeners);
-            element.job_priority.is_some()
-                || !element.linked_resources.is_empty()
-                || !element.cancel_listeners.is_empty()
-                || listeners.any(|listener| {
-                    listener.event == ListenerEvent::BeforeAll || !listener.headers.is_empty()
-                })
-        };
-        self.error.is_none() && self.has_element(is_new)
-    }
 }
 
 /// The error of a rejected deployment.
@@ -102,7 +47,6 @@ struct DeploymentIds<'r> {
     requirements: HashMap<Arc<str>, &'r str>,
     decisions: HashMap<Arc<str>, &'r str>,
     forms: HashMap<String, &'r str>,
-    resources: HashMap<String, &'r str>,
 }
 
 /// Reads all resources. Parsing and validating them has the budget of one evaluation. That also bounds the time to
@@ -212,15 +156,7 @@ fn read_one<'r>(
         ids.form(name, &form)?;
         return Ok(Content::Form(form));
     }
-    let stored = if kind == "rpa" {
-        read_rpa(name, resource.resource)?
-    } else {
-        read_generic(name, resource.resource)?
-    };
-    match ids.resources.insert(stored.id.clone(), name) {
-        Some(first) => Err(duplicated("resource", &stored.id, first, name)),
-        None => Ok(Content::Resource(stored)),
-    }
+    Err(format!("\n'{name}': unknown resource type"))
 }
 
 fn read_processes(resource: &DeploymentResource<'_>) -> Result<Definitions, String> {

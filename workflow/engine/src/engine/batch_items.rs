@@ -65,19 +65,6 @@ impl Engine {
             let watches = self.state.batch_lifecycle(key).is_some_and(|row| row.lifecycle.watch_ms > 0);
             return self.resolution(item.key, operation.retries, watches);
         }
-        if operation.batch_operation_type == BatchOperationType::UpdateJob {
-            if self.state.job(item.key).is_none() {
-                return Work::none("the job has ended meanwhile");
-            }
-            let value = JobValue {
-                changed_attributes: operation.changed_attributes,
-                retries: operation.retries,
-                timeout: operation.timeout,
-                priority: operation.priority,
-                ..JobValue::default()
-            };
-            return Work::command(ItemCommand::new(item.key, ValueType::Job, JobIntent::Update, &value));
-        }
         if let Some(resource_type) = operation.batch_operation_type.deleted() {
             let value = HistoryDeletionValue { resource_key: item.key, resource_type, ..Default::default() };
             return Work::command(ItemCommand::new(
@@ -94,20 +81,6 @@ impl Engine {
             BatchOperationType::CancelProcessInstance => {
                 let value = ProcessInstanceValue::default();
                 let intent = ProcessInstanceIntent::Cancel;
-                Work::command(ItemCommand::new(item.key, ValueType::ProcessInstance, intent, &value))
-            }
-            kind @ (BatchOperationType::SuspendProcessInstance
-            | BatchOperationType::ResumeProcessInstance) => {
-                let intent = match (
-                    kind == BatchOperationType::SuspendProcessInstance,
-                    self.state.is_suspended(item.key),
-                ) {
-                    (true, true) => return Work::none("the process instance was suspended meanwhile"),
-                    (false, false) => return Work::none("the process instance was resumed meanwhile"),
-                    (true, false) => ProcessInstanceIntent::Suspend,
-                    (false, true) => ProcessInstanceIntent::Resume,
-                };
-                let value = ProcessInstanceValue::default();
                 Work::command(ItemCommand::new(item.key, ValueType::ProcessInstance, intent, &value))
             }
             BatchOperationType::MigrateProcessInstance => {
@@ -133,7 +106,6 @@ impl Engine {
                 self.moves(item.key, &root, &moves)
             }
             BatchOperationType::ResolveIncident
-            | BatchOperationType::UpdateJob
             | BatchOperationType::DeleteProcessInstance
             | BatchOperationType::DeleteDecisionInstance => unreachable!("it was handled before"),
         }

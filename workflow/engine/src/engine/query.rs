@@ -3,15 +3,12 @@
 //! A panic while reading ends only the query. The state is unchanged, because queries do not write.
 
 mod batch_operations;
-mod cluster_variables;
 mod entries;
 mod existence;
-mod global_listeners;
 mod incidents;
 mod instance;
 mod owner;
 mod present;
-mod resources;
 mod timers;
 mod waits;
 
@@ -71,8 +68,6 @@ impl Engine {
     ///
     /// ```text
     ///   instance     a process instance by its `key` or that of an element instance
-    ///   element      the element instance `key` with its wait states
-    ///   tagged       the key of the latest process definition with a version tag; `texts`: the process id, the tag
     ///   incidents    the incidents of all instances, from the key `from` on
     ///   timers       the timers that are due next
     ///   digest       the digest of all tables
@@ -86,13 +81,9 @@ impl Engine {
     ///   owner        the process or decision that a `key` of any kind belongs to
     ///   place        the process, instance, element instance and job that a `key` of any kind belongs to
     ///   running      whether instances of the process definition `key` run on this partition
-    ///   resource     the RPA script or generic resource `key`, with its content from the offset `from` on
     ///   awaited      the instance whose result the request `key` waits for
     ///   variables    what the element instance `key` sees, by name
-    ///   camunda      the `camunda` context of the element instance `key`, or of none; `texts`: the expression that reads it
-    ///   cluster-variables  the variables of a scope; `texts`: `GLOBAL` or `TENANT`, a name or ""
     ///   clock        what the clock shows: {"pinned":MS}, {"offset":MS} or {}
-    ///   listeners    the global task listeners
     ///   purge        the key of the last purge, or 0
     /// ```
     ///
@@ -116,11 +107,6 @@ impl Engine {
         let mut text = || texts.next().unwrap_or_default();
         match question.question {
             "instance" => self.query_instance(key),
-            "element" => self.query_element(key),
-            "tagged" => match self.state.tagged_process(text(), text()) {
-                Some(key) => QueryResult::complete(key.to_string()),
-                None => QueryResult::not_found(),
-            },
             "incidents" => self.query_incidents(from),
             "timers" => self.query_timers(),
             "digest" => QueryResult::complete(format!("{{\"digest\":\"{:016x}\"}}", self.digest())),
@@ -133,12 +119,8 @@ impl Engine {
             "owner" => self.query_owner(key),
             "place" => self.query_place(key),
             "running" => self.query_running(key),
-            "resource" => self.query_resource(key, from),
             "awaited" => self.query_awaited_instance(key),
-            "listeners" => self.query_global_listeners(),
             "variables" => self.query_variables(key),
-            "camunda" => self.query_camunda_context(key, text()),
-            "cluster-variables" => self.query_cluster_variables(text(), text()),
             "clock" => QueryResult::complete(match self.state.shown_time() {
                 ShownTime::Machine => "{}".to_owned(),
                 ShownTime::Ahead(offset_ms) => format!("{{\"offset\":{offset_ms}}}"),

@@ -2,9 +2,8 @@
 //! command may be sent twice, because the receiver ignores duplicates.
 
 use tidemill_record::value::{
-    BatchOperationCreationValue, BatchOperationLifecycleValue, BusinessIdValue, ClockValue,
-    ClusterVariableValue, CommandDistributionValue, DeploymentValue, HistoryDeletionValue,
-    ResourceDeletionValue, SignalValue, Value,
+    BatchOperationCreationValue, BatchOperationLifecycleValue, ClockValue, CommandDistributionValue,
+    DeploymentValue, HistoryDeletionValue, ResourceDeletionValue, SignalValue, Value,
 };
 use tidemill_record::{
     Intent, MessageSubscriptionIntent, ProcessMessageSubscriptionIntent, ValueType, partition_of_key,
@@ -93,17 +92,6 @@ impl Engine {
                 ValueType::Deployment => resend_as::<DeploymentValue<'_>>(effects, to, what, now_ms, command),
                 ValueType::ResourceDeletion => {
                     resend_as::<ResourceDeletionValue<'_>>(effects, to, what, now_ms, command);
-                }
-                ValueType::ClusterVariable => {
-                    resend_as::<ClusterVariableValue<'_>>(effects, to, what, now_ms, command)
-                }
-                ValueType::ProcessInstanceBusinessId => {
-                    resend_as::<BusinessIdValue<'_>>(effects, to, what, now_ms, command)
-                }
-                ValueType::GlobalListenerBatch => {
-                    resend_as::<tidemill_record::value::GlobalListenerBatchValue<'_>>(
-                        effects, to, what, now_ms, command,
-                    );
                 }
                 ValueType::Signal => resend_as::<SignalValue<'_>>(effects, to, what, now_ms, command),
                 ValueType::HistoryDeletion => {

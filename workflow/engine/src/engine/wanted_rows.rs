@@ -4,7 +4,6 @@
 //! Only what is in memory tells of more. What is still missing then is wanted in the next round.
 
 use std::collections::BTreeSet;
-use std::iter::successors;
 
 use tidemill_record::value::{
     JobBatchValue, MessageValue, ProcessInstanceBatchValue, ProcessInstanceValue, SignalValue, TimerValue,
@@ -17,7 +16,7 @@ use crate::limits::{
     BATCH_ITEMS_IN_SWEEP_MAX, BYTES_WANTED_SOFT, CHILDREN_IN_TERMINATE_BATCH, DUE_IN_SWEEP_MAX,
     JOBS_IN_ACTIVATION_MAX, RANGES_WANTED_SOFT, SCOPE_WALK_MAX, SCOPES_WANTED_MAX, SIGNALLED_PER_COMMAND_MAX,
 };
-use crate::state::{ElementRow, JobPosition, JobRow, State, texts_hash};
+use crate::state::{ElementRow, JobRow, State, texts_hash};
 use crate::table::{KeyRange, Registry, WantedRows, text_hash_wide};
 
 /// Cold rows that are wanted together.
@@ -93,22 +92,10 @@ impl<'s> Wanted<'s> {
         }
     }
 
-    /// The next activatable jobs of a type, in the order of keys.
+    /// The next activatable jobs of a type.
     pub fn add_jobs(&mut self, job_type: u128, from: i64, count: usize) {
-        let next = |from| self.state.activatable_from(job_type, from);
-        let keys: Vec<i64> = successors(next(from), |key| next(key + 1)).take(count).collect();
-        self.add_each_job(keys);
-    }
-
-    /// The next activatable jobs of a type, in the order of polling.
-    fn add_polled_jobs(&mut self, job_type: u128, from: JobPosition, count: usize) {
-        let next = |from| self.state.next_to_poll(job_type, from);
-        let keys = successors(next(from), |job| next(job.next())).take(count).map(|job| job.key).collect();
-        self.add_each_job(keys);
-    }
-
-    fn add_each_job(&mut self, keys: Vec<i64>) {
-        for key in keys {
+        let keys = self.state.activatable.range_from((job_type, from));
+        for (_, key) in keys.take_while(|(other, _)| *other == job_type).take(count) {
             self.add_job(key);
             if self.is_full() {
                 return;
@@ -206,7 +193,7 @@ impl<'s> Wanted<'s> {
         let Ok(value) = JobBatchValue::take(body) else { return };
         if record_type == RecordType::Command {
             let count = (value.max_jobs_to_activate.max(0) as usize).min(JOBS_IN_ACTIVATION_MAX);
-            self.add_polled_jobs(text_hash_wide(value.job_type), JobPosition::start_of(&value), count);
+            self.add_jobs(text_hash_wide(value.job_type), value.from_key, count);
         }
         value.job_keys.iter().take(JOBS_IN_ACTIVATION_MAX).for_each(|key| self.add_job(key));
     }

@@ -6,12 +6,12 @@
 
 use tidemill_feel::limits::DOCUMENT_DEPTH_MAX;
 use tidemill_feel::{
-    Entries, Environment, Evaluator, Expression, Failure as Failed, Scope, Text, Value, budget, with_warnings,
+    Entries, Environment, Evaluator, Expression, Failure as Failed, Scope, Text, Value, Variables, budget,
+    with_warnings,
 };
 use tidemill_model::graph::Mapping;
 use tidemill_record::ErrorType;
 
-use super::camunda::Sources;
 use super::{ScopeVariables, environment};
 use crate::context::Context;
 use crate::failure::Failure;
@@ -83,15 +83,6 @@ impl MappingProgram {
     }
 }
 
-impl Sources for MappingProgram {
-    fn for_each_source<'s>(&'s self, visit: &mut dyn FnMut(&'s str)) {
-        self.assignments
-            .iter()
-            .filter_map(|it| it.source.as_ref().ok())
-            .for_each(|source| visit(source.source()));
-    }
-}
-
 /// Returns the variables that the mappings set as a document. The caller has to return the buffer. Properties are set
 /// in the variables that are visible from `into`. Without `into` new variables are created.
 ///
@@ -106,10 +97,7 @@ pub fn evaluate(
     let mut out = context.buffers.take();
     // All mappings together have the limits of one expression. Each of them gets its own random numbers.
     let (environment, state, mut current) = (environment(context), &*context.state, 0);
-    let scopes = (
-        ScopeVariables::new(state, scope_key).read_by(program),
-        into.map(|key| ScopeVariables::new(state, key)),
-    );
+    let scopes = (ScopeVariables::new(state, scope_key), into.map(|key| ScopeVariables::new(state, key)));
     let assigned = context
         .evaluator
         .group(|evaluator| assign(evaluator, &environment, program, &scopes, &mut current, &mut out));
@@ -150,14 +138,14 @@ fn assign(
         let previous = if path.is_empty() {
             None
         } else {
-            visible.find(name).or_else(|| variables.variable(name).map(Value::from_message_pack))
+            visible.find(name).or_else(|| variables.get(name).map(Value::from_message_pack))
         };
         visible.bind(name, with_value_at(previous, path, value.clone()));
         match set.iter_mut().find(|(other, _)| *other == &**name) {
             Some((_, previous)) => *previous = with_value_at(Some(previous.clone()), path, value),
             None => {
                 let previous =
-                    target_variables.as_ref().and_then(|target_variables| target_variables.variable(name));
+                    target_variables.as_ref().and_then(|target_variables| target_variables.get(name));
                 set.push((name, with_value_at(previous.map(Value::from_message_pack), path, value)));
             }
         }

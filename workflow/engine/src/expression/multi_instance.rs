@@ -3,9 +3,7 @@
 use std::cell::RefCell;
 
 use tidemill_feel::{ResultType, Value, Variables, budget};
-use tidemill_record::Input;
 use tidemill_record::message_pack::put_integer;
-use tidemill_record::value::DeferralValue;
 
 use super::{Property, ScopeVariables, evaluate_over};
 use crate::context::Context;
@@ -52,18 +50,7 @@ fn evaluate_collection(
 ) -> Result<InputCollection, Failure> {
     let names = RefCell::default();
     let mut collection = InputCollection { body_key, ..InputCollection::default() };
-    if let Some(frozen) = context.state.frozen_collections.row::<DeferralValue<'_>>(&body_key) {
-        let mut input = Input::new(frozen.payload);
-        while !input.is_empty() {
-            collection.bytes.extend_from_slice(input.take_bytes().expect("rows contain valid values"));
-            collection.ends.push(collection.bytes.len());
-        }
-        return Ok(collection);
-    }
-    let variables = |state| RecordingVariables {
-        names: &names,
-        scope: ScopeVariables::new(state, body_key).read_by(property),
-    };
+    let variables = |state| RecordingVariables { names: &names, scope: ScopeVariables::new(state, body_key) };
     evaluate_over(context, property, variables, &[ResultType::Array], |value| match value {
         Value::List(items) => {
             for item in items.items().iter() {
@@ -109,10 +96,7 @@ pub fn condition(
     evaluate_over(
         context,
         property,
-        |state| CountersAndVariables {
-            counters,
-            scope: ScopeVariables::new(state, scope_key).read_by(property),
-        },
+        |state| CountersAndVariables { counters, scope: ScopeVariables::new(state, scope_key) },
         &[ResultType::Boolean],
         |value| value.as_bool(),
     )

@@ -4,19 +4,14 @@ use std::cell::OnceCell;
 
 use tidemill_feel::{Variables, budget};
 
-use super::camunda::{self, Sources};
 use crate::state::State;
 
-/// The variables that are visible from a scope, and the `camunda` context.
+/// The variables that are visible from a scope.
 pub struct ScopeVariables<'s> {
     state: &'s State,
     scope_key: i64,
     /// Assembled lists whose items are stored in separate rows.
     lists: OnceCell<Box<AssembledList>>,
-    /// The expressions that read these variables, if they are known.
-    sources: Option<&'s dyn Sources>,
-    /// The encoded `camunda` context.
-    camunda: OnceCell<Vec<u8>>,
 }
 
 /// An element of a linked list of assembled lists. An element never moves, so references to it stay valid.
@@ -30,16 +25,12 @@ struct AssembledList {
 impl<'s> ScopeVariables<'s> {
     /// Creates the variables that are visible from this scope.
     pub fn new(state: &'s State, scope_key: i64) -> Self {
-        Self { state, scope_key, lists: OnceCell::new(), sources: None, camunda: OnceCell::new() }
+        Self { state, scope_key, lists: OnceCell::new() }
     }
+}
 
-    /// Limits the `camunda` context to what these expressions can read.
-    pub fn read_by(self, sources: &'s dyn Sources) -> Self {
-        Self { sources: Some(sources), ..self }
-    }
-
-    /// The value of a variable. The `camunda` context is not one.
-    pub fn variable(&self, name: &str) -> Option<&[u8]> {
+impl Variables for ScopeVariables<'_> {
+    fn get(&self, name: &str) -> Option<&[u8]> {
         let (scope_key, row) = self.state.variable(self.scope_key, name)?;
         if !self.state.has_changed_items(scope_key, name) {
             return Some(row.value.0);
@@ -57,14 +48,5 @@ impl<'s> ScopeVariables<'s> {
             }
             slot = &list.next;
         }
-    }
-}
-
-impl Variables for ScopeVariables<'_> {
-    fn get(&self, name: &str) -> Option<&[u8]> {
-        let context = || {
-            self.camunda.get_or_init(|| camunda::encode(self.state, self.scope_key, self.sources)).as_slice()
-        };
-        self.variable(name).or_else(|| (name == camunda::NAME).then(context))
     }
 }

@@ -8,18 +8,18 @@ use tidemill_core::level::Level;
 use tidemill_model::encoding;
 use tidemill_record::value::{
     DecisionRequirementsMetadata, DecisionRequirementsValue, DeploymentResource, DeploymentValue,
-    FormMetadata, FormValue, ProcessMetadata, ProcessValue, ResourceValue, Value,
+    FormMetadata, FormValue, ProcessMetadata, ProcessValue, Value,
 };
 use tidemill_record::{
     DecisionIntent, DecisionRequirementsIntent, DeploymentIntent, FormIntent, List, ProcessIntent,
-    RejectionType, ResourceIntent, ValueType, partition_of_key,
+    RejectionType, ValueType, partition_of_key,
 };
 
 use super::decode;
 use crate::behavior::start_events::VersionChange;
 use crate::behavior::{distribute, start_events};
 use crate::context::{Context, Outcome, Rejected};
-use crate::deployment::{Planned, checksum, metadata, plan, read_all};
+use crate::deployment::{checksum, metadata, plan, read_all};
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: DeploymentValue<'_> = decode(context, body)?;
@@ -28,19 +28,8 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return create_distributed(context, &value, body);
     }
     let read = read_all(&value);
-    if read.resources.iter().any(|(_, content)| content.has_call_expressions()) {
-        context.require(Level::RELEASE_0_3);
-    }
-    if read.error.is_none() && read.has_element(|element| element.ad_hoc.is_some()) {
-        context.require(Level::RELEASE_0_3);
-    }
-    let has_inputs_without_source = read.resources.iter().any(|(_, it)| it.has_inputs_without_source());
-    let has_conditions = read.resources.iter().any(|(_, content)| content.has_conditional_events());
     let keys = *context.keys;
     let deployment_key = context.next_key();
-    if read.uses_new_job_features() {
-        context.require(Level::RELEASE_0_3);
-    }
     let planned = plan(context, read.resources);
     let lists = metadata(&planned, deployment_key);
     let decided = DeploymentValue {
@@ -48,7 +37,6 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         decisions_metadata: lists.decisions.as_list(),
         decision_requirements_metadata: lists.requirements.as_list(),
         form_metadata: lists.forms.as_list(),
-        resource_metadata: lists.resources.as_list(),
         deployment_key,
         ..value
     };
@@ -64,12 +52,6 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     }
     if !value.resources.iter().all(|resource| encoding::is_known_to_release_0_1(resource.resource)) {
         context.require(Level::RELEASE_0_2);
-    }
-    if planned.iter().any(Planned::has_task_listeners) || has_conditions {
-        context.require(Level::RELEASE_0_3);
-    }
-    if has_inputs_without_source {
-        context.require(Level::RELEASE_0_3);
     }
     let start = context.log.end();
     let changes = create_resources(context, &decided);
@@ -109,8 +91,6 @@ fn create_resources(context: &mut Context<'_, '_, '_>, value: &DeploymentValue<'
     let graphs = grouped(graphs, |it| (it.resource_name, it.checksum));
     let forms = grouped(forms, |it| (it.resource_name, it.checksum));
     let decisions = grouped(decisions, |it| it.decision_requirements_key);
-    let stored = value.resource_metadata.iter().filter(|it| !it.is_duplicate);
-    let stored = grouped(stored, |it| (it.resource_name, it.checksum));
     let mut changes = Vec::new();
     for resource in value.resources.iter() {
         let checksum = checksum(&resource);
@@ -126,10 +106,6 @@ fn create_resources(context: &mut Context<'_, '_, '_>, value: &DeploymentValue<'
         }
         for metadata in forms.get(&origin).into_iter().flatten() {
             create_form(context, metadata, &resource);
-        }
-        for metadata in stored.get(&origin).into_iter().flatten() {
-            let value = ResourceValue { resource: resource.resource, ..*metadata };
-            context.event(value.resource_key, ValueType::Resource, ResourceIntent::Created, &value);
         }
     }
     changes
@@ -224,11 +200,7 @@ fn create_distributed(
     let mut new_forms = value.form_metadata.iter().filter(|metadata| !metadata.is_duplicate);
     let is_known = new.any(|metadata| context.state.process(metadata.process_definition_key).is_some())
         || new_graphs.any(|new| context.state.requirements(new.decision_requirements_key).is_some())
-        || new_forms.any(|new| context.state.form(new.form_key).is_some())
-        || value
-            .resource_metadata
-            .iter()
-            .any(|it| !it.is_duplicate && context.state.resource(it.resource_key).is_some());
+        || new_forms.any(|new| context.state.form(new.form_key).is_some());
     if is_known {
         distribute::acknowledge(context, key);
         let reason = format!("Expected to create deployment with key '{key}', but it exists already");
@@ -239,8 +211,7 @@ fn create_distributed(
     let has_processes = value.processes_metadata.iter().all(|of| has_resource(of.resource_name));
     let has_graphs = value.decision_requirements_metadata.iter().all(|of| has_resource(of.resource_name));
     let has_forms = value.form_metadata.iter().all(|of| has_resource(of.resource_name));
-    let has_others = value.resource_metadata.iter().all(|of| has_resource(of.resource_name));
-    if !(has_processes && has_graphs && has_forms && has_others) {
+    if !(has_processes && has_graphs && has_forms) {
         let reason = "Expected the resources of a distributed deployment, but not all are there";
         return context.reject(RejectionType::InvalidArgument, reason, body);
     }

@@ -126,13 +126,13 @@ fn check_activation(context: &Context<'_, '_, '_>, instance: &Instance<'_>) -> R
 #[inline]
 fn outer_termination_error(context: &Context<'_, '_, '_>, flow_scope_key: i64) -> Option<String> {
     // A termination that outlasts its batch has leftover commands.
-    if context.state.pending.is_empty() && context.state.interrupted_instances.is_empty() {
+    if context.state.pending.is_empty() {
         return None;
     }
     let mut key = flow_scope_key;
     while key >= 0 {
         let row = context.state.element(key)?;
-        if row.element_state() == ElementState::Terminating || context.state.is_interrupted(key) {
+        if row.element_state() == ElementState::Terminating {
             return Some(format!(
                 "Expected all enclosing element instances to be active, but '{key}' is terminating."
             ));

@@ -1,8 +1,7 @@
 //! HISTORY_DELETION DELETE: writes the event at which every replica deletes something from its history.
 //!
 //! The engine does not know what has ended, so it only refuses what still runs. The history of a deployed resource is on
-//! all partitions. If the resource still exists, it is deleted as well. The history of a process that drains is deleted after
-//! its last instance on the partition.
+//! all partitions. If the resource still exists, it is deleted as well.
 
 use tidemill_record::value::HistoryDeletionValue;
 use tidemill_record::{HistoryDeletionIntent, HistoryDeletionType, RejectionType, ValueType, compose_key};
@@ -21,13 +20,13 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         if is_deployed {
             resource_delete::delete(context, target);
         }
-        context.event(context.header.key, value_type, intent(context, &value), &value);
+        context.event(context.header.key, value_type, HistoryDeletionIntent::Deleted, &value);
         distribute::acknowledge(context, context.header.key);
         return Ok(());
     }
     let obstacle = match value.resource_type {
         HistoryDeletionType::ProcessInstance => context.state.element(target).map(|_| "it is still running"),
-        _ => resource_delete::obstacle(context, target).filter(|_| is_deployed),
+        _ => resource_delete::obstacle(context.state, target).filter(|_| is_deployed),
     };
     if let Some(obstacle) = obstacle {
         let reason = format!("Expected to delete the history of key `{target}` but {obstacle}");
@@ -45,7 +44,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         resource_delete::delete(context, target);
     }
     let key = context.next_key();
-    let written = context.event(key, value_type, intent(context, &value), &value);
+    let written = context.event(key, value_type, HistoryDeletionIntent::Deleted, &value);
     if is_resource {
         distribute::command(
             context,
@@ -58,14 +57,4 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         context.respond(written);
     }
     Ok(())
-}
-
-fn intent(context: &Context<'_, '_, '_>, value: &HistoryDeletionValue<'_>) -> HistoryDeletionIntent {
-    if value.resource_type == HistoryDeletionType::Resource
-        && context.state.deleting.contains(&value.resource_key)
-    {
-        HistoryDeletionIntent::Scheduled
-    } else {
-        HistoryDeletionIntent::Deleted
-    }
 }

@@ -3,7 +3,7 @@
 use tidemill_record::value::IncidentValue;
 use tidemill_record::{ErrorType, RejectionType};
 
-use crate::behavior::{incidents, push, task_listeners};
+use crate::behavior::{incidents, push};
 use crate::bpmn;
 use crate::context::{Context, Outcome};
 use crate::instance::with_instance;
@@ -16,13 +16,8 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return context.reject(RejectionType::NotFound, &reason, body);
     };
     let (job_key, element_instance_key) = (incident.job_key, incident.element_instance_key);
-    let needs_retries = matches!(
-        incident.error_type,
-        ErrorType::JobNoRetries
-            | ErrorType::ExecutionListenerNoRetries
-            | ErrorType::TaskListenerNoRetries
-            | ErrorType::AdHocSubProcessNoRetries
-    );
+    let needs_retries =
+        matches!(incident.error_type, ErrorType::JobNoRetries | ErrorType::ExecutionListenerNoRetries);
     if job_key >= 0 && needs_retries && context.state.job(job_key).is_some_and(|row| row.job.retries < 1) {
         let reason = format!(
             "Expected to resolve incident with key '{key}', \
@@ -40,11 +35,6 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return Ok(());
     }
     let Some(row) = context.state.element(element_instance_key) else { return Ok(()) };
-    if row.job_key < 0 && context.state.task_transition(element_instance_key).is_some() {
-        // The listeners start again from the first one. Those for a cancellation also run in a scope that is ending.
-        with_instance(context, element_instance_key, task_listeners::proceed);
-        return Ok(());
-    }
     let scope = context.state.element(row.flow_scope_key);
     let is_ending = |scope: ElementRow| {
         let is_interrupted = scope.interrupted_by >= 0 && scope.interrupted_by != row.element_index;
@@ -57,10 +47,6 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     match row.element_state() {
         ElementState::Activating => with_instance(context, element_instance_key, bpmn::activate),
         ElementState::Completing => with_instance(context, element_instance_key, bpmn::go_on_completing),
-        // A cancel listener has failed.
-        ElementState::Terminating if row.flow_scope_key < 0 && row.child_count == 0 && row.job_key < 0 => {
-            with_instance(context, element_instance_key, bpmn::continue_canceling);
-        }
         ElementState::Activated | ElementState::Terminating => {}
     }
     Ok(())

@@ -1,11 +1,10 @@
 //! The process instance of a command, which is banned if processing fails.
 
 use tidemill_record::value::{
-    ConditionalSubscriptionValue, IncidentValue, JobValue, MessageSubscriptionValue,
-    ProcessInstanceBatchValue, ProcessInstanceValue, ProcessMessageSubscriptionValue, TimerValue, Value,
-    VariableDocumentValue,
+    IncidentValue, JobValue, MessageSubscriptionValue, ProcessInstanceBatchValue, ProcessInstanceValue,
+    ProcessMessageSubscriptionValue, TimerValue, Value, VariableDocumentValue,
 };
-use tidemill_record::{BusinessIdIntent, RecordView, ValueType};
+use tidemill_record::{RecordView, ValueType};
 
 use crate::context::CommandHeader;
 use crate::state::State;
@@ -35,21 +34,13 @@ pub fn instance_of_parts(state: &State, header: &CommandHeader, body: &[u8]) -> 
             let stored = state.job(header.key).map(|row| row.job.process_instance_key);
             stored.or_else(|| Some(JobValue::take(body).ok()?.process_instance_key))
         }
-        ValueType::ProcessInstanceBusinessId if header.intent == BusinessIdIntent::Assign.into() => {
-            by_element(header.key)
-        }
         ValueType::UserTask => state.user_task(header.key).map(|task| task.process_instance_key),
-        ValueType::AdHocSubProcessInstruction => by_element(header.key),
         ValueType::Timer => Some(TimerValue::take(body).ok()?.process_instance_key),
-        ValueType::ConditionalSubscription => {
-            Some(ConditionalSubscriptionValue::take(body).ok()?.process_instance_key)
-        }
         ValueType::Incident => {
             let incident: IncidentValue<'_> = state.incidents.row(&header.key)?;
             Some(incident.process_instance_key)
         }
         ValueType::ProcessInstanceModification | ValueType::ProcessInstanceMigration => Some(header.key),
-        ValueType::Deferral => Some(header.key),
         ValueType::VariableDocument => by_element(VariableDocumentValue::take(body).ok()?.scope_key),
         ValueType::ProcessMessageSubscription => {
             by_element(ProcessMessageSubscriptionValue::take(body).ok()?.element_instance_key)

@@ -23,29 +23,3 @@ pub fn reject_missing(context: &mut Context<'_, '_, '_>, to: &str, body: &[u8]) 
     let reason = format!("Expected to {to} job with key '{key}', but no such job was found");
     context.reject(RejectionType::NotFound, &reason, body)
 }
-
-/// Rejects a command for a leased job unless it has the current token.
-pub fn check_lease(context: &mut Context<'_, '_, '_>, to: &str, token: &str, body: &[u8]) -> Outcome {
-    let key = context.header.key;
-    let (_, place) = context.state.job_place(key).expect("the caller checked that the job exists");
-    if place.lease_token.is_empty() || place.lease_token == token {
-        return Ok(());
-    }
-    let problem =
-        if token.is_empty() { "no lease token was given" } else { "the lease token is not the current one" };
-    let reason = format!("Expected to {to} job with key '{key}', but it is leased and {problem}");
-    context.reject(RejectionType::InvalidState, &reason, body)
-}
-
-/// Like [`state_or_reject`] for an update. It needs no lease token, but one that it has must be the current one.
-pub fn state_for_update(
-    context: &mut Context<'_, '_, '_>,
-    token: &str,
-    body: &[u8],
-) -> Result<JobState, Rejected> {
-    let job_state = state_or_reject(context, "update", body)?;
-    if !token.is_empty() {
-        check_lease(context, "update", token, body)?;
-    }
-    Ok(job_state)
-}

@@ -6,10 +6,9 @@ use tidemill_record::{Document, JobBatchIntent, List, ListBuffer, RejectionType,
 
 use super::decode;
 use crate::behavior::job_size::{BatchSize, create_size_incident};
-use crate::behavior::{leases, task_listener_jobs};
 use crate::context::{Context, Outcome};
 use crate::limits::{JOBS_IN_ACTIVATION_MAX, JOBS_PASSED_OVER_MAX};
-use crate::state::{JobPosition, LabelsRow};
+use crate::state::LabelsRow;
 use crate::table::text_hash_wide;
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
@@ -23,8 +22,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         truncated: too_large.is_some() || continues_at.is_some(),
         variables: List::EMPTY,
         process_ids: List::EMPTY,
-        from_key: continues_at.map_or(i64::MIN, |position| position.key),
-        from_priority: continues_at.map_or(0, |position| position.priority),
+        from_key: continues_at.unwrap_or(i64::MIN),
         ..value
     };
     let key = context.next_key();
@@ -57,11 +55,11 @@ fn check(context: &mut Context<'_, '_, '_>, value: &JobBatchValue<'_>, body: &[u
 struct Collected {
     /// The first job that did not fit.
     too_large: Option<i64>,
-    /// Where the search continues, after too many jobs that the worker may not have.
-    continues_at: Option<JobPosition>,
+    /// Where the search continues, after too many jobs of other processes.
+    continues_at: Option<i64>,
 }
 
-/// Fills the batch by descending priority, and in the order of keys within a priority.
+/// Fills the batch in the order of keys.
 fn collect(
     context: &mut Context<'_, '_, '_>,
     value: &JobBatchValue<'_>,
@@ -73,27 +71,17 @@ fn collect(
     let deadline = context.now_ms().saturating_add(value.timeout);
     let job_type = text_hash_wide(value.job_type);
     let mut variables = context.buffers.take();
-    let mut from = JobPosition::start_of(value);
+    let mut from = value.from_key;
     let (mut size, mut collected, mut passed_over) = (BatchSize::default(), Collected::default(), 0);
     while keys.len() < count_max {
-        let Some(position) = context.state.next_to_poll(job_type, from) else { break };
-        let key = position.key;
-        from = position.next();
+        let Some(key) = context.state.activatable_from(job_type, from) else { break };
+        from = key + 1;
         let job = context.state.job(key).expect("an activatable job exists").job;
         if job.job_type != value.job_type {
             continue;
         }
         let is_requested = |pattern| matches(pattern, job.bpmn_process_id);
-        let (instance_key, is_suspended) =
-            (job.process_instance_key, context.state.is_suspended(job.process_instance_key));
-        let needs_lease = !job.lease_token.is_empty() && !value.with_lease;
-        if is_suspended
-            || needs_lease
-            || (!value.process_ids.is_empty() && !value.process_ids.iter().any(is_requested))
-        {
-            if is_suspended {
-                crate::behavior::suspension::defer_entity(context, instance_key, ValueType::Job, key);
-            }
+        if !value.process_ids.is_empty() && !value.process_ids.iter().any(is_requested) {
             passed_over += 1;
             if passed_over == JOBS_PASSED_OVER_MAX {
                 collected.continues_at = Some(from);
@@ -110,13 +98,9 @@ fn collect(
             scratch,
             &mut variables,
         );
-        task_listener_jobs::add_request_variables(context.state, &job, value.variables, &mut variables);
         let (count, byte_count) = (jobs.len(), jobs.byte_count());
-        let LabelsRow { tags, business_id, traceparent, .. } =
-            context.state.labels_of_job(job.process_instance_key, key);
-        let token = value.with_lease.then(|| leases::next_token(key, &job, context.log.timestamp));
+        let LabelsRow { tags, business_id, traceparent } = context.state.labels_of(job.process_instance_key);
         let activated = JobValue {
-            lease_token: token.as_deref().unwrap_or_default(),
             deadline,
             worker: value.worker,
             variables: Document(&variables),

@@ -1,20 +1,18 @@
 //! JOB COMPLETE: completes the job and its element instance. After the job of an execution listener the element
 //! instance continues its transition.
 
-use tidemill_record::value::{EncodedJobResult, JobCompletion, JobValue, Value};
+use tidemill_record::value::JobValue;
 use tidemill_record::{JobIntent, JobKind, RejectionType, ValueType};
 
-use super::{ad_hoc_job, decoded, job, task_listener_result};
+use super::{decoded, job};
 use crate::applier::{self, IndexEntry};
-use crate::behavior::{business_ids, events, transitions};
-use crate::bpmn;
+use crate::behavior::{events, transitions};
 use crate::context::{Context, Outcome};
 use crate::instance::Instance;
-use crate::state::{ElementState, JobState};
+use crate::state::JobState;
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
-    let JobCompletion { variables, business_id, lease_token, result } =
-        decoded(context, JobCompletion::take(body))?;
+    let variables = decoded(context, JobValue::take_variables(body))?;
     let key = context.header.key;
     let Some((job_state, place)) = context.state.job_place(key) else {
         return job::reject_missing(context, "complete", body);
@@ -26,31 +24,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     }
     let (element_instance_key, kind) = (place.element_instance_key, place.job_kind);
     let index_entry = IndexEntry::new(job_state, &place);
-    if !place.lease_token.is_empty() {
-        job::check_lease(context, "complete", lease_token, body)?;
-    }
-    if !result.is_none() {
-        check_result(context, kind, result, body)?;
-    }
-    if kind == JobKind::TaskListener {
-        task_listener_result::check(context, element_instance_key, variables, &result.decode(), body)?;
-    }
-    if kind == JobKind::AdHocSubProcess {
-        ad_hoc_job::check_result(context, element_instance_key, result, body)?;
-    }
-    if !business_id.is_empty() {
-        let process_instance_key =
-            context.state.job(key).expect("it was found before").job.process_instance_key;
-        business_ids::assign_late(context, process_instance_key, business_id, body)?;
-    }
     let stored = context.state.encoded_job(key).expect("it was found before");
     let written = context.log.encoded_event(key, ValueType::Job, JobIntent::Completed, |out| {
-        if result.is_none() {
-            JobValue::put_with_variables(stored, variables, out).expect("rows contain valid values");
-        } else {
-            JobValue { variables, result, ..JobValue::take(stored).expect("rows contain valid values") }
-                .put(out);
-        }
+        JobValue::put_with_variables(stored, variables, out).expect("rows contain valid values");
     });
     if context.can_apply(ValueType::Job, JobIntent::Completed, 1) {
         applier::remove_known_job(context.state, key, index_entry, element_instance_key);
@@ -60,18 +36,6 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let definition =
         context.definition(row.process_definition_key).expect("the definition of an instance exists");
     let instance = Instance::from_row(&definition, element_instance_key, &row);
-    if kind == JobKind::TaskListener {
-        task_listener_result::apply(context, &instance, &result.decode());
-        return Ok(());
-    }
-    if kind == JobKind::AdHocSubProcess {
-        ad_hoc_job::completed(context, &instance, variables, result);
-        return Ok(());
-    }
-    if kind == JobKind::ExecutionListener && row.element_state() == ElementState::Terminating {
-        bpmn::cancel_listener_completed(context, &instance, variables.0);
-        return Ok(());
-    }
     events::triggering(context, &(&instance).into(), instance.key, instance.element.index, variables.0);
     if kind == JobKind::ExecutionListener {
         transitions::request_listener_completion(context, &instance);
@@ -79,27 +43,4 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         transitions::request_completion(context, &instance);
     }
     Ok(())
-}
-
-/// Rejects a result whose effects are meant for another kind of job.
-#[cold]
-fn check_result(
-    context: &mut Context<'_, '_, '_>,
-    kind: JobKind,
-    result: EncodedJobResult<'_>,
-    body: &[u8],
-) -> Outcome {
-    let result = result.decode();
-    let meant_for = if result.affects_user_task() && kind != JobKind::TaskListener {
-        "a task listener"
-    } else if result.affects_ad_hoc_sub_process() && kind != JobKind::AdHocSubProcess {
-        "an ad-hoc sub-process"
-    } else {
-        return Ok(());
-    };
-    let (key, kind) = (context.header.key, kind.name());
-    let reason = format!(
-        "Expected to complete job with key '{key}' with the result of {meant_for}, but its kind is '{kind}'"
-    );
-    context.reject(RejectionType::InvalidArgument, &reason, body)
 }

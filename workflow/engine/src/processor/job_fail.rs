@@ -20,7 +20,6 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
             format!("Expected to fail job with key '{key}', but it is in state '{}'", job_state.name());
         return context.reject(RejectionType::InvalidState, &reason, body);
     }
-    job::check_lease(context, "fail", value.lease_token, body)?;
     let row = context.state.job(key).expect("the guard checked that the job exists");
     let retries = value.retries;
     let has_backoff = value.retry_backoff > 0 && retries > 0;
@@ -51,12 +50,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return Ok(());
     }
     let message = if error_message.is_empty() { "No more retries left." } else { error_message };
-    let error_type = match kind {
-        JobKind::ExecutionListener => ErrorType::ExecutionListenerNoRetries,
-        JobKind::TaskListener => ErrorType::TaskListenerNoRetries,
-        JobKind::AdHocSubProcess => ErrorType::AdHocSubProcessNoRetries,
-        _ => ErrorType::JobNoRetries,
-    };
+    let is_listener = kind == JobKind::ExecutionListener;
+    let error_type =
+        if is_listener { ErrorType::ExecutionListenerNoRetries } else { ErrorType::JobNoRetries };
     let failure = Failure::new(error_type, message);
     incidents::create(context, &instance, &failure, key, &instance.element.id);
     Ok(())

@@ -26,13 +26,11 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
             format!("Expected to throw an error for job with key '{key}', but it is in state '{state}'");
         return context.reject(RejectionType::InvalidState, &reason, body);
     }
-    job::check_lease(context, "throw an error for", value.lease_token, body)?;
     let row = context.state.job(key).expect("the guard checked that the job exists");
-    if matches!(row.job.job_kind, JobKind::ExecutionListener | JobKind::TaskListener) {
-        let kind = row.job.job_kind.name();
+    if row.job.job_kind == JobKind::ExecutionListener {
         let (job_type, instance_key) = (row.job.job_type, row.job.process_instance_key);
         let reason = format!(
-            "Cannot throw BPMN error from {kind} job with key '{key}', type '{job_type}' and \
+            "Cannot throw BPMN error from EXECUTION_LISTENER job with key '{key}', type '{job_type}' and \
              processInstanceKey '{instance_key}'"
         );
         return context.reject(RejectionType::InvalidState, &reason, body);

@@ -6,7 +6,7 @@ use tidemill_record::{Document, MessageIntent, RejectionType, ValueType};
 
 use super::decode;
 use super::message_publish::correlate_to_all;
-use crate::behavior::{business_id_claims, correlation_clients};
+use crate::behavior::correlation_clients;
 use crate::context::{Context, Outcome};
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
@@ -20,13 +20,11 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
             "Expected to wait for the receiver of a message, but too many clients are waiting already";
         return context.reject(RejectionType::InvalidState, reason, body);
     }
-    business_id_claims::admit(context, value.business_id, body)?;
     let message_key = context.next_key();
     let message = MessageValue {
         name: value.name,
         correlation_key: value.correlation_key,
         variables: Document(value.variables.0),
-        business_id: value.business_id,
         ..MessageValue::default()
     };
     context.event(message_key, ValueType::Message, MessageIntent::Published, &message);

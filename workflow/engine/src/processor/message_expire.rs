@@ -4,7 +4,7 @@ use tidemill_record::value::{MessageBatchValue, MessageValue};
 use tidemill_record::{MessageIntent, RejectionType, ValueType};
 
 use super::decode;
-use crate::behavior::{business_id_claims, messages};
+use crate::behavior::messages;
 use crate::context::{Context, Outcome};
 
 /// Processes MESSAGE_BATCH EXPIRE. Messages that no longer exist are skipped.
@@ -17,7 +17,6 @@ pub fn expire_batch(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
                 // There is no capacity to retain the message for busy subscriptions.
                 context.event(key, ValueType::Message, MessageIntent::Expired, &MessageValue::default());
             }
-            business_id_claims::on_expired(context, key);
         }
     }
     Ok(())
@@ -32,6 +31,5 @@ pub fn expire(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     };
     let written = context.log.event(key, ValueType::Message, MessageIntent::Expired, &message);
     context.apply(written);
-    business_id_claims::on_expired(context, key);
     Ok(())
 }

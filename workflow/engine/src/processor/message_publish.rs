@@ -6,7 +6,7 @@ use tidemill_record::value::{MessageSubscriptionValue, MessageValue, Value};
 use tidemill_record::{ListBuffer, MessageIntent, RejectionType, ValueType};
 
 use super::decode;
-use crate::behavior::{business_id_claims, messages, start_events};
+use crate::behavior::{messages, start_events};
 use crate::context::{Context, Outcome, Rejected};
 use crate::limits::RETAINED_MESSAGES_MAX;
 use crate::state::texts_hash;
@@ -27,7 +27,6 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         let reason = "Expected to publish a message with variables, but they are no document";
         return context.reject(RejectionType::InvalidArgument, reason, body);
     }
-    business_id_claims::admit(context, value.business_id, body)?;
     let message_key = context.next_key();
     let deadline = context.now_ms().saturating_add(value.time_to_live);
     let published = MessageValue { deadline, ..value };
@@ -90,9 +89,6 @@ fn correlate(
             .state
             .message_subscription(instance, message.name)
             .expect("an indexed subscription exists");
-        if !message.business_id.is_empty() && !row.decoded().accepts(message.business_id) {
-            continue;
-        }
         let key = row.key;
         let process = text_hash_wide(row.decoded().bpmn_process_id);
         if row.correlating || contains_process(processes, process) {

@@ -136,8 +136,7 @@ pub fn reject(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let (_, bytes) = find_correlating(context, &value, "reject", body)?;
     let uncorrelated = MessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
     // As in Zeebe, the event has the value of the command.
-    let shown = MessageSubscriptionValue { business_id: uncorrelated.business_id, ..value };
-    messages::end_uncorrelated(context, &uncorrelated, (-1, Intent::Rejected), &shown);
+    messages::end_uncorrelated(context, &uncorrelated, (-1, Intent::Rejected), &value);
     context.buffers.give(bytes);
     Ok(())
 }

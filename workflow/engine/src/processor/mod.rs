@@ -1,21 +1,15 @@
 //! The processors of commands. They read the state and write events and follow-up commands.
 
-mod ad_hoc_activate;
-mod ad_hoc_job;
 mod batch_operation;
-mod business_id;
 mod clock_set;
 mod cluster_arrive;
 mod cluster_change;
 mod cluster_move;
 mod cluster_recover;
-mod cluster_variable;
 mod command_distribution_acknowledge;
-mod conditional;
 mod decision_evaluate;
 mod deployment_create;
 mod element;
-mod global_listener;
 mod history_delete;
 mod incident_resolve;
 mod instance_of;
@@ -27,7 +21,8 @@ mod job_fail;
 mod job_recur_after_backoff;
 mod job_throw_error;
 mod job_time_out;
-mod job_update;
+mod job_update_retries;
+mod job_update_timeout;
 mod job_yield;
 mod message_correlate;
 mod message_expire;
@@ -45,8 +40,6 @@ mod purge;
 mod resource_delete;
 mod signal_broadcast;
 mod start_instructions;
-mod suspension;
-mod task_listener_result;
 mod timer_cancel;
 mod timer_trigger;
 mod topic_create;
@@ -58,28 +51,25 @@ mod variable_document_update;
 
 use tidemill_record::value::Value;
 use tidemill_record::{
-    AdHocSubProcessInstructionIntent, BatchOperationChunkIntent, BatchOperationCreationIntent,
-    BatchOperationLifecycleIntent, ClockIntent, ClusterIntent, CommandDistributionIntent,
-    DecisionEvaluationIntent, DeploymentIntent, HistoryDeletionIntent, IncidentIntent, JobBatchIntent,
-    JobIntent, Malformed, MessageCorrelationIntent, MessageIntent, MessageSubscriptionIntent,
-    ProcessInstanceBatchIntent, ProcessInstanceCreationIntent, ProcessInstanceIntent as Element,
-    ProcessInstanceMigrationIntent, ProcessInstanceModificationIntent, ProcessMessageSubscriptionIntent,
-    PurgeIntent, RejectionType, ResourceDeletionIntent, SignalIntent, TimerIntent, TopicIntent,
-    UserTaskIntent, ValueType, VariableDocumentIntent,
+    BatchOperationChunkIntent, BatchOperationCreationIntent, BatchOperationLifecycleIntent, ClockIntent,
+    ClusterIntent, CommandDistributionIntent, DecisionEvaluationIntent, DeploymentIntent,
+    HistoryDeletionIntent, IncidentIntent, JobBatchIntent, JobIntent, Malformed, MessageCorrelationIntent,
+    MessageIntent, MessageSubscriptionIntent, ProcessInstanceBatchIntent, ProcessInstanceCreationIntent,
+    ProcessInstanceIntent as Element, ProcessInstanceMigrationIntent, ProcessInstanceModificationIntent,
+    ProcessMessageSubscriptionIntent, PurgeIntent, RejectionType, ResourceDeletionIntent, SignalIntent,
+    TimerIntent, TopicIntent, UserTaskIntent, ValueType, VariableDocumentIntent,
 };
-use tidemill_record::{ConditionalEvaluationIntent, ConditionalSubscriptionIntent};
-use tidemill_record::{GlobalListenerBatchIntent, GlobalListenerIntent};
 
 pub use batch_operation::remove as remove_batch_operation;
 pub use instance_of::{instance_of, instance_of_parts};
 
-use crate::behavior::{condition_triggers, joins};
+use crate::behavior::joins;
 use crate::context::{Context, Outcome, Rejected};
 
 /// A processor. It gets the context and the encoded value of the command.
 type Processor = fn(&mut Context<'_, '_, '_>, &[u8]) -> Outcome;
 
-/// Processes the current command, then evaluates the conditions that it affects and activates the joins that have become ready.
+/// Processes the current command, then activates the joins that have become ready.
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     if !context.state.banned.is_empty() && is_banned(context, body) {
         if context.header.intent == ProcessMessageSubscriptionIntent::Correlate.into()
@@ -95,20 +85,11 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
             body,
         );
     }
-    if !context.state.suspended.is_empty()
-        && let Some(outcome) = suspension::intercept(context, body)
-    {
-        return outcome;
-    }
     context.changed_scopes.clear();
-    context.buffers.condition_causes.clear();
     match processor(context) {
         Some(process) => {
             let outcome = process(context, body);
             if !matches!(outcome, Err(Rejected::RollBack(..))) {
-                if !context.buffers.condition_causes.is_empty() {
-                    condition_triggers::evaluate_affected(context);
-                }
                 joins::activate_ready_joins(context);
             }
             outcome
@@ -141,8 +122,6 @@ fn processor(context: &Context<'_, '_, '_>) -> Option<Processor> {
             Element::TerminateElement => Some(element::terminate),
             Element::CompleteExecutionListener => Some(element::complete_listener),
             Element::Cancel => Some(process_instance_cancel::process),
-            Element::Suspend => Some(suspension::suspend),
-            Element::Resume => Some(suspension::resume),
             _ => None,
         },
         ValueType::ProcessInstanceBatch => match ProcessInstanceBatchIntent::from_intent(intent)? {
@@ -165,18 +144,12 @@ fn processor(context: &Context<'_, '_, '_>) -> Option<Processor> {
         {
             Some(process_instance_modify::process)
         }
-        ValueType::AdHocSubProcessInstruction
-            if intent == AdHocSubProcessInstructionIntent::Activate.into() =>
-        {
-            Some(ad_hoc_activate::process)
-        }
         ValueType::Job => match JobIntent::from_intent(intent)? {
             JobIntent::Complete => Some(job_complete::process),
             JobIntent::Fail => Some(job_fail::process),
             JobIntent::ThrowError => Some(job_throw_error::process),
-            JobIntent::UpdateRetries => Some(job_update::retries),
-            JobIntent::Update => Some(job_update::process),
-            JobIntent::UpdateTimeout => Some(job_update::timeout),
+            JobIntent::UpdateRetries => Some(job_update_retries::process),
+            JobIntent::UpdateTimeout => Some(job_update_timeout::process),
             JobIntent::TimeOut => Some(job_time_out::process),
             JobIntent::RecurAfterBackoff => Some(job_recur_after_backoff::process),
             JobIntent::Cancel => Some(job_cancel::process),
@@ -226,15 +199,6 @@ fn processor(context: &Context<'_, '_, '_>) -> Option<Processor> {
             UserTaskIntent::Update => Some(user_task_update::process),
             _ => None,
         },
-        ValueType::GlobalListener => match GlobalListenerIntent::from_intent(intent)? {
-            GlobalListenerIntent::Create => Some(global_listener::create),
-            GlobalListenerIntent::Update => Some(global_listener::update),
-            GlobalListenerIntent::Delete => Some(global_listener::delete),
-            _ => None,
-        },
-        ValueType::GlobalListenerBatch if intent == GlobalListenerBatchIntent::Configure.into() => {
-            Some(global_listener::configure)
-        }
         ValueType::JobBatch if intent == JobBatchIntent::Activate.into() => Some(job_batch_activate::process),
         ValueType::Deployment => match DeploymentIntent::from_intent(intent)? {
             DeploymentIntent::Create => Some(deployment_create::process),
@@ -244,12 +208,6 @@ fn processor(context: &Context<'_, '_, '_>) -> Option<Processor> {
             Some(resource_delete::process)
         }
         ValueType::Signal if intent == SignalIntent::Broadcast.into() => Some(signal_broadcast::process),
-        ValueType::ConditionalSubscription if intent == ConditionalSubscriptionIntent::Trigger.into() => {
-            Some(conditional::trigger)
-        }
-        ValueType::ConditionalEvaluation if intent == ConditionalEvaluationIntent::Evaluate.into() => {
-            Some(conditional::evaluate)
-        }
         ValueType::Cluster => match ClusterIntent::from_intent(intent)? {
             ClusterIntent::Change => Some(cluster_change::process),
             ClusterIntent::Move => Some(cluster_move::process),
@@ -271,14 +229,9 @@ fn processor(context: &Context<'_, '_, '_>) -> Option<Processor> {
                 _ => None,
             }
         }
-        ValueType::Deferral if intent == tidemill_record::DeferralIntent::Release.into() => {
-            Some(suspension::release)
-        }
         ValueType::HistoryDeletion if intent == HistoryDeletionIntent::Delete.into() => {
             Some(history_delete::process)
         }
-        ValueType::ProcessInstanceBusinessId => business_id::processor(intent),
-        ValueType::ClusterVariable => cluster_variable::processor(intent),
         ValueType::Purge if intent == PurgeIntent::Purge.into() => Some(purge::process),
         ValueType::Topic if intent == TopicIntent::Create.into() => Some(topic_create::process),
         ValueType::Clock if [ClockIntent::Pin.into(), ClockIntent::Reset.into()].contains(&intent) => {

@@ -8,9 +8,9 @@ use tidemill_record::{ListBuffer, ProcessInstanceCreationIntent, RejectionType, 
 
 use super::{decode, start_instructions};
 use crate::awaiting_clients::AwaitingClient;
+use crate::behavior::transitions;
 use crate::behavior::variables;
 use crate::behavior::variables::Owner;
-use crate::behavior::{business_ids, runtime_instructions, transitions};
 use crate::context::{Context, Outcome, Rejected};
 use crate::definition::Definition;
 use crate::instance::{Caller, Instance};
@@ -37,8 +37,7 @@ pub fn create_with_awaiting_result(context: &mut Context<'_, '_, '_>, body: &[u8
         value.fetch_variables.iter().for_each(|name| fetch_variables.push(&name));
         let mut labels = Vec::new();
         if !value.tags.is_empty() || !value.business_id.is_empty() {
-            LabelsRow { tags: value.tags, business_id: value.business_id, ..LabelsRow::default() }
-                .put(&mut labels);
+            LabelsRow { tags: value.tags, business_id: value.business_id, traceparent: "" }.put(&mut labels);
         }
         context
             .awaiting
@@ -54,14 +53,7 @@ fn create_instance(
     let value: ProcessInstanceCreationValue<'_> = decode(context, body)?;
     let definition = find_definition(context, &value, body)?;
     check(context, &definition, &value, body)?;
-    business_ids::check_unique(context, &definition.process.id, value.business_id, body)?;
     let process_instance_key = context.next_key();
-    if !value.business_id.is_empty() {
-        business_ids::assign_at_start(
-            context,
-            &business_ids::assignment(&definition, process_instance_key, value.business_id),
-        );
-    }
     let owner = Owner { definition: &definition, process_instance_key };
     variables::merge_local(context, &owner, process_instance_key, value.variables.0);
     let instance = Instance {
@@ -72,7 +64,6 @@ fn create_instance(
         flow_scope_key: -1,
         caller: Caller::NONE,
     };
-    runtime_instructions::create(context, process_instance_key, &value);
     if value.start_instructions.is_empty() {
         transitions::request_activation(context, &instance);
     } else {
@@ -149,10 +140,6 @@ fn check(
         let reason =
             "Expected to create instance of process with none start event, but there is no such event";
         return context.reject(RejectionType::InvalidState, reason, body);
-    }
-    if let Err(error) = runtime_instructions::check(definition, value) {
-        let reason = format!("Expected to create instance of process with runtime instructions but {error}");
-        return context.reject(RejectionType::InvalidArgument, &reason, body);
     }
     let Err(error) = start_instructions::check(definition, value) else { return Ok(()) };
     let reason = format!("Expected to create instance of process with start instructions but {error}");

@@ -13,8 +13,7 @@ use tidemill_record::{
 use super::decode;
 use crate::backlog::root_of;
 use crate::behavior::migration::{self, Plan};
-use crate::behavior::user_task_migration::is_native;
-use crate::behavior::{business_ids, compensation_migration, deletions, waiting_tokens};
+use crate::behavior::{compensation_migration, waiting_tokens};
 use crate::context::{Context, Outcome, Rejected};
 use crate::definition::Definition;
 use crate::instance::Instance;
@@ -46,7 +45,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
             return context.reject(RejectionType::InvalidArgument, &error_message(key, &error), body);
         }
     };
-    if context.state.first_deferral(key).is_some() || is_activating(context, key) {
+    if is_activating(context, key) {
         let error =
             "it is going on: there are elements that are still to be activated. Please try again later.";
         return context.reject(RejectionType::InvalidState, &error_message(key, error), body);
@@ -54,7 +53,6 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     // Multi-instance bodies may have other input collections in the new definition.
     context.input_collections.clear();
     let mut waiting = VecDeque::from([key]);
-    let business_id = business_ids::held_by(context, key);
     while let Some(element_key) = waiting.pop_front().filter(|_| !context.log.overflowed()) {
         migrate(context, &plan, element_key).map_err(|error| roll_back(key, &error))?;
         let mut from = i64::MIN;
@@ -67,11 +65,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         }
     }
     compensation_migration::migrate_all(context, &plan, key).map_err(|error| roll_back(key, &error))?;
-    business_ids::release(context, business_id);
     let intent = ProcessInstanceMigrationIntent::Migrated;
     let written = context.event(key, ValueType::ProcessInstanceMigration, intent, &value);
     context.respond(written);
-    deletions::instance_ended(context, row.process_definition_key);
     Ok(())
 }
 
@@ -162,13 +158,6 @@ fn target_of<'p>(plan: &'p Plan<'_>, element: &Element) -> Result<&'p Element, S
     if element.index == ElementIndex::PROCESS {
         return Ok(plan.target.process.root());
     }
-    if element.element_type == ElementType::AdHocSubProcessInnerInstance {
-        // Inner instances are not part of the diagram, so they follow their sub-process.
-        let sub_process = target_of(plan, plan.source.element(element.scope))?;
-        return Ok(plan
-            .target
-            .element(sub_process.ad_hoc.as_ref().expect("it has the same type").inner_instance));
-    }
     let id = &element.id;
     let Some(target) = plan.target_of(id) else {
         return Err(format!(
@@ -207,19 +196,16 @@ fn target_of<'p>(plan: &'p Plan<'_>, element: &Element) -> Result<&'p Element, S
             target.id
         ));
     }
-    if element.ad_hoc.is_some() && element.task_definition.is_some() != target.task_definition.is_some() {
-        return Err(format!(
-            "active ad-hoc sub-process with id '{id}' is mapped to one with id '{}', and only one of them has a job worker. \
-             Elements must be mapped to elements of the same implementation.",
-            target.id
-        ));
-    }
     check_events(plan, element, target)?;
-    if element.element_type == ElementType::UserTask && is_native(element) && !is_native(target) {
+    let is_native = |element: &Element| element.user_task.as_ref().is_some_and(|task| task.native);
+    if element.element_type == ElementType::UserTask && is_native(element) != is_native(target) {
+        let implementation = |element| if is_native(element) { "zeebe user task" } else { "job worker" };
         return Err(format!(
-            "active user task with id '{id}' and implementation 'zeebe user task' is mapped to an user task with id '{}' and \
-             different implementation 'job worker'. Elements must be mapped to elements of the same implementation.",
-            target.id
+            "active user task with id '{id}' and implementation '{}' is mapped to an user task with id '{}' and \
+             different implementation '{}'. Elements must be mapped to elements of the same implementation.",
+            implementation(element),
+            target.id,
+            implementation(target)
         ));
     }
     Ok(target)

@@ -9,7 +9,7 @@ use tidemill_record::{List, ListBuffer, ProcessInstanceModificationIntent, Rejec
 
 use super::{decode, modify_checks, modify_moves};
 use crate::behavior::variables::Owner;
-use crate::behavior::{ad_hoc, removal, task_listeners, transitions, variables, waiting};
+use crate::behavior::{removal, transitions, variables, waiting};
 use crate::context::{Context, Outcome, Rejected};
 use crate::definition::Definition;
 use crate::instance::Instance;
@@ -18,16 +18,11 @@ use crate::state::ElementState;
 const IS_CALLED: &str = "the given instructions would terminate the instance. The instance was created by a call \
      activity in the parent process. To terminate this instance please modify the parent process instead.";
 
-const IS_INTERRUPTED: &str = "it activates an element in a scope that an event sub-process is about to interrupt. Wait for \
-     the canceling listeners of its user tasks, or terminate these tasks too.";
-
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: ProcessInstanceModificationValue<'_> = decode(context, body)?;
     let key = value.process_instance_key;
     let row = context.state.element(key).filter(|row| row.process_instance_key == key);
-    let Some(row) =
-        row.filter(|row| row.element_state() == ElementState::Activated || skips_listeners(context, &value))
-    else {
+    let Some(row) = row.filter(|row| row.element_state() == ElementState::Activated) else {
         let reason =
             format!("Expected to modify process instance but no process instance found with key '{key}'");
         return context.reject(RejectionType::NotFound, &reason, body);
@@ -69,9 +64,6 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         removal::remove(context, instruction.0, &all_scopes)
             .map_err(|removal::IsCalled| roll_back(&definition, IS_CALLED))?;
     }
-    if all_scopes.iter().any(|scope_key| awaits_interruption(context, *scope_key)) {
-        return Err(roll_back(&definition, IS_INTERRUPTED));
-    }
     let mut scope_keys = ListBuffer::default();
     all_scopes.iter().for_each(|key| scope_keys.push(key));
     let modified = ProcessInstanceModificationValue {
@@ -83,29 +75,6 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let written = context.event(key, ValueType::ProcessInstanceModification, intent, &modified);
     context.respond(written);
     Ok(())
-}
-
-/// Whether the command only terminates user tasks that wait for `canceling` listeners. This is allowed in an instance that is
-/// terminating, so that a listener that can never succeed does not block it forever.
-fn skips_listeners(context: &Context<'_, '_, '_>, value: &ProcessInstanceModificationValue<'_>) -> bool {
-    value.activate_instructions.is_empty()
-        && value.move_instructions.is_empty()
-        && !value.terminate_instructions.is_empty()
-        && value
-            .terminate_instructions
-            .iter()
-            .all(|instruction| task_listeners::is_canceling(context.state, instruction.0))
-}
-
-/// Whether an interrupting event sub-process may still wait for the `canceling` listeners in a scope. An activation would end
-/// the interruption, and the event sub-process would never start.
-fn awaits_interruption(context: &Context<'_, '_, '_>, scope_key: i64) -> bool {
-    let state = &context.state;
-    !state.task_transitions.is_empty()
-        && state.child_from(scope_key, i64::MIN).is_some()
-        && state
-            .interrupting_sub_process(scope_key)
-            .is_some_and(|element| !state.has_instance_of(scope_key, element))
 }
 
 /// Checks that no scope of an activated element is terminated by the same command. The instance would have no active
@@ -157,7 +126,6 @@ fn activate(
             Some((_, key)) => Some(*key),
             // Below the scope that the client has selected all scopes are new.
             None if !selected.is_empty() => None,
-            None if index == element.scope && ad_hoc::starts_flow(definition, element) => None,
             None => only_child(context, &scope, index)?,
         };
         let inside = Instance { flow_scope_key: scope.key, ..scope.sibling(index, found.unwrap_or(-1)) };
@@ -229,7 +197,6 @@ fn open_scope<'d>(
     }
     let scope = Instance { key: context.next_key(), ..scope };
     transitions::activating(context, &scope);
-    ad_hoc::initialize(context, &scope);
     set_variables(context, &scope, instruction);
     transitions::activated(context, &scope);
     waiting::subscribe(context, &scope).map_err(|failure| {

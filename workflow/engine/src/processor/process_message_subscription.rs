@@ -1,15 +1,13 @@
 //! PROCESS_MESSAGE_SUBSCRIPTION CREATE, CORRELATE, DELETE: commands from the partition of the message to the partition
 //! of the process instance. A command may arrive twice. The second one changes nothing and is acknowledged again.
 
-use tidemill_record::value::{
-    DeferralValue, MessageSubscriptionValue, ProcessMessageSubscriptionValue, Value,
-};
+use tidemill_record::value::{MessageSubscriptionValue, ProcessMessageSubscriptionValue, Value};
 use tidemill_record::{
     MessageSubscriptionIntent, ProcessMessageSubscriptionIntent as Intent, RejectionType, ValueType,
 };
 
 use super::decode;
-use crate::behavior::{events, partitions, subscriptions, suspension};
+use crate::behavior::{events, partitions, subscriptions};
 use crate::context::{Context, Outcome, Rejected};
 use crate::instance::Instance;
 use crate::state::SubscriptionState;
@@ -103,19 +101,6 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         let outcome = context.reject(RejectionType::InvalidState, &reason, body);
         acknowledge(context, &value, MessageSubscriptionIntent::Reject);
         return outcome;
-    }
-    if context.state.is_suspended(subscription.process_instance_key) {
-        // The partition of the message closes its side, and keeps the message if it has a time to live.
-        let deferral = DeferralValue {
-            process_instance_key: subscription.process_instance_key,
-            value_type: ValueType::ProcessMessageSubscription,
-            target_key: value.element_instance_key,
-            payload: value.message_name.as_bytes(),
-            ..DeferralValue::default()
-        };
-        suspension::defer(context, key, &deferral);
-        acknowledge(context, &value, MessageSubscriptionIntent::Reject);
-        return Ok(());
     }
     let correlated = ProcessMessageSubscriptionValue {
         message_key: value.message_key,

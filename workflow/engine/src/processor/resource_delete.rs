@@ -1,10 +1,10 @@
 //! RESOURCE_DELETION DELETE: deletes a version of a process, of a decision requirements graph or of a form on all
 //! partitions.
 //!
-//! A process with running instances drains: each partition allows no new ones, and deletes the process with its last
-//! instance. Until the upgrade to release 0.3 is finished, the client's command is rejected instead, as in release 0.2.
+//! The partition that receives the client's command rejects it while instances of the process run there. The gateway
+//! has checked the other partitions before. If an instance has started there since, the partition allows no new ones and
+//! deletes the process with its last instance.
 
-use tidemill_core::level::Level;
 use tidemill_record::value::{ResourceDeletionValue, Value};
 use tidemill_record::{DEFAULT_TENANT, RejectionType, ResourceDeletionIntent, ValueType};
 
@@ -26,7 +26,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return context.reject(RejectionType::NotFound, &reason, body);
     }
     let found = ResourceDeletionValue { tenant_id: DEFAULT_TENANT, ..value };
-    if let Some(obstacle) = obstacle(context, resource_key).filter(|_| is_from_client) {
+    if let Some(obstacle) = obstacle(context.state, resource_key).filter(|_| is_from_client) {
         let reason = format!("Expected to delete resource with key `{resource_key}` but {obstacle}");
         let mut encoded = context.buffers.take();
         found.put(&mut encoded);
@@ -54,8 +54,6 @@ pub(super) fn delete(context: &mut Context<'_, '_, '_>, key: i64) {
         deletions::process(context, key);
     } else if context.state.form(key).is_some() {
         deletions::form(context, key);
-    } else if context.state.resource(key).is_some() {
-        deletions::resource(context, key);
     } else {
         deletions::decisions(context, key);
     }
@@ -63,26 +61,19 @@ pub(super) fn delete(context: &mut Context<'_, '_, '_>, key: i64) {
 
 /// Whether a resource is deployed.
 pub(super) fn exists(state: &State, key: i64) -> bool {
-    state.is_available(key)
-        || state.form(key).is_some()
-        || state.requirements(key).is_some()
-        || state.resource(key).is_some()
+    state.is_available(key) || state.form(key).is_some() || state.requirements(key).is_some()
 }
 
 /// Why a resource cannot be deleted now. If its deployment were still being distributed, other partitions would create
 /// it again.
-pub(super) fn obstacle(context: &Context<'_, '_, '_>, resource_key: i64) -> Option<&'static str> {
-    let state = &*context.state;
-    if context.level < Level::RELEASE_0_3 && state.running.contains(&resource_key) {
+pub(super) fn obstacle(state: &State, resource_key: i64) -> Option<&'static str> {
+    if state.running.contains(&resource_key) {
         return Some("there are still running instances");
     }
     let deployment_key = match (state.process(resource_key), state.form(resource_key)) {
         (Some(process), _) => process.deployment_key,
         (None, Some(form)) => form.deployment_key,
-        (None, None) => match state.resource(resource_key) {
-            Some(resource) => resource.deployment_key,
-            None => state.decision(*state.decisions_in(resource_key).first()?)?.deployment_key,
-        },
+        (None, None) => state.decision(*state.decisions_in(resource_key).first()?)?.deployment_key,
     };
     state.distributions.contains(&deployment_key).then_some("it is still being deployed")
 }

@@ -88,9 +88,6 @@ fn trigger(
         }
     } else if events::can_trigger(context, instance_key) {
         let row = context.state.element(instance_key).expect("checked before");
-        if context.state.is_suspended(row.process_instance_key) {
-            return;
-        }
         let instance = Instance::from_row(&definition, instance_key, &row);
         events::trigger(context, &instance, event.index, signal.variables.0);
     }

@@ -4,14 +4,13 @@ use tidemill_model::{ElementIndex, ElementType};
 use tidemill_record::RejectionType;
 use tidemill_record::value::ProcessInstanceCreationValue;
 
-use crate::behavior::{ad_hoc, transitions, waiting};
+use crate::behavior::{transitions, waiting};
 use crate::context::{Context, Outcome, Rejected};
 use crate::definition::Definition;
 use crate::instance::Instance;
 
 /// Element types at which an instance cannot start.
-pub(super) const UNSUPPORTED_TYPES: [ElementType; 5] = [
-    ElementType::AdHocSubProcessInnerInstance,
+pub(super) const UNSUPPORTED_TYPES: [ElementType; 4] = [
     ElementType::Unspecified,
     ElementType::StartEvent,
     ElementType::SequenceFlow,
@@ -75,8 +74,7 @@ pub fn apply(
         ancestors.reverse();
         let mut scope_key = root.key;
         for scope in ancestors.into_iter().skip(1) {
-            let is_new_flow = scope == element.scope && ad_hoc::starts_flow(root.definition, element);
-            if let Some((_, key)) = scopes.iter().find(|(index, _)| *index == scope && !is_new_flow) {
+            if let Some((_, key)) = scopes.iter().find(|(index, _)| *index == scope) {
                 scope_key = *key;
                 continue;
             }
@@ -94,7 +92,6 @@ pub fn apply(
 
 fn open_scope(context: &mut Context<'_, '_, '_>, scope: &Instance<'_>) -> Outcome {
     transitions::activating(context, scope);
-    ad_hoc::initialize(context, scope);
     transitions::activated(context, scope);
     waiting::subscribe(context, scope).map_err(|failure| {
         let id = &scope.element.id;

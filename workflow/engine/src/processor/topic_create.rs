@@ -53,10 +53,6 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let key = context.next_key();
     let written = context.event(key, ValueType::Topic, TopicIntent::Created, &created);
     context.respond(written);
-    super::cluster_variable::copy_to(
-        context,
-        created.first_partition..created.first_partition + created.partition_count,
-    );
     Ok(())
 }
 

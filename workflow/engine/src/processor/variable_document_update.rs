@@ -1,11 +1,10 @@
-//! VARIABLE_DOCUMENT UPDATE: sets variables of one scope, or in the scopes in which they exist. In the scope of a user
-//! task, the update waits for the `updating` listeners.
+//! VARIABLE_DOCUMENT UPDATE: sets variables of one scope, or in the scopes in which they exist.
 
-use tidemill_record::value::{UserTaskValue, VariableDocumentValue};
-use tidemill_record::{RejectionType, UserTaskIntent, ValueType, VariableDocumentIntent};
+use tidemill_record::value::VariableDocumentValue;
+use tidemill_record::{RejectionType, ValueType, VariableDocumentIntent, VariableDocumentUpdateSemantic};
 
-use super::{decode, user_task};
-use crate::behavior::{task_listeners, user_tasks, variables};
+use super::decode;
+use crate::behavior::variables::{self, Writer};
 use crate::context::{Context, Outcome};
 use crate::instance::Instance;
 
@@ -25,30 +24,15 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let definition =
         context.definition(row.process_definition_key).expect("the definition of an instance exists");
     let instance = Instance::from_row(&definition, scope_key, &row);
-    // An operator must be able to correct the variable that the expression of a listener fails on.
-    if let Some(task_key) = user_tasks::key_of(context, scope_key)
-        && !context.state.element_incidents.contains(&scope_key)
-    {
-        user_task::reject_in_transition(context, "update the variables of", scope_key, body)?;
-        if let Some(listeners) = task_listeners::find(context, &instance, UserTaskIntent::Updating) {
-            user_tasks::with_task(context, task_key, |context, task| {
-                let changed = task_listeners::changed_attributes(task, task, !value.variables.is_empty());
-                let changed_attributes = changed.as_list();
-                let updated = UserTaskValue {
-                    action: "update",
-                    variables: value.variables,
-                    changed_attributes,
-                    ..*task
-                };
-                user_task::start_listeners(context, &listeners, &updated, body)
-            })?;
-            let key = context.next_key();
-            task_listeners::write_document(context, key, VariableDocumentIntent::Updating, &value);
-            task_listeners::proceed(context, &instance);
-            return Ok(());
+    let (owner, document) = ((&instance).into(), value.variables.0);
+    match value.update_semantics {
+        VariableDocumentUpdateSemantic::Local => {
+            variables::merge_local(context, &owner, scope_key, document);
+        }
+        VariableDocumentUpdateSemantic::Propagate => {
+            variables::merge(context, &owner, Writer::Client, scope_key, document);
         }
     }
-    variables::update(context, &instance, &value);
     let key = context.next_key();
     let written = context.event(key, ValueType::VariableDocument, VariableDocumentIntent::Updated, &value);
     context.respond(written);

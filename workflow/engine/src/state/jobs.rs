@@ -1,7 +1,7 @@
 //! Queries of jobs and timers.
 
 use tidemill_record::Input;
-use tidemill_record::value::{JobBatchValue, JobPlace, TimerValue};
+use tidemill_record::value::{JobPlace, TimerValue};
 
 use super::{JobRow, JobState, State};
 
@@ -9,34 +9,6 @@ impl JobRow<'_> {
     /// The state of the job.
     pub fn job_state(&self) -> JobState {
         JobState::of(self.state)
-    }
-}
-
-/// The hash under which activatable jobs with a priority are indexed. It differs from that of their type, so that a poll
-/// finds the jobs without a priority without passing over them.
-pub fn prioritized_type(job_type: u128) -> u128 {
-    !job_type
-}
-
-/// A position in the order of polling: by descending priority, then by key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct JobPosition {
-    /// The priority.
-    pub priority: i32,
-    /// The key of the job.
-    pub key: i64,
-}
-
-impl JobPosition {
-    /// The position at which an activation starts.
-    pub fn start_of(request: &JobBatchValue<'_>) -> Self {
-        let priority = if request.from_key == i64::MIN { i32::MAX } else { request.from_priority };
-        Self { priority, key: request.from_key }
-    }
-
-    /// The position after this one.
-    pub fn next(self) -> Self {
-        Self { key: self.key + 1, ..self }
     }
 }
 
@@ -71,35 +43,12 @@ impl State {
         Some((job_state, JobPlace::take(job).expect("rows contain valid values")))
     }
 
-    /// The first activatable job of a type from the key `from` on, whatever its priority.
+    /// The first activatable job of a type from the key `from` on.
     pub fn activatable_from(&self, job_type: u128, from: i64) -> Option<i64> {
-        let plain = self.first_indexed(job_type, from);
-        if self.prioritized.is_empty() {
-            return plain;
-        }
-        plain.into_iter().chain(self.first_indexed(prioritized_type(job_type), from)).min()
-    }
-
-    /// The first activatable job of a type in polling order, from a position on.
-    #[inline]
-    pub fn next_to_poll(&self, job_type: u128, from: JobPosition) -> Option<JobPosition> {
-        let plain = match from.priority {
-            1.. => self.first_indexed(job_type, i64::MIN),
-            0 => self.first_indexed(job_type, from.key),
-            ..0 => None,
-        };
-        let plain = plain.map(|key| JobPosition { priority: 0, key });
-        if self.prioritized.is_empty() {
-            return plain;
-        }
-        let found = self.prioritized.first_from((job_type, -i64::from(from.priority), from.key));
-        let found = found.filter(|(other, ..)| *other == job_type);
-        let found = found.map(|(_, negated, key)| JobPosition { priority: -negated as i32, key });
-        found.filter(|job| job.priority > 0).or(plain).or(found)
-    }
-
-    fn first_indexed(&self, hash: u128, from: i64) -> Option<i64> {
-        self.activatable.first_from((hash, from)).filter(|(other, _)| *other == hash).map(|(_, key)| key)
+        self.activatable
+            .first_from((job_type, from))
+            .filter(|(other, _)| *other == job_type)
+            .map(|(_, key)| key)
     }
 
     /// A timer.

@@ -15,10 +15,9 @@ pub fn texts_hash(texts: &[&str]) -> u128 {
     texts.iter().fold(0, join)
 }
 
-/// Where messages with a business id, or without one, are kept for a process.
-pub fn retention_slot(name: &str, correlation_key: &str, bpmn_process_id: &str, business_id: &str) -> u128 {
-    let texts = [name, correlation_key, bpmn_process_id, business_id];
-    texts_hash(if business_id.is_empty() { &texts[..3] } else { &texts })
+/// Where messages are kept for a process.
+pub fn retention_slot(name: &str, correlation_key: &str, bpmn_process_id: &str) -> u128 {
+    texts_hash(&[name, correlation_key, bpmn_process_id])
 }
 
 impl<'a> MessageSubscriptionRow<'a> {
@@ -76,13 +75,9 @@ impl State {
     pub fn busy_processes(&self, message_key: i64, message: &MessageValue<'_>) -> Vec<u128> {
         let (mut busy, mut free) = (Vec::new(), Vec::new());
         for row in self.subscriptions_to(message.name, message.correlation_key) {
-            let subscription = row.decoded();
-            let process = subscription.bpmn_process_id;
-            if subscription.accepts(message.business_id)
-                && !self.correlated.contains(&(message_key, text_hash_wide(process)))
-            {
-                let slot =
-                    retention_slot(message.name, message.correlation_key, process, message.business_id);
+            let process = row.decoded().bpmn_process_id;
+            if !self.correlated.contains(&(message_key, text_hash_wide(process))) {
+                let slot = retention_slot(message.name, message.correlation_key, process);
                 if row.correlating { &mut busy } else { &mut free }.push(slot);
             }
         }

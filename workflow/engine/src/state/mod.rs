@@ -3,12 +3,9 @@
 //! Keys contain 128-bit hashes of texts. Collisions within a partition are practically impossible.
 
 mod batch_operations;
-mod business_ids;
 mod catalog;
 mod changes;
-mod cluster_variables;
 mod compensations;
-mod conditions;
 mod counters;
 mod decisions;
 mod elements;
@@ -18,24 +15,18 @@ mod list_items;
 mod messages;
 mod processes;
 mod purge;
-mod resources;
 mod rows;
 mod signals;
 mod states;
-mod suspension;
 mod user_tasks;
 mod variables;
 
 pub use batch_operations::BatchItem;
-pub use business_ids::{PendingStartRow, business_id_hash};
 pub use catalog::FIRST_ROSTER;
 pub use changes::StateSavepoint;
-pub use cluster_variables::{ClusterVariableRow, cluster_variable_key};
-pub use conditions::{ConditionId, condition_owner, condition_variable_hash};
 pub use counters::{Counter, ShownTime};
-pub use jobs::{JobPosition, prioritized_type, timer_owner};
+pub use jobs::timer_owner;
 pub use messages::{retention_slot, texts_hash};
-pub use resources::resource_hashes;
 pub use rows::{
     BatchFailureRow, BatchLifecycleRow, BatchProgressRow, BytesRow, ElementRow, JobRow, LabelsRow,
     LatestDecisionRow, LatestFormRow, LatestProcessRow, MessageSubscriptionRow, MultiInstanceRow, NumberRow,
@@ -43,7 +34,6 @@ pub use rows::{
 };
 pub use signals::signal_owner;
 pub use states::{BatchState, ElementState, JobState, SubscriptionState};
-pub use user_tasks::TaskTransitionRow;
 pub use variables::VariableCollector;
 
 use crate::table::{ChangedRows, Ordered, Table, tables};
@@ -73,7 +63,7 @@ tables! {
         10 => triggers: Table<(i64, i64)> = Table::ordered;
         /// Jobs.
         11 => jobs: Table<i64> = Table::spilling;
-        /// Activatable jobs by the hash of their type; those with a priority by its [`prioritized_type`].
+        /// Activatable jobs by type.
         12 => activatable: Ordered<(u128, i64)> = Ordered::new;
         /// Activated jobs by deadline.
         13 => deadlines: Ordered<(i64, i64)> = Ordered::new;
@@ -198,20 +188,6 @@ tables! {
         82 => message_correlations: Table<i64> = Table::new;
         /// Tags and business ids of the process instances that have some.
         83 => labels: Table<i64> = Table::spilling;
-        /// Active root instances that have a business id, by the hash of process id and business id.
-        135 => business_ids: Ordered<(u128, i64)> = Ordered::new;
-        /// Instances that a message will start if it gets its business id, by message key and hash of the process id.
-        136 => pending_starts: Table<(i64, u128)> = Table::ordered;
-        /// The instance keys that business ids are reserved for, by the hash of process id and business id.
-        137 => granted_claims: Table<u128> = Table::new;
-        /// Claims that wait for a business id, by that hash and instance key: `BusinessIdValue`.
-        138 => queued_claims: Table<(u128, i64)> = Table::ordered;
-        /// Cluster variables by scope and hash of the name.
-        139 => cluster_variables: Table<(u8, u128)> = Table::ordered;
-        /// The keys of their last changes, including deletions, while an older change may still arrive.
-        140 => cluster_variable_changes: Table<(u8, u128)> = Table::ordered;
-        /// For each scope, the key below which all changes have arrived.
-        141 => cluster_variable_watermarks: Table<u8> = Table::new;
         /// Batch operations: `BatchOperationCreationValue`.
         90 => batch_operations: Table<i64> = Table::ordered;
         /// Their last changes, with their states.
@@ -228,38 +204,6 @@ tables! {
         96 => batch_failures: Table<(i64, i64)> = Table::ordered;
         /// Element instances that are watched for new incidents, by operation and index of the item.
         97 => batch_watched: Table<(i64, i64)> = Table::ordered;
-        /// Active ad-hoc sub-processes whose completion condition is fulfilled.
-        105 => fulfilled_ad_hoc: Ordered<i64> = Ordered::new;
-        /// Transitions of user tasks that wait for task listeners, by element instance.
-        115 => task_transitions: Table<i64> = Table::spilling;
-        /// The global listeners from the API, in a single row: `GlobalListenerBatchValue`.
-        116 => global_listeners: Table<u8> = Table::new;
-        /// Activatable jobs whose priority is not 0: hash of the type, negated priority, key.
-        125 => prioritized: Ordered<(u128, i64, i64)> = Ordered::new;
-        /// RPA scripts and generic resources: `ResourceValue`.
-        126 => resources: Table<i64> = Table::ordered;
-        /// Keys of these resources by each of their [`resource_hashes`].
-        127 => resource_index: Ordered<(u128, i64)> = Ordered::new;
-        /// The highest version of a resource so far, by hash of the id. It is removed with the last version.
-        128 => resource_versions: Table<u128> = Table::new;
-        /// Conditional subscriptions by owner and key: `ConditionalSubscriptionValue`.
-        145 => conditional_subscriptions: Table<(i64, i64)> = Table::ordered_spilling;
-        /// These subscriptions by each scope around them and each of their variables: scope, hash of the name, owner, key.
-        146 => condition_variables: Ordered<(i64, i64, i64, i64)> = Ordered::spilling;
-        /// The subscriptions of conditional start events: process definition, key.
-        147 => conditional_starts: Ordered<(i64, i64)> = Ordered::new;
-        /// Suspended process instances.
-        155 => suspended: Ordered<i64> = Ordered::new;
-        /// Work that waits for a resumption, by process instance and key of the deferral: `DeferralValue`.
-        156 => deferrals: Table<(i64, i64)> = Table::ordered;
-        /// Input collections that no longer follow their variables, by multi-instance body: `DeferralValue`.
-        157 => frozen_collections: Table<i64> = Table::new;
-        /// Runtime instructions: the process instance, and the hash of the element id after which it is terminated.
-        158 => runtime_instructions: Ordered<(i64, u128)> = Ordered::new;
-        /// Process instances that a runtime instruction is terminating.
-        159 => interrupted_instances: Ordered<i64> = Ordered::new;
-        /// Processes in `deleting` whose history will be deleted with them.
-        160 => deleting_history: Ordered<i64> = Ordered::new;
         beside
         /// Element instances that the current entry has changed. Their rows in `elements` are old until it ends, so
         /// [`State::element`] and its neighbours are the way to them.

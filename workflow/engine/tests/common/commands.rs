@@ -73,14 +73,6 @@ impl Harness {
         self.command("PROCESS_INSTANCE", "CANCEL", instance, &json!({ "processInstanceKey": instance }))
     }
 
-    pub fn suspend(&mut self, instance: i64) -> Vec<Value> {
-        self.command("PROCESS_INSTANCE", "SUSPEND", instance, &json!({}))
-    }
-
-    pub fn resume(&mut self, instance: i64) -> Vec<Value> {
-        self.command("PROCESS_INSTANCE", "RESUME", instance, &json!({}))
-    }
-
     pub fn delete(&mut self, resource: i64) -> Vec<Value> {
         self.command("RESOURCE_DELETION", "DELETE", resource, &json!({ "resourceKey": resource }))
     }
@@ -156,10 +148,4 @@ pub fn expect(caused: &[Value], lines: &str) {
     let expected: Vec<&str> = lines.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
     let actual: Vec<String> = caused.iter().map(line).collect();
     assert_eq!(actual, expected, "\n{}", actual.join("\n"));
-}
-
-/// The reason why a command was rejected; empty if it was not.
-pub fn rejection(caused: &[Value]) -> &str {
-    let rejection = caused.iter().find(|record| record["recordType"] == "COMMAND_REJECTION");
-    rejection.map_or("", |record| record["rejectionReason"].as_str().unwrap())
 }

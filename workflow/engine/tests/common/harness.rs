@@ -300,16 +300,8 @@ impl Harness {
                     self.jobs_available.push(frame.job_type.to_owned());
                 }
                 Effect::Send(frame) => {
-                    // Global cluster variables, and their acknowledgements, go from one topic to another.
-                    let sent_type = tidemill_record::RecordView::read(frame.record)
-                        .expect("a whole record")
-                        .0
-                        .header
-                        .value_type;
-                    let crosses_topics =
-                        matches!(sent_type, ValueType::ClusterVariable | ValueType::CommandDistribution);
                     assert!(
-                        crosses_topics || self.config.has_partition(i64::from(frame.partition_id)),
+                        self.config.has_partition(i64::from(frame.partition_id)),
                         "a partition that exists"
                     );
                     self.sent.push((frame.partition_id, frame.record.to_vec()));

@@ -47,7 +47,6 @@ fn assert<'a>(_: &mut Interpreter<'a, '_>, arguments: &[Value<'a>]) -> BuiltinRe
 /// Whether two values are identical, including type, offset and time zone.
 fn is<'a>(_: &mut Interpreter<'a, '_>, arguments: &[Value<'a>]) -> BuiltinResult<'a> {
     match arguments {
-        [Value::Temporal(left), Value::Temporal(right)] => Ok(Value::Boolean(left == right)),
         [left, right] => Ok(Value::Boolean(left.equals(right))),
         _ => Err(BuiltinError::IllegalArguments),
     }

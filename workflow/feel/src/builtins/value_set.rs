@@ -2,7 +2,6 @@
 
 use crate::budget;
 use crate::limits::DOCUMENT_DEPTH_MAX;
-use crate::temporal::Temporal;
 use crate::value::{TEMPORAL_TEXT_COST, Value};
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -50,7 +49,6 @@ fn hash(value: &Value<'_>, hasher: &mut DefaultHasher, depth: u32) {
             budget::charge(text.len() / 2);
             text.hash(hasher);
         }
-        Value::Temporal(Temporal::ZonedDateTime(value)) => value.instant_nanos().hash(hasher),
         Value::Temporal(value) => {
             budget::charge(TEMPORAL_TEXT_COST);
             value.to_string().hash(hasher);

@@ -3,6 +3,7 @@
 use super::duration::DaysTimeDuration;
 use super::zone::{Region, Zone};
 use super::{Date, NANOS_PER_DAY, NANOS_PER_SECOND, SECONDS_PER_DAY};
+use std::cmp::Ordering;
 
 /// A time of day without offset: nanoseconds since midnight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -188,6 +189,14 @@ impl ZonedDateTime {
     /// The time of day with its offset or region.
     pub fn to_time(self) -> ZonedTime {
         ZonedTime { time: self.local.time, offset: self.offset, region: self.region }
+    }
+
+    /// Orders by instant, then by local time, then by the name of the time zone.
+    pub fn compare(self, other: ZonedDateTime) -> Ordering {
+        let by_instant = self.instant_nanos().cmp(&other.instant_nanos());
+        by_instant
+            .then(self.local.cmp(&other.local))
+            .then_with(|| self.zone().to_string().cmp(&other.zone().to_string()))
     }
 }
 

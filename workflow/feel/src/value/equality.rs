@@ -23,7 +23,7 @@ impl From<bool> for Equality {
 
 impl<'a> Value<'a> {
     /// Compares two values like `=`. Null only equals null. Values of different types are not comparable, but within
-    /// lists and contexts they are just different. Date-times are equal if they denote the same instant.
+    /// lists and contexts they are just different. Equal date-times have the same offset.
     pub(crate) fn equality(&self, other: &Value<'a>) -> Equality {
         equality(self, other, 0)
     }
@@ -44,9 +44,6 @@ fn equality<'a>(left: &Value<'a>, right: &Value<'a>, depth: u32) -> Equality {
             (**left == **right).into()
         }
         (Value::Boolean(left), Value::Boolean(right)) => (left == right).into(),
-        (Value::Temporal(Temporal::ZonedDateTime(left)), Value::Temporal(Temporal::ZonedDateTime(right))) => {
-            (left.instant_nanos() == right.instant_nanos()).into()
-        }
         (Value::Temporal(left), Value::Temporal(right)) if same_kind(left, right) => (left == right).into(),
         (Value::List(left), Value::List(right)) => lists_equal(left, right, depth).into(),
         (Value::Context(left), Value::Context(right)) => contexts_equal(left, right, depth).into(),
@@ -135,9 +132,7 @@ fn compare_temporal(left: Temporal, right: Temporal) -> Option<Ordering> {
             left.instant_nanos().cmp(&right.instant_nanos())
         }
         (Temporal::LocalDateTime(left), Temporal::LocalDateTime(right)) => left.cmp(&right),
-        (Temporal::ZonedDateTime(left), Temporal::ZonedDateTime(right)) => {
-            left.instant_nanos().cmp(&right.instant_nanos())
-        }
+        (Temporal::ZonedDateTime(left), Temporal::ZonedDateTime(right)) => left.compare(right),
         (Temporal::DaysTime(left), Temporal::DaysTime(right)) => left.cmp(&right),
         (Temporal::YearsMonths(left), Temporal::YearsMonths(right)) => left.cmp(&right),
         _ => return None,

@@ -88,6 +88,8 @@ pub struct Compensation {
 pub struct Conditional {
     /// The condition.
     pub condition: PropertyText,
+    /// The variables that trigger an evaluation; empty for all.
+    pub variable_names: Box<[Arc<str>]>,
     /// `create`, `update`; empty for both.
     pub variable_events: Box<[Arc<str>]>,
 }
@@ -126,8 +128,6 @@ pub enum Binding {
 pub struct CalledElement {
     /// Process id.
     pub process_id: PropertyText,
-    /// The business id of the called instance; `None` to inherit that of the caller.
-    pub business_id: Option<PropertyText>,
     /// Version to call.
     pub binding: Binding,
     /// Whether all variables of the child instance are propagated to the parent, by default true.
@@ -141,8 +141,6 @@ pub struct CalledElement {
 pub struct CalledDecision {
     /// Decision id.
     pub decision_id: PropertyText,
-    /// The version tag of the binding, if it is an expression.
-    pub version_tag: Option<PropertyText>,
     /// Variable of the result.
     pub result_variable: Arc<str>,
     /// Version to evaluate.
@@ -190,14 +188,12 @@ pub struct UserTask {
 /// An execution or task listener.
 #[derive(Debug, Clone)]
 pub struct Listener {
-    /// The event at which it is called.
+    /// `start`, `end`; for task listeners `creating`, `assigning`, `updating`, `completing`, `canceling`.
     pub event: ListenerEvent,
     /// Job type.
     pub job_type: PropertyText,
     /// Retries, by default `3`.
     pub retries: PropertyText,
-    /// The listener's own headers.
-    pub headers: super::TaskHeaders,
 }
 
 /// The event of a listener.
@@ -206,8 +202,6 @@ pub struct Listener {
 pub enum ListenerEvent {
     Start,
     End,
-    BeforeAll,
-    Cancel,
     Creating,
     Assigning,
     Updating,
@@ -227,7 +221,7 @@ pub struct PublishMessage {
 }
 
 /// `zeebe:adHoc` and the ad-hoc sub-process itself.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct AdHoc {
     /// Ids of the elements to activate first.
     pub active_elements_collection: Option<PropertyText>,
@@ -239,10 +233,8 @@ pub struct AdHoc {
     pub completion_condition: Option<PropertyText>,
     /// Whether completion terminates the remaining activities, by default true.
     pub cancel_remaining_instances: bool,
-    /// The scope of an inner flow. It contains all elements of the sub-process except for event sub-processes.
-    pub inner_instance: super::ElementIndex,
-    /// The value of the variable `adHocSubProcessElements`, as MessagePack.
-    pub elements_variable: Box<[u8]>,
+    /// The ids of activities without incoming flows, which can be activated.
+    pub activatable: Box<[Arc<str>]>,
 }
 
 /// `zeebe:linkedResource`.

@@ -100,14 +100,10 @@ pub struct Element {
     pub script: Option<Box<Script>>,
     /// The properties of a user task, or the form of a start event.
     pub user_task: Option<Box<UserTask>>,
-    /// Execution listeners for the event `start`; those of a multi-instance body are for `beforeAll`.
+    /// Execution listeners for the event `start`.
     pub start_listeners: Box<[Listener]>,
     /// Execution listeners for the event `end`.
     pub end_listeners: Box<[Listener]>,
-    /// Execution listeners for the event `cancel`, which only a process has.
-    pub cancel_listeners: Box<[Listener]>,
-    /// The priority of the element's job: its own, or the default of the process.
-    pub job_priority: Option<PropertyText>,
     /// Message to publish.
     pub publish_message: Option<Box<PublishMessage>>,
     /// Ad-hoc sub-process.
@@ -187,8 +183,6 @@ impl Element {
             user_task: None,
             start_listeners: Box::default(),
             end_listeners: Box::default(),
-            cancel_listeners: Box::default(),
-            job_priority: None,
             publish_message: None,
             ad_hoc: None,
             linked_resources: Box::default(),

@@ -6,9 +6,7 @@
 //! 3. an activity with multi-instance characteristics is two elements with one id: the body (type
 //!    MULTI_INSTANCE_BODY, found by id, owner of flows and boundary events) and, as its only child, the
 //!    activity;
-//! 4. `subscriptions` lists exactly the events that wait for something outside while the element is active;
-//! 5. the children of an ad-hoc sub-process are its inner instance, which contains its elements, and its event
-//!    sub-processes.
+//! 4. `subscriptions` lists exactly the events that wait for something outside while the element is active.
 
 mod details;
 mod element;

@@ -57,11 +57,6 @@ impl Process {
         &self.elements[0]
     }
 
-    /// Whether any element is a conditional event.
-    pub fn has_conditional_events(&self) -> bool {
-        self.elements.iter().any(|element| element.conditional.is_some())
-    }
-
     /// The element with this id; for a multi-instance activity its body.
     pub fn find(&self, id: &str) -> Option<&Element> {
         self.by_id.get(id).map(|index| self.element(*index))

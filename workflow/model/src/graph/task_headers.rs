@@ -1,6 +1,5 @@
 //! Task headers. They have the order of Java's `HashMap`, as in Zeebe.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
 use crate::message_pack;
@@ -24,22 +23,11 @@ impl TaskHeaders {
         Self { pairs: pairs.into(), message_pack: message_pack.into() }
     }
 
-    /// Whether there are no headers.
-    pub fn is_empty(&self) -> bool {
-        self.pairs.is_empty()
-    }
-
-    /// The keys and values.
-    pub fn pairs(&self) -> &[(Arc<str>, Arc<str>)] {
-        &self.pairs
-    }
-
-    /// The MessagePack map of these and additional headers, which replace those with the same key.
-    pub fn with(&self, more: &[(impl AsRef<str>, impl AsRef<str>)]) -> Vec<u8> {
-        let more = more.iter().map(|(key, value)| (key.as_ref(), value.as_ref()));
-        let replaced: HashSet<&str> = more.clone().map(|(key, _)| key).collect();
+    /// The MessagePack map of these and additional headers, which have other keys.
+    pub fn with(&self, more: &[(&str, String)]) -> Vec<u8> {
         let own = self.pairs.iter().map(|(key, value)| (&**key, &**value));
-        let mut all: Vec<(&str, &str)> = own.filter(|(key, _)| !replaced.contains(key)).chain(more).collect();
+        let mut all: Vec<(&str, &str)> =
+            own.chain(more.iter().map(|(key, value)| (*key, &**value))).collect();
         sort_by_bucket(&mut all);
         message_pack::string_map(all.into_iter())
     }

@@ -16,7 +16,7 @@ record_value! {
         shown target_process_definition_key: i64 = -1, "targetProcessDefinitionKey";
         /// Which element becomes which, or is left for which.
         shown mapping_instructions: List<'a, MappingInstruction<'a>> = List::EMPTY, "mappingInstructions";
-        /// The retries of a job that is updated, or that has none left and whose incident is resolved.
+        /// The retries of a job that has none left and whose incident is resolved.
         shown retries: i32 = 1, "retries";
         /// The filter that has chosen the items, as JSON. Nothing is chosen by it again.
         shown entity_filter: &'a str = "", "entityFilter";
@@ -28,12 +28,6 @@ record_value! {
         shown actor_id: &'a str = "", "actorId";
         /// The tenant that owns this entity.
         shown tenant_id: &'a str = DEFAULT_TENANT, "tenantId";
-        /// Which of `retries`, `timeout` and `priority` an update of jobs changes.
-        newest changed_attributes: List<'a, &'a str> = List::EMPTY, "changedAttributes";
-        /// The new timeout of the jobs, ms.
-        newest timeout: i64 = -1, "timeout";
-        /// The new priority of the jobs.
-        newest priority: i32 = 0, "priority";
     }
 }
 

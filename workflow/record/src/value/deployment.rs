@@ -1,8 +1,6 @@
 //! DEPLOYMENT and PROCESS.
 
-use super::{
-    DecisionRequirementsMetadata, DecisionValue, FormMetadata, ResourceValue, nested_value, record_value,
-};
+use super::{DecisionRequirementsMetadata, DecisionValue, FormMetadata, nested_value, record_value};
 use crate::{DEFAULT_TENANT, List};
 
 record_value! {
@@ -59,8 +57,6 @@ record_value! {
         shown deployment_key: i64 = -1, "deploymentKey";
         /// The tenant that owns this entity.
         shown tenant_id: &'a str = DEFAULT_TENANT, "tenantId";
-        /// The RPA scripts and generic resources among these files.
-        newest resource_metadata: List<'a, ResourceValue<'a>> = List::EMPTY, "resourceMetadata";
     }
 }
 

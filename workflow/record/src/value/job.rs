@@ -1,6 +1,6 @@
 //! JOB and JOB_BATCH.
 
-use super::{EncodedJobResult, Value, nested_value, record_value, take_or};
+use super::{nested_value, record_value, take_or};
 use crate::{DEFAULT_TENANT, Document, Field, Input, JobKind, JobListenerEventType, List, Malformed, Out};
 
 record_value! {
@@ -50,16 +50,10 @@ record_value! {
         shown tenant_id: &'a str = DEFAULT_TENANT, "tenantId";
         /// The tags of the process instance.
         newer tags: List<'a, &'a str> = List::EMPTY, "tags";
-        /// The business id of the process instance; in a COMPLETE command, the id to assign to it.
+        /// The business id of the process instance.
         newer business_id: &'a str = "", "businessId";
         /// The trace context of the process instance. It is set when the job is activated.
         newest traceparent: &'a str = "", "traceparent";
-        /// Polling activates jobs with a higher priority first.
-        newest priority: i32 = 0, "priority";
-        /// Identifies the latest activation of a job that was activated with a lease.
-        newest lease_token: &'a str = "", "jobLeaseToken";
-        /// What the worker decided. Only a completion has a result.
-        newest result: EncodedJobResult<'a> = EncodedJobResult::NONE, "result";
     }
 }
 nested_value!(JobValue);
@@ -88,10 +82,6 @@ record_value! {
         newer process_ids: List<'a, &'a str> = List::EMPTY, "processIds";
         /// Key of the first job to look at; in an answer, where a search among many jobs of other processes continues.
         newer from_key: i64 = i64::MIN, "fromKey";
-        /// The priority of the job at `from_key`.
-        newest from_priority: i32 = 0, "fromPriority";
-        /// Whether each job gets a lease token.
-        newest with_lease: bool = false, "withLease";
     }
 }
 
@@ -106,6 +96,16 @@ impl<'a> JobValue<'a> {
         input.skip::<i64>()?;
         input.skip::<&str>()?;
         input.skip::<Document<'_>>()
+    }
+
+    /// Reads the variables from an encoded value, without decoding the rest.
+    ///
+    /// # Errors
+    /// [`Malformed`] when the bytes end before them.
+    pub fn take_variables(bytes: &'a [u8]) -> Result<Document<'a>, Malformed> {
+        let mut input = Input::new(bytes);
+        Self::skip_to_variables(&mut input)?;
+        take_or(&mut input, Document::EMPTY)
     }
 
     /// Appends an encoded value with other variables.
@@ -127,45 +127,6 @@ impl<'a> JobValue<'a> {
     }
 }
 
-/// The fields of a JOB COMPLETE command.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct JobCompletion<'a> {
-    /// The variables that the worker returned.
-    pub variables: Document<'a>,
-    /// The business id to assign to the process instance; empty for none.
-    pub business_id: &'a str,
-    /// The token of the worker's lease; empty for none.
-    pub lease_token: &'a str,
-    /// What the worker decided.
-    pub result: EncodedJobResult<'a>,
-}
-
-impl<'a> JobCompletion<'a> {
-    /// The encoding of the fields after the variables, if all of them have their defaults.
-    const DEFAULT_REST: &'static [u8] = b"\0\0\0\x01\x01\x01\0\x01\0\0\0\0\x09<default>";
-
-    /// Reads it from an encoded [`JobValue`]. A command that has only variables is not decoded further.
-    ///
-    /// # Errors
-    /// [`Malformed`] for an invalid encoding.
-    #[inline]
-    pub fn take(bytes: &'a [u8]) -> Result<Self, Malformed> {
-        let mut input = Input::new(bytes);
-        JobValue::skip_to_variables(&mut input)?;
-        let variables = take_or(&mut input, Document::EMPTY)?;
-        if input.rest() == Self::DEFAULT_REST {
-            return Ok(Self { variables, business_id: "", lease_token: "", result: EncodedJobResult::NONE });
-        }
-        Self::take_all(bytes)
-    }
-
-    #[cold]
-    fn take_all(bytes: &'a [u8]) -> Result<Self, Malformed> {
-        let JobValue { variables, business_id, lease_token, result, .. } = Value::take(bytes)?;
-        Ok(Self { variables, business_id, lease_token, result })
-    }
-}
-
 /// What finds a job in indexes, and what it was created for.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct JobPlace<'a> {
@@ -179,10 +140,6 @@ pub struct JobPlace<'a> {
     pub element_instance_key: i64,
     /// What the job was created for.
     pub job_kind: JobKind,
-    /// The priority.
-    pub priority: i32,
-    /// The token of the latest lease; empty if the job was never leased.
-    pub lease_token: &'a str,
 }
 
 impl<'a> JobPlace<'a> {
@@ -209,24 +166,7 @@ impl<'a> JobPlace<'a> {
         input.skip::<&str>()?;
         let element_instance_key = take_or(&mut input, -1)?;
         let job_kind = take_or(&mut input, JobKind::BpmnElement)?;
-        let (priority, lease_token) =
-            if input.rest() == Self::DEFAULT_REST { (0, "") } else { Self::take_optional(input)? };
-        Ok(Self { deadline, recurring_time, job_type, element_instance_key, job_kind, priority, lease_token })
-    }
-
-    /// The encoding of the fields after the kind, if all of them have their defaults.
-    const DEFAULT_REST: &'static [u8] = b"\0\0\0\x09<default>";
-
-    /// Reads the priority and the lease token from the fields after the kind.
-    #[inline(never)]
-    fn take_optional(mut input: Input<'a>) -> Result<(i32, &'a str), Malformed> {
-        input.skip::<JobListenerEventType>()?;
-        input.skip::<List<'_, &str>>()?;
-        input.skip::<&str>()?;
-        input.skip::<List<'_, &str>>()?;
-        input.skip::<&str>()?;
-        input.skip::<&str>()?;
-        Ok((take_or(&mut input, 0)?, take_or(&mut input, "")?))
+        Ok(Self { deadline, recurring_time, job_type, element_instance_key, job_kind })
     }
 }
 
@@ -281,31 +221,15 @@ mod tests {
         };
         for before in [Document::EMPTY, few, Document(&many)] {
             let bytes = encoded(&job(before));
-            assert_eq!(JobCompletion::take(&bytes).map(|it| it.variables), Ok(before));
+            assert_eq!(JobValue::take_variables(&bytes), Ok(before));
             for after in [Document::EMPTY, few, Document(&many)] {
                 let mut changed = Vec::new();
                 assert_eq!(JobValue::put_with_variables(&bytes, after, &mut changed), Ok(()));
                 assert_eq!(changed, encoded(&job(after)));
             }
         }
-        assert_eq!(JobCompletion::take(&[]).map(|it| it.variables), Ok(Document::EMPTY));
-        assert!(JobCompletion::take(&encoded(&job(few))[..15]).is_err());
-    }
-
-    #[test]
-    fn a_completion_is_read_with_and_without_its_optional_fields() {
-        use crate::value::JobResultValue;
-        let plain = JobValue { variables: Document(&[0x81, 0xa1, b'a', 1]), ..Default::default() };
-        assert!(encoded(&plain).ends_with(&[&[b'a', 1][..], JobCompletion::DEFAULT_REST].concat()));
-        let (denial, mut buffer) = (JobResultValue { denied: true, ..Default::default() }, Vec::new());
-        let result = EncodedJobResult::new(&denial, &mut buffer);
-        assert_eq!(result.decode(), denial);
-        let full = JobValue { business_id: "b", lease_token: "t", result, ..plain };
-        for job in [plain, JobValue { result, ..plain }, full] {
-            let JobValue { variables, business_id, lease_token, result, .. } = job;
-            let expected = JobCompletion { variables, business_id, lease_token, result };
-            assert_eq!(JobCompletion::take(&encoded(&job)), Ok(expected));
-        }
+        assert_eq!(JobValue::take_variables(&[]), Ok(Document::EMPTY));
+        assert!(JobValue::take_variables(&encoded(&job(few))[..15]).is_err());
     }
 
     #[test]
@@ -331,16 +255,8 @@ mod tests {
             job_type: "ship",
             element_instance_key: 1 << 52,
             job_kind: JobKind::ExecutionListener,
-            priority: 0,
-            lease_token: "",
         };
         assert_eq!(JobPlace::take(&encoded(&job)), Ok(place));
-        assert!(encoded(&job).ends_with(JobPlace::DEFAULT_REST));
-        let leased = JobValue { business_id: "b", priority: -7, lease_token: "t", ..job };
-        assert_eq!(
-            JobPlace::take(&encoded(&leased)),
-            Ok(JobPlace { priority: -7, lease_token: "t", ..place })
-        );
         let mut keys = ListBuffer::default();
         [7i64, 1 << 52, -1].iter().for_each(|key| keys.push(key));
         let mut jobs = ListBuffer::default();
@@ -364,8 +280,6 @@ mod tests {
             job_type: "",
             element_instance_key: -1,
             job_kind: JobKind::BpmnElement,
-            priority: 0,
-            lease_token: "",
         };
         assert_eq!(JobPlace::take(&[]), Ok(nothing));
         assert_eq!(JobBatchValue::take_type_and_count(&[]), Ok(("", 0)));

@@ -20,8 +20,6 @@ record_value! {
         shown message_id: &'a str = "", "messageId";
         /// The tenant that owns this entity.
         shown tenant_id: &'a str = DEFAULT_TENANT, "tenantId";
-        /// The business id of the instances that may receive the message, and of those that it starts.
-        newest business_id: &'a str = "", "businessId";
     }
 }
 
@@ -44,8 +42,6 @@ record_value! {
         shown request_id: i64 = -1, "requestId";
         /// Always -1. Exporters of Zeebe expect the field.
         shown request_stream_id: i32 = -1, "requestStreamId";
-        /// The business id of the instances that may receive the message, and of those that it starts.
-        newest business_id: &'a str = "", "businessId";
     }
 }
 
@@ -70,10 +66,6 @@ record_value! {
         shown variables: Document<'a> = Document::EMPTY, "variables";
         /// The tenant that owns this entity.
         shown tenant_id: &'a str = DEFAULT_TENANT, "tenantId";
-        /// The business id that the process instance had when it subscribed.
-        newest business_id: &'a str = "", "businessId";
-        /// The business id of the correlated message.
-        newest message_business_id: &'a str = "", "messageBusinessId";
     }
 }
 
@@ -102,8 +94,6 @@ record_value! {
         shown tenant_id: &'a str = DEFAULT_TENANT, "tenantId";
         /// The partition that holds the message subscription.
         hidden subscription_partition_id: i32 = -1, "subscriptionPartitionId";
-        /// The business id that the process instance had when it subscribed.
-        newest business_id: &'a str = "", "businessId";
     }
 }
 
@@ -136,28 +126,5 @@ record_value! {
     MessageBatchValue {
         /// Keys of the expired messages.
         shown message_keys: List<'a, i64> = List::EMPTY, "messageKeys";
-    }
-}
-
-impl<'a> MessageSubscriptionValue<'a> {
-    /// Whether a message with this business id can be correlated. One without an id matches every subscription.
-    pub fn accepts(&self, message_business_id: &str) -> bool {
-        message_business_id.is_empty() || message_business_id == self.business_id
-    }
-
-    /// All business ids that [`Self::accepts`] accepts.
-    pub fn accepted_business_ids(&self) -> impl Iterator<Item = &'a str> + use<'a> {
-        std::iter::once("").chain(Some(self.business_id).filter(|id| !id.is_empty()))
-    }
-
-    /// The correlated message, as far as the subscription has a copy of it.
-    pub fn message(&self) -> MessageValue<'a> {
-        MessageValue {
-            name: self.message_name,
-            correlation_key: self.correlation_key,
-            variables: self.variables,
-            business_id: self.message_business_id,
-            ..MessageValue::default()
-        }
     }
 }

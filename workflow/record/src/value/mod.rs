@@ -5,66 +5,48 @@
 //! where one of them is set. Fields marked `newest` were added in release 0.3 and come last. They are encoded up to the
 //! last one that is set, so that all other values keep the encoding of release 0.2.
 
-mod ad_hoc;
 mod batch_operation;
-mod business_id;
 mod clock;
 mod cluster;
-mod cluster_variable;
 mod compensation;
-mod conditional;
 mod decision;
 mod decision_evaluation;
-mod deferral;
 mod deployment;
 mod distribution;
 mod escalation;
 mod form;
-mod global_listener;
 mod incident;
 mod job;
-mod job_result;
 mod message;
 mod process_instance;
 mod process_instance_migration;
 mod process_instance_modification;
 mod purge;
-mod resource;
 mod resource_deletion;
-mod runtime_instruction;
 mod signal;
 mod timer;
 mod topic;
 mod user_task;
 mod variable;
 
-pub use ad_hoc::AdHocSubProcessInstructionValue;
 pub use batch_operation::{
     BatchOperationChunkValue, BatchOperationCreationValue, BatchOperationExecutionValue,
     BatchOperationLifecycleValue,
 };
-pub use business_id::BusinessIdValue;
 pub use clock::ClockValue;
 pub use cluster::ClusterValue;
-pub use cluster_variable::ClusterVariableValue;
 pub use compensation::CompensationSubscriptionValue;
-pub use conditional::{
-    ConditionCause, ConditionalEvaluationValue, ConditionalSubscriptionValue, StartedProcessInstance,
-};
 pub use decision::{DecisionRequirementsMetadata, DecisionRequirementsValue, DecisionValue};
 pub use decision_evaluation::{
     DecisionEvaluationValue, EvaluatedDecisionValue, EvaluatedInputValue, EvaluatedOutputValue,
     MatchedRuleValue,
 };
-pub use deferral::DeferralValue;
 pub use deployment::{DeploymentResource, DeploymentValue, ProcessMetadata, ProcessValue};
 pub use distribution::{CommandDistributionValue, DeploymentDistributionValue, ErrorValue};
 pub use escalation::EscalationValue;
 pub use form::{FormMetadata, FormValue};
-pub use global_listener::{GlobalListenerBatchValue, GlobalListenerValue};
 pub use incident::IncidentValue;
-pub use job::{JobBatchValue, JobCompletion, JobPlace, JobValue};
-pub use job_result::{EncodedJobResult, JobResultActivateElement, JobResultCorrections, JobResultValue};
+pub use job::{JobBatchValue, JobPlace, JobValue};
 pub use message::{
     MessageBatchValue, MessageCorrelationValue, MessageStartEventSubscriptionValue, MessageSubscriptionValue,
     MessageValue, ProcessMessageSubscriptionValue,
@@ -79,9 +61,7 @@ pub use process_instance_modification::{
     VariableInstruction,
 };
 pub use purge::PurgeValue;
-pub use resource::ResourceValue;
 pub use resource_deletion::{HistoryDeletionValue, ResourceDeletionValue};
-pub use runtime_instruction::{RuntimeInstruction, RuntimeInstructionValue};
 pub use signal::{SignalSubscriptionValue, SignalValue};
 pub use timer::TimerValue;
 pub use topic::TopicValue;

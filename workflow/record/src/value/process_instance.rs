@@ -1,6 +1,6 @@
 //! PROCESS_INSTANCE, its creation, result and batches, and PROCESS_EVENT.
 
-use super::{RuntimeInstruction, nested_value, record_value, take_or};
+use super::{nested_value, record_value, take_or};
 use crate::{BpmnElementType, BpmnEventType, DEFAULT_TENANT, Document, Field, Input, List, Malformed, Out};
 
 record_value! {
@@ -158,8 +158,6 @@ record_value! {
         newer business_id: &'a str = "", "businessId";
         /// The caller's W3C trace context.
         newest traceparent: &'a str = "", "traceparent";
-        /// The elements after which the process instance is terminated.
-        newest runtime_instructions: List<'a, RuntimeInstruction<'a>> = List::EMPTY, "runtimeInstructions";
     }
 }
 

@@ -1,6 +1,6 @@
 //! USER_TASK.
 
-use super::{GlobalListenerValue, nested_value, record_value};
+use super::record_value;
 use crate::{DEFAULT_TENANT, Document, List};
 
 record_value! {
@@ -48,12 +48,5 @@ record_value! {
         shown element_instance_key: i64 = -1, "elementInstanceKey";
         /// The tenant that owns this entity.
         shown tenant_id: &'a str = DEFAULT_TENANT, "tenantId";
-        /// Why a task listener denied the transition.
-        newest denied_reason: &'a str = "", "deniedReason";
-        /// The global listeners of the transition that this event starts, in the order in which they run.
-        newest global_listeners: List<'a, GlobalListenerValue<'a>> = List::EMPTY, "globalListeners";
-        /// After a migration during a transition: the index of the next listener.
-        newest listener_index: i32 = 0, "listenerIndex";
     }
 }
-nested_value!(UserTaskValue);

@@ -10,7 +10,7 @@ use tidemill_record::{
 };
 
 use super::modification::push_mappings;
-use super::{Command, Header, JobChanges, Lane, Scratch, put_value};
+use super::{Command, Header, Lane, Scratch, put_value};
 use crate::ApiError;
 use crate::route::Route;
 
@@ -23,8 +23,6 @@ pub struct CreateBatchOperation {
     pub mappings: Vec<(String, String)>,
     /// For jobs that have no retries left.
     pub retries: i32,
-    /// For an update of jobs.
-    pub job_changes: JobChanges,
     /// The filter that selected the items, as JSON.
     pub filter: String,
     pub operation_reference: Option<u64>,
@@ -35,15 +33,11 @@ pub struct CreateBatchOperation {
 impl Command for CreateBatchOperation {
     fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
         push_mappings(&mut scratch.list, &self.mappings)?;
-        scratch.other_list.extend(self.job_changes.names());
         let value = BatchOperationCreationValue {
             batch_operation_type: self.operation_type,
             target_process_definition_key: self.target_process_definition_key,
             mapping_instructions: scratch.list.as_list(),
-            retries: self.job_changes.retries.unwrap_or(self.retries),
-            changed_attributes: scratch.other_list.as_list(),
-            timeout: self.job_changes.timeout.unwrap_or(-1),
-            priority: self.job_changes.priority.unwrap_or(0),
+            retries: self.retries,
             entity_filter: &self.filter,
             operation_reference: self.operation_reference.map_or(-1, |reference| reference as i64),
             actor_type: self.actor.0,

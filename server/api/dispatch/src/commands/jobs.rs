@@ -1,12 +1,10 @@
 //! Commands for jobs.
 
 use tidemill_core::limits::ACTIVATE_JOB_COUNT_MAX;
-use tidemill_record::value::{EncodedJobResult, JobBatchValue, JobValue};
+use tidemill_record::value::{JobBatchValue, JobValue};
 use tidemill_record::{DEFAULT_TENANT, Document, JobBatchIntent, JobIntent, ValueType};
 
-use super::{
-    Command, Header, JobResult, Lane, Scratch, Subject, check_business_id, check_name, push_all, put_value,
-};
+use super::{Command, Header, Lane, Scratch, Subject, check_name, push_all, put_value};
 use crate::error::{ApiError, invalid};
 use crate::route::Route;
 use crate::tenant::{Tenants, check_tenants};
@@ -22,8 +20,6 @@ pub struct ActivateJobs {
     pub tenant_ids: Vec<String>,
     /// Whether the request is for all of the caller's tenants. `tenant_ids` is then ignored.
     pub uses_assigned_tenants: bool,
-    /// Whether each job gets a lease token.
-    pub with_lease: bool,
     /// Not used by streams.
     pub max_jobs_to_activate: i32,
     /// How long a poll waits, in ms: 0 for the default, negative for not at all. Not used by streams.
@@ -46,8 +42,6 @@ impl Command for ActivateJobs {
             variables: scratch.list.as_list(),
             process_ids: scratch.process_ids.as_list(),
             from_key: scratch.from_key,
-            from_priority: scratch.from_priority,
-            with_lease: self.with_lease,
             ..Default::default()
         };
         put_value(&value, &mut scratch.value);
@@ -79,37 +73,16 @@ impl ActivateJobs {
     }
 }
 
-/// A job command that has only a lease token, which may be empty.
-fn with_token(lease_token: &str) -> Result<JobValue<'_>, ApiError> {
-    check_name("jobLeaseToken", lease_token)?;
-    Ok(JobValue { lease_token, ..Default::default() })
-}
-
 #[derive(Clone, Debug, Default)]
 pub struct CompleteJob {
     pub job_key: i64,
     pub variables: String,
-    pub result: Option<Box<JobResult>>,
-    pub lease_token: String,
-    /// The id to assign to the job's process instance.
-    pub business_id: String,
 }
 
 impl Command for CompleteJob {
     fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
         read_document(&self.variables, &mut scratch.document)?;
-        check_business_id(&self.business_id)?;
-        let mut buffer = Vec::new();
-        let result = match &self.result {
-            Some(result) => result.encode(&mut buffer)?,
-            None => EncodedJobResult::NONE,
-        };
-        let value = JobValue {
-            variables: Document(&scratch.document),
-            business_id: &self.business_id,
-            result,
-            ..with_token(&self.lease_token)?
-        };
+        let value = JobValue { variables: Document(&scratch.document), ..Default::default() };
         put_value(&value, &mut scratch.value);
         Ok(Header::for_key(ValueType::Job, JobIntent::Complete, self.job_key, Lane::Reserved))
     }
@@ -126,7 +99,6 @@ pub struct FailJob {
     pub error_message: String,
     pub retry_back_off: i64,
     pub variables: String,
-    pub lease_token: String,
 }
 
 impl Command for FailJob {
@@ -137,7 +109,7 @@ impl Command for FailJob {
             retry_backoff: self.retry_back_off,
             error_message: &self.error_message,
             variables: Document(&scratch.document),
-            ..with_token(&self.lease_token)?
+            ..Default::default()
         };
         put_value(&value, &mut scratch.value);
         Ok(Header::for_key(ValueType::Job, JobIntent::Fail, self.job_key, Lane::Reserved))
@@ -154,7 +126,6 @@ pub struct ThrowError {
     pub error_code: String,
     pub error_message: String,
     pub variables: String,
-    pub lease_token: String,
 }
 
 impl Command for ThrowError {
@@ -165,7 +136,7 @@ impl Command for ThrowError {
             error_code: &self.error_code,
             error_message: &self.error_message,
             variables: Document(&scratch.document),
-            ..with_token(&self.lease_token)?
+            ..Default::default()
         };
         put_value(&value, &mut scratch.value);
         Ok(Header::for_key(ValueType::Job, JobIntent::ThrowError, self.job_key, Lane::Reserved))
@@ -181,12 +152,11 @@ pub struct UpdateJobRetries {
     pub job_key: i64,
     pub retries: i32,
     pub operation_reference: Option<u64>,
-    pub lease_token: String,
 }
 
 impl Command for UpdateJobRetries {
     fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
-        put_value(&JobValue { retries: self.retries, ..with_token(&self.lease_token)? }, &mut scratch.value);
+        put_value(&JobValue { retries: self.retries, ..Default::default() }, &mut scratch.value);
         let header = Header::for_key(ValueType::Job, JobIntent::UpdateRetries, self.job_key, Lane::Normal);
         Ok(header.with_reference(self.operation_reference))
     }
@@ -201,58 +171,12 @@ pub struct UpdateJobTimeout {
     pub job_key: i64,
     pub timeout: i64,
     pub operation_reference: Option<u64>,
-    pub lease_token: String,
 }
 
 impl Command for UpdateJobTimeout {
     fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
-        put_value(&JobValue { timeout: self.timeout, ..with_token(&self.lease_token)? }, &mut scratch.value);
+        put_value(&JobValue { timeout: self.timeout, ..Default::default() }, &mut scratch.value);
         let header = Header::for_key(ValueType::Job, JobIntent::UpdateTimeout, self.job_key, Lane::Normal);
-        Ok(header.with_reference(self.operation_reference))
-    }
-
-    fn subject(&self) -> Option<Subject<'_>> {
-        Subject::key(self.job_key)
-    }
-}
-
-/// New attributes of a job. `None` leaves an attribute unchanged.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct JobChanges {
-    pub retries: Option<i32>,
-    pub timeout: Option<i64>,
-    pub priority: Option<i32>,
-}
-
-impl JobChanges {
-    /// The names that records use for the changed attributes.
-    pub(super) fn names(self) -> impl Iterator<Item = &'static str> {
-        let retries = self.retries.map(|_| "retries");
-        [retries, self.timeout.map(|_| "timeout"), self.priority.map(|_| "priority")].into_iter().flatten()
-    }
-}
-
-/// Applies all changes or none.
-#[derive(Clone, Debug, Default)]
-pub struct UpdateJob {
-    pub job_key: i64,
-    pub changes: JobChanges,
-    pub operation_reference: Option<u64>,
-    pub lease_token: String,
-}
-
-impl Command for UpdateJob {
-    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
-        scratch.list.extend(self.changes.names());
-        let value = JobValue {
-            changed_attributes: scratch.list.as_list(),
-            retries: self.changes.retries.unwrap_or(-1),
-            timeout: self.changes.timeout.unwrap_or(-1),
-            priority: self.changes.priority.unwrap_or(0),
-            ..with_token(&self.lease_token)?
-        };
-        put_value(&value, &mut scratch.value);
-        let header = Header::for_key(ValueType::Job, JobIntent::Update, self.job_key, Lane::Normal);
         Ok(header.with_reference(self.operation_reference))
     }
 

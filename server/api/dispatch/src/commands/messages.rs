@@ -3,7 +3,7 @@
 use tidemill_record::value::{MessageCorrelationValue, MessageValue, SignalValue};
 use tidemill_record::{Document, MessageCorrelationIntent, MessageIntent, SignalIntent, ValueType};
 
-use super::{Command, Header, Scratch, Subject, check_business_id, check_name, put_value};
+use super::{Command, Header, Scratch, Subject, check_name, put_value};
 use crate::ApiError;
 use crate::route::{Route, correlation_hash};
 use crate::tenant::{Tenants, check_tenant};
@@ -15,7 +15,6 @@ pub struct PublishMessage {
     pub correlation_key: String,
     pub time_to_live: i64,
     pub message_id: String,
-    pub business_id: String,
     pub variables: String,
     pub tenant_id: String,
 }
@@ -26,14 +25,12 @@ impl Command for PublishMessage {
         check_name("name", &self.name)?;
         check_name("correlationKey", &self.correlation_key)?;
         check_name("messageId", &self.message_id)?;
-        check_business_id(&self.business_id)?;
         read_document(&self.variables, &mut scratch.document)?;
         let value = MessageValue {
             name: &self.name,
             correlation_key: &self.correlation_key,
             time_to_live: self.time_to_live,
             message_id: &self.message_id,
-            business_id: &self.business_id,
             variables: Document(&scratch.document),
             ..Default::default()
         };
@@ -56,7 +53,6 @@ impl Command for PublishMessage {
 pub struct CorrelateMessage {
     pub name: String,
     pub correlation_key: String,
-    pub business_id: String,
     pub variables: String,
     pub tenant_id: String,
 }
@@ -67,9 +63,7 @@ impl Command for CorrelateMessage {
         check_name("name", &self.name)?;
         check_name("correlationKey", &self.correlation_key)?;
         read_document(&self.variables, &mut scratch.document)?;
-        check_business_id(&self.business_id)?;
         let value = MessageCorrelationValue {
-            business_id: &self.business_id,
             name: &self.name,
             correlation_key: &self.correlation_key,
             variables: Document(&scratch.document),

@@ -3,12 +3,8 @@
 //! Variables are JSON text; an empty string means none. A key of 0 and an empty id mean that none is given.
 #![allow(missing_docs, reason = "fields have the names that Camunda's API documents")]
 
-mod ad_hoc;
 mod admin;
 mod batch_operations;
-mod cluster_variables;
-mod conditionals;
-mod job_result;
 mod jobs;
 mod messages;
 mod modification;
@@ -16,12 +12,8 @@ mod process_instances;
 mod resources;
 mod user_tasks;
 
-pub use ad_hoc::*;
 pub use admin::*;
 pub use batch_operations::*;
-pub use cluster_variables::*;
-pub use conditionals::*;
-pub use job_result::*;
 pub use jobs::*;
 pub use messages::*;
 pub use modification::*;
@@ -30,7 +22,6 @@ pub use resources::*;
 pub use user_tasks::*;
 
 use tidemill_core::limits::NAME_BYTES_MAX;
-use tidemill_record::limits::BUSINESS_ID_CHARS_MAX;
 use tidemill_record::value::Value;
 use tidemill_record::{Intent, ListBuffer, TraceContext, ValueType};
 
@@ -111,8 +102,6 @@ pub struct Scratch {
     pub(crate) process_ids: ListBuffer,
     /// The first job that an activation considers.
     pub(crate) from_key: i64,
-    /// The priority of that job.
-    pub(crate) from_priority: i32,
     /// The tenant of the command's topic; empty if it has none.
     pub(crate) tenant: String,
     /// The trace context for a new instance.
@@ -135,7 +124,7 @@ impl Scratch {
         self.tenant.clear();
         self.trace = None;
         self.process_ids.clear();
-        (self.from_key, self.from_priority) = (i64::MIN, 0);
+        self.from_key = i64::MIN;
         for list in [&mut self.list, &mut self.other_list] {
             if list.byte_count() > Self::RETAINED_BYTES_MAX {
                 *list = ListBuffer::default()
@@ -196,17 +185,6 @@ pub enum Lane {
     Normal,
     /// Finishes work instead of adding some, and has reserved capacity.
     Reserved,
-}
-
-/// Checks the length of a business id.
-fn check_business_id(business_id: &str) -> Result<(), ApiError> {
-    let length = business_id.chars().count();
-    if length <= BUSINESS_ID_CHARS_MAX {
-        return Ok(());
-    }
-    Err(invalid(format!(
-        "The value for businessId has {length} characters but must have at most {BUSINESS_ID_CHARS_MAX}."
-    )))
 }
 
 /// Bounds a name or id that a client chose.

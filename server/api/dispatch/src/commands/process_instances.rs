@@ -1,23 +1,24 @@
 //! Commands for process instances, their variables and their incidents.
 
 use tidemill_record::value::{
-    BusinessIdValue, IncidentValue, ProcessInstanceCreationValue, ProcessInstanceValue, RuntimeInstruction,
-    StartInstruction, VariableDocumentValue,
+    IncidentValue, ProcessInstanceCreationValue, ProcessInstanceValue, StartInstruction,
+    VariableDocumentValue,
 };
 use tidemill_record::{
-    BusinessIdIntent, Document, IncidentIntent, ListBuffer, ProcessInstanceCreationIntent,
-    ProcessInstanceIntent, ValueType, VariableDocumentIntent, VariableDocumentUpdateSemantic,
+    Document, IncidentIntent, ListBuffer, ProcessInstanceCreationIntent, ProcessInstanceIntent, ValueType,
+    VariableDocumentIntent, VariableDocumentUpdateSemantic,
 };
 
-use super::{Command, Header, Lane, Scratch, Subject, check_business_id, check_name, push_all, put_value};
+use super::{Command, Header, Lane, Scratch, Subject, check_name, push_all, put_value};
 use crate::error::{ApiError, excerpt, invalid};
-use crate::route::{Route, correlation_hash};
+use crate::route::Route;
 use crate::tenant::{Tenants, check_tenant};
 use crate::variables::read_document;
 
 // These limits are Camunda's.
 const TAG_COUNT_MAX: usize = 10;
 const TAG_CHARACTERS_MAX: usize = 100;
+const BUSINESS_ID_CHARACTERS_MAX: usize = 256;
 
 #[derive(Clone, Debug, Default)]
 pub struct AwaitResult {
@@ -35,8 +36,6 @@ pub struct CreateProcessInstance {
     pub variables: String,
     /// The ids of the elements at which the instance starts.
     pub start_instructions: Vec<String>,
-    /// The ids of the elements after which the instance is terminated.
-    pub terminate_after: Vec<String>,
     pub tenant_id: String,
     pub operation_reference: Option<u64>,
     pub tags: Vec<String>,
@@ -63,11 +62,6 @@ impl Command for CreateProcessInstance {
             check_name("elementId", element_id)?;
             scratch.list.push(&StartInstruction { element_id });
         }
-        let mut runtime_instructions = ListBuffer::default();
-        for after_element_id in &self.terminate_after {
-            check_name("afterElementId", after_element_id)?;
-            runtime_instructions.push(&RuntimeInstruction { after_element_id });
-        }
         push_all(&mut scratch.other_list, self.await_result.as_ref().map_or(&[], |it| &it.fetch_variables));
         let traceparent = scratch.trace.map(|trace| trace.to_string()).unwrap_or_default();
         let value = ProcessInstanceCreationValue {
@@ -76,7 +70,6 @@ impl Command for CreateProcessInstance {
             process_definition_key: self.process_definition_key,
             variables: Document(&scratch.document),
             start_instructions: scratch.list.as_list(),
-            runtime_instructions: runtime_instructions.as_list(),
             fetch_variables: scratch.other_list.as_list(),
             tags: tags.as_list(),
             business_id: &self.business_id,
@@ -84,11 +77,7 @@ impl Command for CreateProcessInstance {
             ..Default::default()
         };
         put_value(&value, &mut scratch.value);
-        let route = match self.business_id.as_str() {
-            "" => Route::Anywhere,
-            id => Route::BusinessId(correlation_hash(id)),
-        };
-        let header = Header::without_key(ValueType::ProcessInstanceCreation, intent, route);
+        let header = Header::without_key(ValueType::ProcessInstanceCreation, intent, Route::Anywhere);
         Ok(header.with_reference(self.operation_reference))
     }
 
@@ -133,33 +122,13 @@ fn check_labels(tags: &[String], business_id: &str) -> Result<(), ApiError> {
             "The value for tags has {count} entries but must have at most {TAG_COUNT_MAX}."
         )));
     }
-    check_business_id(business_id)
-}
-
-#[derive(Clone, Debug, Default)]
-pub struct AssignBusinessId {
-    pub process_instance_key: i64,
-    pub business_id: String,
-}
-
-impl Command for AssignBusinessId {
-    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
-        let (process_instance_key, business_id) = (self.process_instance_key, self.business_id.as_str());
-        if business_id.is_empty() {
-            return Err(invalid("No businessId provided."));
-        }
-        check_business_id(business_id)?;
-        put_value(
-            &BusinessIdValue { process_instance_key, business_id, ..Default::default() },
-            &mut scratch.value,
-        );
-        let value_type = ValueType::ProcessInstanceBusinessId;
-        Ok(Header::for_key(value_type, BusinessIdIntent::Assign, process_instance_key, Lane::Normal))
+    let length = business_id.chars().count();
+    if length > BUSINESS_ID_CHARACTERS_MAX {
+        return Err(invalid(format!(
+            "The value for businessId has {length} characters but must have at most {BUSINESS_ID_CHARACTERS_MAX}."
+        )));
     }
-
-    fn subject(&self) -> Option<Subject<'_>> {
-        Subject::key(self.process_instance_key)
-    }
+    Ok(())
 }
 
 #[derive(Clone, Debug, Default)]
@@ -174,31 +143,6 @@ impl Command for CancelProcessInstance {
         let key = self.process_instance_key;
         let intent = ProcessInstanceIntent::Cancel;
         let header = Header::for_key(ValueType::ProcessInstance, intent, key, Lane::Reserved);
-        Ok(header.with_reference(self.operation_reference))
-    }
-
-    fn subject(&self) -> Option<Subject<'_>> {
-        Subject::key(self.process_instance_key)
-    }
-}
-
-/// Suspends or resumes a process instance.
-#[derive(Clone, Debug, Default)]
-pub struct SetSuspended {
-    pub process_instance_key: i64,
-    pub is_suspended: bool,
-    pub operation_reference: Option<u64>,
-}
-
-impl Command for SetSuspended {
-    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
-        put_value(&ProcessInstanceValue::default(), &mut scratch.value);
-        // A suspension reduces the load, so it is admitted like a cancellation.
-        let (intent, lane) = match self.is_suspended {
-            true => (ProcessInstanceIntent::Suspend, Lane::Reserved),
-            false => (ProcessInstanceIntent::Resume, Lane::Normal),
-        };
-        let header = Header::for_key(ValueType::ProcessInstance, intent, self.process_instance_key, lane);
         Ok(header.with_reference(self.operation_reference))
     }
 

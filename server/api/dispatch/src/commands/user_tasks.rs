@@ -4,7 +4,7 @@ use tidemill_record::value::UserTaskValue;
 use tidemill_record::{Document, UserTaskIntent as Intent, ValueType};
 
 use super::{Command, Header, Lane, Scratch, Subject, put_value};
-use crate::error::{ApiError, invalid};
+use crate::ApiError;
 use crate::variables::read_document;
 
 #[derive(Debug, PartialEq)]
@@ -19,48 +19,13 @@ pub enum UserTaskStep {
 }
 
 /// `None` leaves an attribute unchanged, and an empty value resets it.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Debug, Default, PartialEq)]
 pub struct UserTaskChanges {
     pub candidate_groups: Option<Vec<String>>,
     pub candidate_users: Option<Vec<String>>,
     pub due_date: Option<String>,
     pub follow_up_date: Option<String>,
     pub priority: Option<i32>,
-}
-
-impl UserTaskChanges {
-    /// Validates the dates and the priority.
-    ///
-    /// # Errors
-    /// INVALID_ARGUMENT.
-    pub fn check(&self) -> Result<(), ApiError> {
-        let is_invalid = |date: &&String| !date.is_empty() && date.parse::<jiff::Timestamp>().is_err();
-        for (name, date) in [("due", &self.due_date), ("follow-up", &self.follow_up_date)] {
-            if let Some(date) = date.as_ref().filter(is_invalid) {
-                return Err(invalid(format!(
-                    "The provided {name} date '{date}' cannot be parsed as a date according to RFC 3339, section 5.6."
-                )));
-            }
-        }
-        if let Some(priority) = self.priority.filter(|priority| !(0..=100).contains(priority)) {
-            return Err(invalid(format!(
-                "The value for priority is '{priority}' but must be within the [0,100] range."
-            )));
-        }
-        Ok(())
-    }
-
-    /// The names that records use for the changed attributes.
-    pub(super) fn names(&self) -> impl Iterator<Item = &'static str> + use<> {
-        let names = [
-            ("candidateGroupsList", self.candidate_groups.is_some()),
-            ("candidateUsersList", self.candidate_users.is_some()),
-            ("dueDate", self.due_date.is_some()),
-            ("followUpDate", self.follow_up_date.is_some()),
-            ("priority", self.priority.is_some()),
-        ];
-        names.into_iter().filter_map(|(name, is_changed)| is_changed.then_some(name))
-    }
 }
 
 #[derive(Debug)]
@@ -105,7 +70,14 @@ impl Command for ChangeUserTask {
 
 fn put_changes(value: UserTaskValue<'_>, changes: &UserTaskChanges, scratch: &mut Scratch) {
     let mut changed = tidemill_record::ListBuffer::default();
-    changed.extend(changes.names());
+    let names = [
+        ("candidateGroupsList", changes.candidate_groups.is_some()),
+        ("candidateUsersList", changes.candidate_users.is_some()),
+        ("dueDate", changes.due_date.is_some()),
+        ("followUpDate", changes.follow_up_date.is_some()),
+        ("priority", changes.priority.is_some()),
+    ];
+    names.iter().filter(|(_, is_changed)| *is_changed).for_each(|(name, _)| changed.push(name));
     changes.candidate_groups.iter().flatten().for_each(|name| scratch.list.push(&name.as_str()));
     changes.candidate_users.iter().flatten().for_each(|name| scratch.other_list.push(&name.as_str()));
     let value = UserTaskValue {

@@ -40,15 +40,10 @@ impl PendingRequests {
         // Instrumented clients send a trace context with every request, so an unfinished upgrade must not refuse it.
         self.scratch.trace =
             context.options.trace.filter(|_| self.config.topics.level() >= Level::RELEASE_0_3);
-        let mut header = command.encode(&mut self.scratch)?;
-        if let Route::BusinessId(hash) = header.route
-            && self.config.placement.has_unique_business_ids
-        {
-            header.route = Route::Correlation(hash);
-        }
+        let header = command.encode(&mut self.scratch)?;
         self.check_level(&header)?;
         let timeout_ms = command.timeout_ms().unwrap_or(self.config.request_timeout_ms);
-        attempt.is_pinned |= !matches!(header.route, Route::Anywhere | Route::BusinessId(_));
+        attempt.is_pinned |= header.route != Route::Anywhere;
         attempt.candidate_count = self.topic(topic).partitions.len();
         loop {
             let partition_id = self.target(&header, topic, &context.options, attempt)?;
@@ -86,11 +81,6 @@ impl PendingRequests {
         Ok(())
     }
 
-    /// The formats that all brokers of the cluster can read.
-    pub(crate) fn agreed_level(&self) -> Level {
-        self.config.topics.level()
-    }
-
     /// Resets the scratch buffers for a topic.
     fn clear_scratch(&mut self, topic: usize) {
         self.scratch.clear();
@@ -122,19 +112,14 @@ impl PendingRequests {
             Route::Correlation(hash) => {
                 i64::from(first - 1 + partition_of_hash(hash, known.topic.partition_count))
             }
-            Route::Anywhere | Route::BusinessId(_) if count == 0 => i64::from(first),
-            Route::Anywhere | Route::BusinessId(_) => {
+            Route::Anywhere if count == 0 => i64::from(first),
+            Route::Anywhere => {
                 let start = match attempt.start {
                     Some(start) => start,
                     None => {
-                        let is_creation = matches!(
-                            header.value_type,
-                            ValueType::ProcessInstanceCreation | ValueType::ConditionalEvaluation
-                        );
+                        let is_creation = header.value_type == ValueType::ProcessInstanceCreation;
                         let key = options.placement_key.as_deref();
-                        let preferred =
-                            if let Route::BusinessId(hash) = header.route { Some(hash) } else { None };
-                        let (start, is_only) = self.start_index(topic, is_creation, (key, preferred));
+                        let (start, is_only) = self.start_index(topic, is_creation, key);
                         attempt.is_pinned = is_only;
                         start
                     }
@@ -227,7 +212,7 @@ impl PendingRequests {
         }
         // Release 0.1 always starts at the first job.
         if self.config.topics.level() >= Level::RELEASE_0_2 {
-            (self.scratch.from_key, self.scratch.from_priority) = (filter.from_key, filter.from_priority);
+            self.scratch.from_key = filter.from_key;
         }
         let header = request.encode(&mut self.scratch)?;
         self.check_level(&header)?;

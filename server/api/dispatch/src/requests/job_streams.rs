@@ -46,7 +46,6 @@ impl PendingRequests {
             fetch_variables: list.as_list(),
             credit: i32::try_from(self.streams.credit_max).expect("credits are small"),
             process_ids: process_ids.as_list(),
-            with_lease: request.with_lease,
             ..StreamOpenFrame::default()
         };
         if frame.level() > self.config.topics.level() {

@@ -29,13 +29,9 @@ const EMPTY_ROUND_COUNT_MAX: u32 = 3;
 const PROCESS_SEPARATOR: char = '\0';
 
 /// Builds a poll's wait key from its job type and process patterns. Restricted polls wait separately, because they ignore
-/// other processes' jobs, and their empty results do not apply to other polls. So do polls with leases, because
-/// the others ignore jobs that were leased before.
-pub(crate) fn awaited(job_type: &str, process_ids: &[String], with_lease: bool) -> Box<str> {
+/// other processes' jobs, and their empty results do not apply to other polls.
+pub(crate) fn awaited(job_type: &str, process_ids: &[String]) -> Box<str> {
     let mut awaited = job_type.to_owned();
-    if with_lease {
-        awaited.push(PROCESS_SEPARATOR);
-    }
     for id in process_ids {
         awaited.push(PROCESS_SEPARATOR);
         awaited.push_str(id);
@@ -286,7 +282,7 @@ mod tests {
     #[test]
     fn restricted_polls_are_notified_too() {
         let mut job_waiters = job_waiters();
-        let orders = awaited("t", &["order-*".to_owned()], false);
+        let orders = awaited("t", &["order-*".to_owned()]);
         let mut wait = |awaited: &str| job_waiters.park(0, Some(awaited), 10).unwrap();
         let (any, some, next, other) = (wait("t"), wait(&orders), wait(&orders), wait("tt"));
         job_waiters.notice(0, "t");

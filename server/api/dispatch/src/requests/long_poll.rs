@@ -35,13 +35,11 @@ pub(crate) struct JobFilter {
     pub(crate) process_ids: Option<IdPatterns>,
     /// The key at which the next partition starts its scan.
     pub(crate) from_key: i64,
-    /// The priority of the job with that key.
-    pub(crate) from_priority: i32,
 }
 
 impl Default for JobFilter {
     fn default() -> Self {
-        Self { process_ids: None, from_key: i64::MIN, from_priority: 0 }
+        Self { process_ids: None, from_key: i64::MIN }
     }
 }
 
@@ -99,8 +97,7 @@ impl LongPoll {
         requests: &mut PendingRequests,
         now_ms: u64,
     ) -> Self {
-        let awaited =
-            awaited(&request.job_type, filter.process_ids.as_deref().unwrap_or_default(), request.with_lease);
+        let awaited = awaited(&request.job_type, filter.process_ids.as_deref().unwrap_or_default());
         let ends_at_ms = requests.long_poll_ms(&request).map(|wait_ms| now_ms.saturating_add(wait_ms));
         let mut poll = Self {
             remaining: VecDeque::new(),
@@ -239,7 +236,7 @@ impl LongPoll {
         let batch: JobBatchValue<'_> = event.value()?;
         let keys: Vec<i64> = batch.job_keys.iter().collect();
         (self.has_response, self.is_truncated) = (true, batch.truncated);
-        (self.filter.from_key, self.filter.from_priority) = (batch.from_key, batch.from_priority);
+        self.filter.from_key = batch.from_key;
         if batch.truncated {
             // The rest follows in the next message. A job too large for any message has become an incident.
             self.remaining.push_front(self.current);

@@ -206,7 +206,7 @@ fn new_instances_are_placed_by_the_topics_policy() {
         requests.abandon(id);
         assert!(attempt.refused(Refusal { error: error::exhausted("full"), transient: false }).is_err());
     }
-    requests.config.placement = PlacementSettings { policy: Policy::LeastLoaded, ..Default::default() };
+    requests.config.placement = PlacementSettings { policy: Policy::LeastLoaded, variable: None };
     requests.config.topics.set_load(4, 3);
     requests.config.topics.set_load(5, 1);
     requests.config.topics.set_load(6, 3);

@@ -32,8 +32,6 @@ pub struct PlacementSettings {
     pub policy: Policy,
     /// For placement by key: the variable to use if the client sends no key.
     pub variable: Option<String>,
-    /// Whether business ids are unique. An instance with an id then goes only to the partition of its hash.
-    pub has_unique_business_ids: bool,
 }
 
 #[derive(Debug)]
@@ -96,11 +94,6 @@ impl PendingRequests {
 
     pub(crate) fn topic(&self, index: usize) -> &KnownTopic {
         &self.topics.list[index]
-    }
-
-    /// The formats that all brokers can read.
-    pub(crate) fn level(&self) -> tidemill_core::level::Level {
-        self.config.topics.level()
     }
 
     /// All topics, after a refresh.
@@ -264,7 +257,7 @@ impl PendingRequests {
         &mut self,
         topic: usize,
         is_creation: bool,
-        (key, business_id_hash): (Option<&str>, Option<i32>),
+        key: Option<&str>,
     ) -> (usize, bool) {
         let known = &mut self.topics.list[topic];
         let policy = known.topic.placement.unwrap_or(self.config.placement.policy);
@@ -289,9 +282,6 @@ impl PendingRequests {
                 }
             }
         }
-        // If uniqueness is turned on later, the partition of the id already knows the instance.
-        let count = known.partitions.len();
-        let of_id = business_id_hash.map(|hash| (hash % count as i32).unsigned_abs() as usize);
-        (of_id.unwrap_or_else(|| known.placement.next(count)), false)
+        (known.placement.next(known.partitions.len()), false)
     }
 }

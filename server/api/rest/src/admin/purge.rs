@@ -13,7 +13,6 @@ use crate::Routes;
 use crate::extract::{Context, QueryParams};
 use crate::problem::{ApiResult, Problem};
 use crate::state::{AppState, RestState};
-use crate::v2::documents::with_documents;
 
 /// Until a partition is purged, it can send commands, such as new message subscriptions, to those that already are. The
 /// second round deletes what these have created.
@@ -36,7 +35,7 @@ struct PurgeResponse {
     change_id: i64,
 }
 
-/// Purges all partitions of all topics and the documents, and responds when that is committed.
+/// Purges all partitions of all topics, and responds when that is committed.
 async fn purge(
     State(state): AppState,
     Context(context): Context,
@@ -69,9 +68,6 @@ async fn purge(
         for partition_id in topic.first_partition..topic.first_partition + topic.partition_count {
             call(Purge { partition_id, tenant: topic.tenant.clone() }, &context).await?;
         }
-    }
-    if round_count > 0 && state.backends.documents.is_ok() {
-        with_documents(&state, |documents| documents.purge()).await?;
     }
     Ok((StatusCode::ACCEPTED, Json(PurgeResponse { change_id: last_change_id(&state, &context).await? })))
 }

@@ -7,12 +7,9 @@ use tidemill_auth::Principal;
 use tidemill_auth::declare::*;
 use tidemill_cluster::{Policy, Topic};
 use tidemill_core::ids::PartitionId;
-use tidemill_core::level::Level;
-use tidemill_dispatch::commands::{CopyClusterVariables, CreateTopic};
+use tidemill_dispatch::commands::CreateTopic;
 use tidemill_dispatch::error::{excerpt, foreign_tenant, unreadable};
-use tidemill_dispatch::{
-    CallOptions, ErrorCode, RequestContext, call, global_listeners, query, thread_local, topics,
-};
+use tidemill_dispatch::{CallOptions, ErrorCode, RequestContext, call, query, thread_local, topics};
 
 use super::state::frame;
 use crate::extract::Caller;
@@ -97,15 +94,6 @@ async fn create(Caller(principal): Caller, params: QueryParams) -> HttpResult {
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-    }
-    // The catalog has sent them already, but before the partitions existed, and it repeats that only after some seconds.
-    if topics::agreed_level() >= Level::RELEASE_0_3 {
-        call(CopyClusterVariables(topic.first_partition), &context).await?;
-    }
-    if let Err(error) = global_listeners::copy_to(std::slice::from_ref(&topic)).await {
-        let text =
-            format!("topic '{name}' was created without the global task listeners; create it again: {error}");
-        return Err(HttpResponse::error(503, text));
     }
     Ok(HttpResponse::json(&describe(&topic)))
 }

@@ -16,10 +16,9 @@ use tidemill_core::limits::{MESSAGE_BYTES_MAX, RECEIVED_BYTES_MAX, SMALL_REQUEST
 use tidemill_identity::Requirement;
 
 use super::MatchedRoute;
-use crate::v2::documents::UPLOAD_PATHS;
 use crate::v2::is_api_path;
 
-/// How long a client may take per 4 MiB of its route's size limit, which is enough at 1 Mbit/s.
+/// How long a client may take to send a body: 4 MiB at 1 Mbit/s.
 const BODY_TIMEOUT: Duration = Duration::from_secs(35);
 /// A client does not read the response while it sends, so this much of a refused body is read and discarded.
 const DISCARDED_BYTES_MAX: usize = 16 * MESSAGE_BYTES_MAX;
@@ -33,15 +32,13 @@ pub(crate) struct BodyBudget {
     used: AtomicUsize,
     /// Above this, only small bodies are accepted, up to [`RECEIVED_BYTES_MAX`].
     large_bytes_max: usize,
-    /// The size limit of document uploads.
-    upload_bytes_max: usize,
 }
 
 impl BodyBudget {
     /// A body needs several times its size while it is parsed and processed.
-    pub(crate) fn new(memory_bytes: u64, upload_bytes_max: usize) -> Arc<Self> {
+    pub(crate) fn new(memory_bytes: u64) -> Arc<Self> {
         let share = (memory_bytes / 32).clamp(2 * MESSAGE_BYTES_MAX as u64, RECEIVED_BYTES_MAX as u64);
-        Arc::new(Self { used: AtomicUsize::new(0), large_bytes_max: share as usize, upload_bytes_max })
+        Arc::new(Self { used: AtomicUsize::new(0), large_bytes_max: share as usize })
     }
 }
 
@@ -57,17 +54,14 @@ enum BodyError {
 struct Reservation<'a> {
     budget: &'a BodyBudget,
     bytes: usize,
-    /// The size limit of the request.
-    bytes_max: usize,
 }
 
 impl Reservation<'_> {
     fn add(&mut self, count: usize) -> Result<(), BodyError> {
         self.bytes += count;
         let used = self.budget.used.fetch_add(count, Ordering::Relaxed) + count;
-        // The largest upload must be possible even with little memory.
-        let large_bytes_max = self.budget.large_bytes_max.max(self.bytes_max + MESSAGE_BYTES_MAX);
-        let used_max = if self.bytes > SMALL_REQUEST_BYTES { large_bytes_max } else { RECEIVED_BYTES_MAX };
+        let used_max =
+            if self.bytes > SMALL_REQUEST_BYTES { self.budget.large_bytes_max } else { RECEIVED_BYTES_MAX };
         if used > used_max { Err(BodyError::Overloaded) } else { Ok(()) }
     }
 }
@@ -92,11 +86,7 @@ pub(crate) async fn buffer_body(
     let operation = head.extensions.get::<Arc<MatchedRoute>>().map(|route| &route.operation);
     let is_long_lived = operation.is_some_and(|operation| operation.is_long_lived);
     let is_public = operation.is_some_and(|operation| operation.requirement == Requirement::Public);
-    let bytes_max = match operation {
-        _ if is_public => PUBLIC_BYTES_MAX,
-        Some(operation) if UPLOAD_PATHS.contains(&operation.path.as_str()) => budget.upload_bytes_max,
-        _ => MESSAGE_BYTES_MAX,
-    };
+    let bytes_max = if is_public { PUBLIC_BYTES_MAX } else { MESSAGE_BYTES_MAX };
     let (status, title, detail) = match receive(body, bytes_max, &budget).await {
         Ok((bytes, reservation)) => {
             let mut response = pin!(next.run(Request::from_parts(head, bytes.into())));
@@ -114,7 +104,7 @@ pub(crate) async fn buffer_body(
         Err(BodyError::TooSlow) => (
             408,
             "Request Timeout",
-            format!("The request was not fully received within {} s", body_timeout(bytes_max).as_secs()),
+            format!("The request was not fully received within {} s", BODY_TIMEOUT.as_secs()),
         ),
         Err(BodyError::Overloaded) => {
             (503, "RESOURCE_EXHAUSTED", "Too many large requests are in progress; try again later".to_owned())
@@ -130,10 +120,6 @@ pub(crate) async fn buffer_body(
         title,
         detail,
     )
-}
-
-fn body_timeout(bytes_max: usize) -> Duration {
-    BODY_TIMEOUT * bytes_max.div_ceil(MESSAGE_BYTES_MAX) as u32
 }
 
 async fn receive(
@@ -160,7 +146,7 @@ async fn receive(
         }
         result
     };
-    tokio::time::timeout(body_timeout(bytes_max), receive).await.unwrap_or(Err(BodyError::TooSlow))
+    tokio::time::timeout(BODY_TIMEOUT, receive).await.unwrap_or(Err(BodyError::TooSlow))
 }
 
 async fn buffer<'a>(
@@ -168,7 +154,7 @@ async fn buffer<'a>(
     bytes_max: usize,
     budget: &'a BodyBudget,
 ) -> Result<(Bytes, Reservation<'a>), BodyError> {
-    let (mut reservation, mut parts) = (Reservation { budget, bytes: 0, bytes_max }, Vec::new());
+    let (mut reservation, mut parts) = (Reservation { budget, bytes: 0 }, Vec::new());
     while let Some(frame) = body.frame().await {
         if let Ok(part) = frame.map_err(|error| BodyError::Broken(error.to_string()))?.into_data() {
             if reservation.bytes + part.len() > bytes_max {
@@ -207,7 +193,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_body_is_bounded_in_size_time_and_memory() {
-        let budget = BodyBudget::new(128 << 20, MESSAGE_BYTES_MAX);
+        let budget = BodyBudget::new(128 << 20);
         let error = async |body: Body| receive(body, MESSAGE_BYTES_MAX, &budget).await.err();
         let zeros = |count: usize| Body::from(vec![0; count]);
         assert_eq!(receive(Body::from("hello"), MESSAGE_BYTES_MAX, &budget).await.unwrap().0, "hello");

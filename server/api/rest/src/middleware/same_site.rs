@@ -18,7 +18,7 @@ use super::own_names::{OwnNames, without_port};
 use crate::v2::is_api_path;
 
 /// Routes that accept uploads from the console.
-const UPLOADS: [&str; 3] = ["/v2/deployments", "/v2/documents", "/v2/documents/batch"];
+const UPLOADS: [&str; 2] = ["/v2/deployments", "/v2/documents"];
 
 /// Refuses a request from another site's page.
 pub(crate) async fn check_site(

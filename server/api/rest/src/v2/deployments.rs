@@ -2,7 +2,8 @@
 
 use crate::openapi::{Describe, Description};
 use axum::Json;
-use axum::extract::{FromRequest, Request};
+use axum::extract::{DefaultBodyLimit, FromRequest, Multipart, Request};
+use http::header::CONTENT_TYPE;
 use serde::{Deserialize, Serialize};
 use tidemill_auth::declare::*;
 use tidemill_dispatch::commands::{DeleteResource, DeployResource};
@@ -15,7 +16,6 @@ use crate::Routes;
 use crate::extract::Context;
 use crate::json_body::Optional;
 use crate::key::{Key, KeyOf};
-use crate::multipart::{self, Part};
 use crate::problem::{ApiResult, Problem};
 
 #[rustfmt::skip]
@@ -23,8 +23,13 @@ pub(super) fn routes(routes: &mut Routes) {
     routes.tag = "Resource";
     routes.add("POST /v2/deployments", Full(ProcessDeploy), deploy, "Deploy resources atomically")
         .audit(AuditKind::new(EntityType::Resource, Create));
+    routes.add("GET /v2/resources/{resourceKey}", Full(ProcessRead), resource, "Get a generic resource")
+        .description().response(404, None);
+    routes.add("GET /v2/resources/{resourceKey}/content", Full(ProcessRead), resource,
+        "Get the content of a generic resource")
+        .description().response(404, None);
     routes.add("POST /v2/resources/{resourceKey}/deletion", Full(ProcessDeploy), delete_resource,
-        "Delete a deployed resource").audit(AuditKind::new(EntityType::Resource, Delete));
+        "Delete a process, decision or form").audit(AuditKind::new(EntityType::Resource, Delete));
 }
 
 /// Parts named `resources`, each with a file name, and an optional `tenantId`.
@@ -33,9 +38,23 @@ struct Files(DeployResource);
 impl<S: Send + Sync> FromRequest<S> for Files {
     type Rejection = Problem;
 
-    async fn from_request(request: Request, _: &S) -> ApiResult<Self> {
+    async fn from_request(mut request: Request, state: &S) -> ApiResult<Self> {
+        let media_type =
+            request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or("null");
+        if !media_type.to_ascii_lowercase().starts_with("multipart/form-data") {
+            let detail = format!("Content-Type '{media_type}' is not supported.");
+            return Err(Problem::new(415, "Unsupported Media Type", detail));
+        }
+        // The middleware has applied the limits.
+        DefaultBodyLimit::disable().apply(&mut request);
+        let unreadable = |error: String| Problem::bad_request(format!("Failed to read request: {error}"));
+        let form = Multipart::from_request(request, state).await;
+        let mut form = form.map_err(|error| unreadable(error.body_text()))?;
         let mut files = DeployResource::default();
-        for Part { name, file_name, content, .. } in multipart::read(request).await? {
+        while let Some(part) = form.next_field().await.map_err(|error| unreadable(error.body_text()))? {
+            let (name, file_name) =
+                (part.name().unwrap_or_default().to_owned(), part.file_name().map(str::to_owned));
+            let content = part.bytes().await.map_err(|error| unreadable(error.body_text()))?;
             match (&*name, file_name) {
                 ("resources", Some(name)) if !name.is_empty() => {
                     files.resources.push((name, content.into()));
@@ -54,7 +73,7 @@ impl<S: Send + Sync> FromRequest<S> for Files {
     }
 }
 
-/// The BPMN, DMN, form, RPA and other files to deploy. Each part must have a file name.
+/// The BPMN, DMN and form files to deploy. Each part must have a file name.
 #[derive(ToSchema)]
 #[allow(dead_code, reason = "only its description is used")]
 struct DeploymentForm {
@@ -170,18 +189,10 @@ fn deployed(event: &Event) -> ApiResult<Vec<Deployed>> {
         tenant_id: tenant_id(),
         form_key: Key(form.form_key),
     });
-    let resources = value.resource_metadata.iter().map(|resource| DeployedResource {
-        resource_id: resource.resource_id.to_owned(),
-        version: resource.version,
-        resource_name: resource.resource_name.to_owned(),
-        tenant_id: tenant_id(),
-        resource_key: Key(resource.resource_key),
-    });
     let all = (processes.map(|it| Deployed { process_definition: Some(it), ..Deployed::default() }))
         .chain(decisions.map(|it| Deployed { decision_definition: Some(it), ..Deployed::default() }))
         .chain(graphs.map(|it| Deployed { decision_requirements: Some(it), ..Deployed::default() }))
-        .chain(forms.map(|it| Deployed { form: Some(it), ..Deployed::default() }))
-        .chain(resources.map(|it| Deployed { resource: Some(it), ..Deployed::default() }));
+        .chain(forms.map(|it| Deployed { form: Some(it), ..Deployed::default() }));
     Ok(all.collect())
 }
 
@@ -199,6 +210,15 @@ async fn deploy(Context(context): Context, Files(files): Files) -> ApiResult<Jso
         tenant_id: event.tenant_id().to_owned(),
         deployments: deployed(&event)?,
     }))
+}
+
+/// Camunda's clients fetch processes, decisions and forms from other routes, and no other resources are supported.
+async fn resource(KeyOf(key): KeyOf) -> Problem {
+    let detail = format!(
+        "Resource with key '{key}' not found. For processes, decisions and forms, use /v2/process-definitions, \
+         /v2/decision-requirements and /v2/forms"
+    );
+    Problem::new(404, "NOT_FOUND", detail)
 }
 
 /// Options for deleting a resource.

@@ -9,28 +9,22 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use tidemill_auth::Principal;
 use tidemill_auth::declare::*;
-use tidemill_dispatch::tenant::{Tenants, check_tenant};
+use tidemill_dispatch::tenant::check_tenant;
 use tidemill_dispatch::variables::read_document;
-use tidemill_dispatch::{RequestContext, query, query_key, thread_local, topics};
+use tidemill_dispatch::{query_key, thread_local};
 use tidemill_feel::{Environment, Evaluator, MessagePackMap, Property, budget};
-use tidemill_record::frame::QueryFrame;
-use tidemill_record::{ListBuffer, json_to_message_pack, message_pack_to_json};
+use tidemill_record::message_pack_to_json;
 use utoipa::ToSchema;
 
 use super::raw;
 use crate::Routes;
-use crate::extract::Context;
+use crate::extract::Caller;
 use crate::fields::Variables;
 use crate::json_body::Body;
 use crate::key::Key;
 use crate::problem::{ApiResult, Problem};
 use crate::state::AppState;
 use crate::validation::Checks;
-
-/// The name of the context with the cluster variables and the process instance.
-const CAMUNDA: &str = "camunda";
-/// A longer expression is not sent to the partition, which then returns the whole context.
-const QUERIED_EXPRESSION_BYTES_MAX: usize = 16 << 10;
 
 #[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
@@ -69,33 +63,24 @@ struct Warning {
 
 async fn evaluate(
     State(state): AppState,
-    Context(context): Context,
+    Caller(principal): Caller,
     Body(request): Body<ExpressionRequest>,
 ) -> ApiResult<Json<ExpressionResponse>> {
     let mut checks = Checks::default();
     let expression = checks.text("expression", request.expression);
     checks.finish()?;
-    let (tenant_id, scope_key) =
-        (request.tenant_id.unwrap_or_default(), request.scope_key.map_or(0, |key| key.0));
-    let topic = topics::choose(&context, Tenants::One(&tenant_id), scope_key)?;
-    check_tenant("EvaluateExpression", &tenant_id, &topic.tenant)?;
+    check_tenant("EvaluateExpression", &request.tenant_id.unwrap_or_default(), "")?;
     let mut document = Vec::new();
     let variables = match request.scope_key {
         None => request.variables.0,
-        Some(Key(scope_key)) => merge_scope(&context.principal, scope_key, &request.variables.0).await?,
+        Some(Key(scope_key)) => merge_scope(&principal, scope_key, &request.variables.0).await?,
     };
     read_document(&variables, &mut document)?;
-    let camunda = match expression.contains(CAMUNDA) {
-        true => camunda_context(&context, &tenant_id, scope_key, &expression).await?,
-        false => None,
-    };
     let now_ms = thread_local::wall_ms();
     let environment = Environment { now_ms, zone: state.config.zone, seed: now_ms as u64 };
     state
         .helpers
-        .run(Work::Expression, move || {
-            evaluated(expression, &WithContext { document: MessagePackMap(&document), camunda }, &environment)
-        })
+        .run(Work::Expression, move || evaluated(expression, &document, &environment))
         .await?
         .map(Json)
 }
@@ -120,55 +105,9 @@ async fn merge_scope(principal: &Principal, scope_key: i64, given: &str) -> ApiR
     serde_json::to_string(&all).map_err(|error| Problem::internal(error.to_string()))
 }
 
-/// Reads what an expression needs of the `camunda` context, from the partition of the scope or from the topic.
-async fn camunda_context(
-    context: &RequestContext,
-    tenant_id: &str,
-    scope_key: i64,
-    expression: &str,
-) -> ApiResult<Option<Vec<u8>>> {
-    let partition = match tidemill_core::ids::Key::from_raw(scope_key).partition() {
-        Some(partition) if scope_key > 0 => partition,
-        _ => topics::choose_own(context, Tenants::One(tenant_id), 0)?.first(),
-    };
-    let mut texts = ListBuffer::default();
-    texts.push(&if expression.len() <= QUERIED_EXPRESSION_BYTES_MAX { expression } else { "" });
-    let frame =
-        QueryFrame { question: "camunda", key: scope_key, texts: texts.as_list(), ..QueryFrame::default() };
-    let reply = query(&context.principal, partition, frame).await?;
-    // A broker of an earlier release has no such context.
-    if !reply.found {
-        return Ok(None);
-    }
-    let mut packed = Vec::new();
-    json_to_message_pack(&reply.json, &mut packed)
-        .map_err(|error| Problem::internal(format!("Failed to parse the cluster variables: {error}")))?;
-    Ok(Some(packed))
-}
-
-/// The variables of a request, and the `camunda` context unless one of them hides it.
-struct WithContext<'d> {
-    document: MessagePackMap<'d>,
-    camunda: Option<Vec<u8>>,
-}
-
-impl tidemill_feel::Variables for WithContext<'_> {
-    fn get(&self, name: &str) -> Option<&[u8]> {
-        self.document.get(name).or_else(|| self.camunda.as_deref().filter(|_| name == CAMUNDA))
-    }
-
-    fn document(&self) -> Option<&[u8]> {
-        self.camunda.is_none().then_some(self.document.0)
-    }
-}
-
 /// Parsing, evaluating and encoding the result share one budget.
-fn evaluated(
-    text: String,
-    variables: &WithContext<'_>,
-    environment: &Environment,
-) -> ApiResult<ExpressionResponse> {
-    budget::limited(|| evaluated_in_budget(&text, variables, environment))
+fn evaluated(text: String, document: &[u8], environment: &Environment) -> ApiResult<ExpressionResponse> {
+    budget::limited(|| evaluated_in_budget(&text, document, environment))
         .unwrap_or_else(|limit| Err(invalid(&text, &limit)))
 }
 
@@ -178,7 +117,7 @@ fn invalid(text: &str, reason: &dyn std::fmt::Display) -> Problem {
 
 fn evaluated_in_budget(
     text: &str,
-    variables: &WithContext<'_>,
+    document: &[u8],
     environment: &Environment,
 ) -> ApiResult<ExpressionResponse> {
     let refused = |reason: &dyn std::fmt::Display| invalid(text, reason);
@@ -186,11 +125,9 @@ fn evaluated_in_budget(
     if let Some(error) = property.lone_equality() {
         return Err(refused(&error));
     }
-    if property.as_expression().is_some_and(|expression| expression.reads_property("camunda", "secrets")) {
-        return Err(Problem::not_offered("A reference to 'camunda.secrets'"));
-    }
-    let mut evaluator = Evaluator::new();
-    let value = property.evaluate(&mut evaluator, variables, environment).map_err(|error| refused(&error))?;
+    let (mut evaluator, variables) = (Evaluator::new(), MessagePackMap(document));
+    let value =
+        property.evaluate(&mut evaluator, &variables, environment).map_err(|error| refused(&error))?;
     let (mut packed, mut json) = (Vec::new(), String::new());
     value.write_message_pack(&mut packed);
     // A byte can become six in JSON.

@@ -9,10 +9,8 @@ use tidemill_auth::declare::*;
 use tidemill_dispatch::JobPoll;
 use tidemill_dispatch::call;
 use tidemill_dispatch::commands::{
-    self, ActivateJobs, CompleteJob, FailJob, JobChanges, ThrowError, UpdateJob, UpdateJobRetries,
-    UpdateJobTimeout, UserTaskChanges,
+    ActivateJobs, CompleteJob, FailJob, ThrowError, UpdateJobRetries, UpdateJobTimeout,
 };
-use tidemill_dispatch::listener_job::ListenerTask;
 use tidemill_dispatch::variables::{document_text, job_headers_text};
 use tidemill_record::value::JobValue;
 use utoipa::ToSchema;
@@ -20,7 +18,7 @@ use utoipa::ToSchema;
 use super::{Done, non_empty, raw};
 use crate::Routes;
 use crate::extract::Context;
-use crate::fields::{Variables, words};
+use crate::fields::{NotOffered, Variables, words};
 use crate::json_body::{Body, Optional};
 use crate::key::{Key, KeyOf};
 use crate::problem::ApiResult;
@@ -34,7 +32,7 @@ pub(super) fn routes(routes: &mut Routes) {
     routes.add("POST /v2/jobs/{jobKey}/failure", ById(ProcessWork), fail,
         "Fail a job, which raises an incident if no retries are left");
     routes.add("POST /v2/jobs/{jobKey}/error", ById(ProcessWork), throw_error, "Throw a BPMN error");
-    routes.add("PATCH /v2/jobs/{jobKey}", ById(ProcessWork), update, "Update the retries, timeout or priority of a job");
+    routes.add("PATCH /v2/jobs/{jobKey}", ById(ProcessWork), update, "Update the retries or timeout of a job");
 }
 
 /// Above this size, no further partition's jobs are added. Clients fail beyond 5 MB.
@@ -61,8 +59,8 @@ struct ActivationRequest {
     tenant_ids: Option<Vec<String>>,
     /// `ASSIGNED` activates jobs of all of the caller's tenants and ignores `tenantIds`.
     tenant_filter: Option<TenantChoice>,
-    /// Gives each job a token, which is then required to complete or fail it.
-    with_lease: Option<bool>,
+    #[serde(default, rename = "withLease")]
+    _with_lease: NotOffered,
 }
 
 impl ActivationRequest {
@@ -76,7 +74,6 @@ impl ActivationRequest {
             fetch_variables: self.fetch_variable.unwrap_or_default(),
             request_timeout: self.request_timeout.unwrap_or_default(),
             tenant_ids: self.tenant_ids.unwrap_or_default(),
-            with_lease: self.with_lease.unwrap_or_default(),
             uses_assigned_tenants: self.tenant_filter == Some(TenantChoice::Assigned),
         };
         checks.finish()?;
@@ -137,23 +134,6 @@ struct UserTask {
     user_task_key: Option<Key>,
 }
 
-impl From<ListenerTask> for UserTask {
-    fn from(task: ListenerTask) -> Self {
-        Self {
-            action: task.action.unwrap_or_default(),
-            assignee: task.assignee,
-            candidate_groups: task.candidate_groups,
-            candidate_users: task.candidate_users,
-            changed_attributes: task.changed_attributes,
-            due_date: task.due_date,
-            follow_up_date: task.follow_up_date,
-            form_key: task.form_key.map(Key),
-            priority: task.priority,
-            user_task_key: task.user_task_key.map(Key),
-        }
-    }
-}
-
 fn activated((key, job): (i64, JobValue<'_>)) -> ApiResult<ActivatedJob> {
     Ok(ActivatedJob {
         r#type: job.job_type.to_owned(),
@@ -172,14 +152,14 @@ fn activated((key, job): (i64, JobValue<'_>)) -> ApiResult<ActivatedJob> {
         element_instance_key: Key(job.element_instance_key),
         kind: job.job_kind.name(),
         listener_event_type: job.job_listener_event_type.name(),
-        user_task: ListenerTask::of(&job).map(UserTask::from),
+        user_task: None,
         tags: job.tags.iter().map(str::to_owned).collect(),
         root_process_instance_key: None,
         physical_tenant_id: "default",
         business_id: non_empty(job.business_id),
-        priority: job.priority,
-        job_lease_token: non_empty(job.lease_token),
-        lease_token: non_empty(job.lease_token),
+        priority: 0,
+        job_lease_token: None,
+        lease_token: None,
     })
 }
 
@@ -212,11 +192,12 @@ async fn activate(
 struct CompletionRequest {
     #[serde(default)]
     variables: Variables,
-    result: Option<JobResult>,
-    #[serde(alias = "leaseToken")]
-    job_lease_token: Option<String>,
-    /// Assigns this id to the process instance of the job.
-    business_id: Option<String>,
+    #[serde(rename = "result")]
+    _result: Option<JobResult>,
+    #[serde(default, rename = "jobLeaseToken", alias = "leaseToken")]
+    _job_lease_token: NotOffered,
+    #[serde(default, rename = "businessId")]
+    _business_id: NotOffered,
 }
 
 words! {
@@ -224,75 +205,24 @@ words! {
     JobResultType { UserTask = "userTask", AdHocSubProcess = "adHocSubProcess" }
 }
 
-/// The result of a task listener or an ad-hoc sub-process. For other jobs it must have no effect.
+/// The result of a task listener or an ad-hoc sub-process. Neither is supported, so it must be empty.
 #[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct JobResult {
-    r#type: Option<JobResultType>,
-    denied: Option<bool>,
-    denied_reason: Option<String>,
-    corrections: Option<JobResultCorrections>,
-    activate_elements: Option<Vec<JobResultActivateElement>>,
-    is_completion_condition_fulfilled: Option<bool>,
-    is_cancel_remaining_instances: Option<bool>,
-}
-
-/// Corrections of a user task. `null` leaves a value unchanged; an empty string or list clears it.
-#[derive(Default, Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct JobResultCorrections {
-    assignee: Option<String>,
-    due_date: Option<String>,
-    follow_up_date: Option<String>,
-    candidate_users: Option<Vec<String>>,
-    candidate_groups: Option<Vec<String>>,
-    #[schema(minimum = 0, maximum = 100)]
-    priority: Option<i32>,
-}
-
-/// An element to activate in an ad-hoc sub-process, with its local variables.
-#[derive(Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct JobResultActivateElement {
-    #[schema(required = true)]
-    element_id: Option<String>,
-    #[serde(default)]
-    variables: Variables,
-}
-
-impl From<JobResult> for commands::JobResult {
-    fn from(result: JobResult) -> Self {
-        let JobResultCorrections {
-            assignee,
-            due_date,
-            follow_up_date,
-            candidate_users,
-            candidate_groups,
-            priority,
-        } = result.corrections.unwrap_or_default();
-        let elements = result.activate_elements.into_iter().flatten();
-        Self {
-            result_type: result.r#type.map(|result_type| match result_type {
-                JobResultType::UserTask => tidemill_record::JobResultType::UserTask,
-                JobResultType::AdHocSubProcess => tidemill_record::JobResultType::AdHocSubProcess,
-            }),
-            denied: result.denied.unwrap_or_default(),
-            denied_reason: result.denied_reason.unwrap_or_default(),
-            corrected_assignee: assignee,
-            corrections: UserTaskChanges {
-                candidate_groups,
-                candidate_users,
-                due_date,
-                follow_up_date,
-                priority,
-            },
-            activate_elements: elements
-                .map(|it| (it.element_id.unwrap_or_default(), it.variables.0))
-                .collect(),
-            is_completion_condition_fulfilled: result.is_completion_condition_fulfilled.unwrap_or_default(),
-            is_cancel_remaining_instances: result.is_cancel_remaining_instances.unwrap_or_default(),
-        }
-    }
+    #[serde(rename = "type")]
+    _type: Option<JobResultType>,
+    #[serde(default, rename = "denied")]
+    _denied: NotOffered,
+    #[serde(default, rename = "deniedReason")]
+    _denied_reason: NotOffered,
+    #[serde(default, rename = "corrections")]
+    _corrections: NotOffered,
+    #[serde(default, rename = "activateElements")]
+    _activate_elements: NotOffered,
+    #[serde(default, rename = "isCompletionConditionFulfilled")]
+    _is_completion_condition_fulfilled: NotOffered,
+    #[serde(default, rename = "isCancelRemainingInstances")]
+    _is_cancel_remaining_instances: NotOffered,
 }
 
 async fn complete(
@@ -300,14 +230,8 @@ async fn complete(
     Context(context): Context,
     Optional(request): Optional<CompletionRequest>,
 ) -> ApiResult<Done> {
-    let message = CompleteJob {
-        job_key,
-        variables: request.variables.0,
-        result: request.result.map(|result| Box::new(result.into())),
-        lease_token: request.job_lease_token.unwrap_or_default(),
-        business_id: request.business_id.unwrap_or_default(),
-    };
-    call(message, &context).await?;
+    let variables = request.variables.0;
+    call(CompleteJob { job_key, variables }, &context).await?;
     Ok(Done)
 }
 
@@ -320,8 +244,8 @@ struct FailureRequest {
     retry_back_off: Option<i64>,
     #[serde(default)]
     variables: Variables,
-    #[serde(alias = "leaseToken")]
-    job_lease_token: Option<String>,
+    #[serde(default, rename = "jobLeaseToken", alias = "leaseToken")]
+    _job_lease_token: NotOffered,
 }
 
 async fn fail(
@@ -335,7 +259,6 @@ async fn fail(
         error_message: request.error_message.unwrap_or_default(),
         retry_back_off: request.retry_back_off.unwrap_or_default(),
         variables: request.variables.0,
-        lease_token: request.job_lease_token.unwrap_or_default(),
     };
     call(message, &context).await?;
     Ok(Done)
@@ -350,8 +273,8 @@ struct ErrorRequest {
     error_message: Option<String>,
     #[serde(default)]
     variables: Variables,
-    #[serde(alias = "leaseToken")]
-    job_lease_token: Option<String>,
+    #[serde(default, rename = "jobLeaseToken", alias = "leaseToken")]
+    _job_lease_token: NotOffered,
 }
 
 async fn throw_error(
@@ -365,7 +288,6 @@ async fn throw_error(
         error_code: checks.text("errorCode", request.error_code),
         error_message: request.error_message.unwrap_or_default(),
         variables: request.variables.0,
-        lease_token: request.job_lease_token.unwrap_or_default(),
     };
     checks.finish()?;
     call(message, &context).await?;
@@ -379,33 +301,18 @@ struct UpdateRequest {
     #[schema(required = true)]
     changeset: Option<JobChangeset>,
     operation_reference: Option<u64>,
-    #[serde(alias = "leaseToken")]
-    job_lease_token: Option<String>,
+    #[serde(default, rename = "jobLeaseToken", alias = "leaseToken")]
+    _job_lease_token: NotOffered,
 }
 
-/// The new attributes of a job. At least one is required.
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct JobChangeset {
+struct JobChangeset {
     #[schema(minimum = 1)]
     retries: Option<i32>,
     timeout: Option<i64>,
-    priority: Option<i32>,
-}
-
-pub(super) fn changes(changeset: Option<JobChangeset>) -> ApiResult<JobChanges> {
-    let mut checks = Checks::default();
-    let JobChangeset { retries, timeout, priority } = checks.required("changeset", changeset);
-    checks.finish()?;
-    let mut checks = Checks::default();
-    if retries.is_none() && timeout.is_none() && priority.is_none() {
-        checks.fail("At least one of [retries, timeout, priority] is required".to_owned());
-    }
-    if retries.is_some() {
-        checks.above_zero("retries", retries);
-    }
-    checks.finish()?;
-    Ok(JobChanges { retries, timeout, priority })
+    #[serde(default, rename = "priority")]
+    _priority: NotOffered,
 }
 
 async fn update(
@@ -413,22 +320,25 @@ async fn update(
     Context(context): Context,
     Body(request): Body<UpdateRequest>,
 ) -> ApiResult<Done> {
-    let (operation_reference, lease_token) =
-        (request.operation_reference, request.job_lease_token.unwrap_or_default());
-    let changes = changes(request.changeset)?;
-    if changes.priority.is_some() {
-        call(UpdateJob { job_key, changes, operation_reference, lease_token }, &context).await?;
-        return Ok(Done);
+    let operation_reference = request.operation_reference;
+    let mut checks = Checks::default();
+    let JobChangeset { retries, timeout, .. } = checks.required("changeset", request.changeset);
+    checks.finish()?;
+    let mut checks = Checks::default();
+    if retries.is_none() && timeout.is_none() {
+        checks.fail("At least one of [retries, timeout] is required".to_owned());
     }
-    // Earlier releases need two commands. The one more likely to be rejected goes first, so that both apply or neither.
-    let JobChanges { retries, timeout, .. } = changes;
+    // This takes two commands. The one more likely to be rejected goes first, so that both apply or neither.
+    if retries.is_some() {
+        checks.above_zero("retries", retries);
+    }
+    checks.finish()?;
     if let Some(timeout) = timeout {
-        let message =
-            UpdateJobTimeout { job_key, timeout, operation_reference, lease_token: lease_token.clone() };
+        let message = UpdateJobTimeout { job_key, timeout, operation_reference };
         call(message, &context).await?;
     }
     if let Some(retries) = retries {
-        let message = UpdateJobRetries { job_key, retries, operation_reference, lease_token };
+        let message = UpdateJobRetries { job_key, retries, operation_reference };
         call(message, &context).await?;
     }
     Ok(Done)

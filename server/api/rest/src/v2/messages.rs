@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 
 use crate::Routes;
 use crate::extract::Context;
-use crate::fields::Variables;
+use crate::fields::{NotOffered, Variables};
 use crate::json_body::Body;
 use crate::key::Key;
 use crate::problem::ApiResult;
@@ -39,7 +39,8 @@ struct PublicationRequest {
     #[serde(default)]
     variables: Variables,
     tenant_id: Option<String>,
-    business_id: Option<String>,
+    #[serde(default, rename = "businessId")]
+    _business_id: NotOffered,
 }
 
 /// The published message.
@@ -58,7 +59,6 @@ async fn publish(
     let message = PublishMessage {
         name: checks.text("name", request.name),
         correlation_key: request.correlation_key.unwrap_or_default(),
-        business_id: request.business_id.unwrap_or_default(),
         time_to_live: request.time_to_live.unwrap_or_default(),
         message_id: request.message_id.unwrap_or_default(),
         variables: request.variables.0,
@@ -82,7 +82,8 @@ struct CorrelationRequest {
     #[serde(default)]
     variables: Variables,
     tenant_id: Option<String>,
-    business_id: Option<String>,
+    #[serde(default, rename = "businessId")]
+    _business_id: NotOffered,
 }
 
 /// The message and the instance that received it.
@@ -102,7 +103,6 @@ async fn correlate(
     let message = CorrelateMessage {
         name: checks.text("name", request.name),
         correlation_key: request.correlation_key.unwrap_or_default(),
-        business_id: request.business_id.unwrap_or_default(),
         variables: request.variables.0,
         tenant_id: request.tenant_id.unwrap_or_default(),
     };

@@ -1,27 +1,19 @@
 //! Camunda 8's REST API below `/v2`, with one module per resource.
 
-mod ad_hoc;
 mod batch_operations;
 mod clock;
-mod cluster_variables;
-mod conditionals;
 mod decisions;
 mod deployments;
-pub(crate) mod documents;
 mod expressions;
-mod global_listeners;
 mod history_deletion;
 mod identity;
 mod jobs;
 mod messages;
 mod not_implemented;
 mod process_instances;
-mod resources;
 mod search;
 mod system;
 mod user_tasks;
-mod version_tags;
-mod wait_state_search;
 mod wait_states;
 
 use axum::response::{IntoResponse, Response};
@@ -33,17 +25,11 @@ use crate::problem::{ApiResult, Problem};
 pub(crate) use not_implemented::no_route;
 
 pub(crate) fn routes(routes: &mut Routes) {
-    ad_hoc::routes(routes);
     batch_operations::routes(routes);
     clock::routes(routes);
-    cluster_variables::routes(routes);
-    conditionals::routes(routes);
     decisions::routes(routes);
     deployments::routes(routes);
-    resources::routes(routes);
-    documents::routes(routes);
     expressions::routes(routes);
-    global_listeners::routes(routes);
     history_deletion::routes(routes);
     identity::routes(routes);
     jobs::routes(routes);
@@ -53,13 +39,12 @@ pub(crate) fn routes(routes: &mut Routes) {
     search::routes(routes);
     system::routes(routes);
     user_tasks::routes(routes);
-    wait_state_search::routes(routes);
     wait_states::routes(routes);
 }
 
 /// Whether a path belongs to this API, whose errors are problem details.
 pub(crate) fn is_api_path(path: &str) -> bool {
-    path.starts_with("/v2/") || path.starts_with(not_implemented::CLUSTER_API)
+    path.starts_with("/v2/")
 }
 
 /// Wraps JSON text that this broker wrote.

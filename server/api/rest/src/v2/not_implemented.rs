@@ -10,11 +10,43 @@ use crate::problem::Problem;
 /// These already have a permission, so that callers who lack it get 403.
 #[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
-    for (route, requirement) in [
-        ("POST /v2/tenants/{tenantId}/roles/search", Full(SystemRead)),
+    use EntityType::{Job, ProcessInstance, Resource, Variable};
+    let (audit, batch) = (|entity, operation| Some(AuditKind::new(entity, operation)), |kind| Some(AuditKind::batch(kind)));
+    for (route, requirement, audit) in [
+        ("GET /v2/system/usage-metrics", Full(SystemRead), None),
+        ("POST /v2/tenants/{tenantId}/roles/search", Full(SystemRead), None),
+        ("POST /v2/resources/search", Full(ProcessRead), None),
+        ("POST /v2/process-instances/{key}/suspension", Full(ProcessChange), audit(ProcessInstance, Suspend)),
+        ("POST /v2/process-instances/{key}/resumption", Full(ProcessChange), audit(ProcessInstance, Resume)),
+        ("POST /v2/process-instances/{key}/business-id-assignment", Full(ProcessChange), audit(ProcessInstance, Update)),
+        ("POST /v2/process-instances/suspension", Full(ProcessChange), batch(BatchType::SuspendProcessInstance)),
+        ("POST /v2/process-instances/resumption", Full(ProcessChange), batch(BatchType::ResumeProcessInstance)),
+        ("POST /v2/element-instances/wait-states/search", ById(ProcessRead), None),
+        ("POST /v2/element-instances/ad-hoc-activities/{key}/activation", Full(ProcessChange), audit(ProcessInstance, Modify)),
+        ("POST /v2/jobs/batch-update", Full(ProcessChange), audit(Job, Update)),
+        ("POST /v2/conditionals/evaluation", Full(ProcessStart), None),
+        ("POST /v2/documents", Full(ProcessStart), None),
+        ("POST /v2/documents/batch", Full(ProcessStart), None),
+        ("GET /v2/documents/{key}", Full(ProcessRead), None),
+        ("DELETE /v2/documents/{key}", Full(ProcessChange), audit(Resource, Delete)),
+        ("POST /v2/documents/{key}/links", Full(ProcessRead), None),
+        ("POST /v2/cluster-variables/search", Full(ProcessRead), None),
+        ("POST /v2/cluster-variables/global", Full(ProcessDeploy), audit(Variable, Create)),
+        ("GET /v2/cluster-variables/global/{name}", Full(ProcessRead), None),
+        ("PUT /v2/cluster-variables/global/{name}", Full(ProcessDeploy), audit(Variable, Update)),
+        ("DELETE /v2/cluster-variables/global/{name}", Full(ProcessDeploy), audit(Variable, Delete)),
+        ("POST /v2/cluster-variables/tenants/{tenant}", Full(ProcessDeploy), audit(Variable, Create)),
+        ("GET /v2/cluster-variables/tenants/{tenant}/{name}", Full(ProcessRead), None),
+        ("PUT /v2/cluster-variables/tenants/{tenant}/{name}", Full(ProcessDeploy), audit(Variable, Update)),
+        ("DELETE /v2/cluster-variables/tenants/{tenant}/{name}", Full(ProcessDeploy), audit(Variable, Delete)),
+        ("POST /v2/global-task-listeners", Full(ProcessDeploy), audit(Resource, Create)),
+        ("POST /v2/global-task-listeners/search", Full(ProcessRead), None),
+        ("GET /v2/global-task-listeners/{id}", Full(ProcessRead), None),
+        ("PUT /v2/global-task-listeners/{id}", Full(ProcessDeploy), audit(Resource, Update)),
+        ("DELETE /v2/global-task-listeners/{id}", Full(ProcessDeploy), audit(Resource, Delete)),
     ] {
         let handler = async |method: Method, uri: Uri| no_route(&method, &uri);
-        routes.add_undocumented(route, requirement, handler, "Not implemented");
+        routes.add_undocumented(route, requirement, handler, "Not implemented").operation.audit = audit;
     }
 }
 
@@ -30,32 +62,12 @@ const RESOURCES: [&str; 39] = [
     "users",
 ];
 
-/// The prefix of Camunda's API for the administration of a whole cluster.
-pub(super) const CLUSTER_API: &str = "/cluster/v2/";
-
-/// Why the operations below some paths are not served. `docs/reference/rest-api.md` has the same list.
-#[rustfmt::skip]
-const REASONS: [(&[&str], &str); 6] = [
-    (&["/v2/agent-definitions", "/v2/agent-instances"],
-        "Agents are not tracked separately from their elements, jobs and variables"),
-    (&["/v2/secrets"], "There is no secret store"),
-    (&["/v2/setup"], "Create the first administrator with 'tidemill user add'"),
-    (&["/v2/backups", "/v2/mode", "/v2/restore"], "Use 'tidemill backup' instead"),
-    (&["/v2/exporting"], "Use 'tidemill sinks' instead"),
-    (&[CLUSTER_API], "Use 'tidemill cluster', 'tidemill backup' and 'tidemill sinks' instead"),
-];
-
-/// The response to a request of Camunda's API that matches no route.
+/// The response to a request below `/v2` that matches no route.
 pub(crate) fn no_route(method: &Method, uri: &Uri) -> Problem {
-    let path = uri.path();
-    if !path.starts_with(CLUSTER_API) && !RESOURCES.contains(&path.split('/').nth(2).unwrap_or_default()) {
-        return Problem::new(404, "NOT_FOUND", format!("No endpoint {method} {path}."));
+    let resource = uri.path().split('/').nth(2).unwrap_or_default();
+    if RESOURCES.contains(&resource) {
+        Problem::not_offered(&format!("{method} {}", uri.path()))
+    } else {
+        Problem::new(404, "NOT_FOUND", format!("No endpoint {method} {}.", uri.path()))
     }
-    let mut problem = Problem::not_offered(&format!("{method} {path}"));
-    if let Some((_, reason)) =
-        REASONS.iter().find(|(prefixes, _)| prefixes.iter().any(|it| path.starts_with(it)))
-    {
-        problem.detail = format!("{}. {reason}.", problem.detail);
-    }
-    problem
 }

@@ -4,23 +4,22 @@ use axum::Json;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use tidemill_auth::declare::*;
+use tidemill_dispatch::call;
 use tidemill_dispatch::commands::{
-    Activation, AssignBusinessId, AwaitResult, CancelProcessInstance, CreateProcessInstance, Elements,
-    MigrateProcessInstance, ModifyProcessInstance, Move, ResolveIncident, ScopeVariables, SetSuspended,
-    SetVariables,
+    Activation, AwaitResult, CancelProcessInstance, CreateProcessInstance, Elements, MigrateProcessInstance,
+    ModifyProcessInstance, Move, ResolveIncident, ScopeVariables, SetVariables,
 };
 use tidemill_dispatch::variables::document_text;
-use tidemill_dispatch::{RequestContext, call};
 use tidemill_record::value::{ProcessInstanceCreationValue, ProcessInstanceResultValue};
 use utoipa::ToSchema;
 
-use super::{Done, non_empty, raw, version_tags};
+use super::{Done, non_empty, raw};
 use crate::Routes;
 use crate::extract::Context;
-use crate::fields::{Variables, words};
+use crate::fields::{NotOffered, Variables, words};
 use crate::json_body::{Body, Optional};
 use crate::key::{Key, KeyOf};
-use crate::problem::{ApiResult, Problem};
+use crate::problem::ApiResult;
 use crate::validation::Checks;
 
 #[rustfmt::skip]
@@ -30,16 +29,10 @@ pub(super) fn routes(routes: &mut Routes) {
         "Create a process instance and optionally wait for its result").long_lived();
     routes.add("POST /v2/process-instances/{processInstanceKey}/cancellation", ById(ProcessChange), cancel,
         "Cancel a process instance").audit(AuditKind::new(EntityType::ProcessInstance, Cancel));
-    routes.add("POST /v2/process-instances/{processInstanceKey}/suspension", ById(ProcessChange), set_suspended::<true>,
-        "Suspend a process instance").audit(AuditKind::new(EntityType::ProcessInstance, Suspend));
-    routes.add("POST /v2/process-instances/{processInstanceKey}/resumption", ById(ProcessChange), set_suspended::<false>,
-        "Resume a suspended process instance").audit(AuditKind::new(EntityType::ProcessInstance, Resume));
     routes.add("POST /v2/process-instances/{processInstanceKey}/modification", ById(ProcessChange), modify,
         "Modify a process instance").audit(AuditKind::new(EntityType::ProcessInstance, Modify));
     routes.add("POST /v2/process-instances/{processInstanceKey}/migration", ById(ProcessChange), migrate,
         "Migrate a process instance").audit(AuditKind::new(EntityType::ProcessInstance, Migrate));
-    routes.add("POST /v2/process-instances/{processInstanceKey}/business-id-assignment", ById(ProcessChange), assign_business_id,
-        "Assign a business ID to a process instance").audit(AuditKind::new(EntityType::ProcessInstance, Update));
     routes.tag = "Element instance";
     routes.add("PUT /v2/element-instances/{elementInstanceKey}/variables", ById(ProcessChange), set_variables,
         "Set the variables of a scope").audit(AuditKind::new(EntityType::Variable, Update));
@@ -58,12 +51,12 @@ struct CreationRequest {
     process_definition_id: Option<String>,
     process_definition_key: Option<Key>,
     process_definition_version: Option<i32>,
-    process_definition_version_tag: Option<String>,
     #[serde(default)]
     variables: Variables,
     tenant_id: Option<String>,
     start_instructions: Option<Vec<StartInstruction>>,
-    runtime_instructions: Option<Vec<RuntimeInstruction>>,
+    #[serde(default, rename = "runtimeInstructions")]
+    _runtime_instructions: NotOffered,
     await_completion: Option<bool>,
     request_timeout: Option<i64>,
     fetch_variables: Option<Vec<String>>,
@@ -72,43 +65,10 @@ struct CreationRequest {
     business_id: Option<String>,
 }
 
-impl CreationRequest {
-    /// Replaces a process ID and a version tag by the key of their definition.
-    async fn resolve_version_tag(&mut self, context: &RequestContext) -> ApiResult<()> {
-        let Some(tag) = self.process_definition_version_tag.take() else { return Ok(()) };
-        if self.process_definition_key.is_some()
-            || self.process_definition_version.is_some_and(|it| it != LATEST)
-        {
-            return Err(Problem::invalid(
-                "Only one of [processDefinitionKey, processDefinitionVersion, processDefinitionVersionTag] is allowed.",
-            ));
-        }
-        let (tenant, id) = (self.tenant_id.as_deref().unwrap_or_default(), self.process_definition_id.take());
-        let key = version_tags::definition_key(context, tenant, &id.unwrap_or_default(), &tag).await?;
-        self.process_definition_key = Some(key);
-        Ok(())
-    }
-}
-
 #[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct StartInstruction {
     element_id: String,
-}
-
-/// Terminates the instance when an element has completed or was terminated.
-#[derive(Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct RuntimeInstruction {
-    #[serde(rename = "type")]
-    _kind: Option<RuntimeInstructionType>,
-    after_element_id: String,
-}
-
-#[derive(Deserialize, ToSchema)]
-#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
-enum RuntimeInstructionType {
-    TerminateProcessInstance,
 }
 
 /// The instance that was created.
@@ -128,9 +88,8 @@ struct CreationResponse {
 
 async fn create(
     Context(context): Context,
-    Body(mut request): Body<CreationRequest>,
+    Body(request): Body<CreationRequest>,
 ) -> ApiResult<Json<CreationResponse>> {
-    request.resolve_version_tag(&context).await?;
     let mut checks = Checks::default();
     let by_id = request.process_definition_id.is_some();
     let names = ["processDefinitionId", "processDefinitionKey"];
@@ -145,12 +104,6 @@ async fn create(
         version: if by_id { version } else { 0 },
         variables: request.variables.0,
         start_instructions: start_instructions.map(|instruction| instruction.element_id).collect(),
-        terminate_after: request
-            .runtime_instructions
-            .into_iter()
-            .flatten()
-            .map(|it| it.after_element_id)
-            .collect(),
         tenant_id: request.tenant_id.unwrap_or_default(),
         operation_reference: request.operation_reference,
         tags: request.tags.unwrap_or_default(),
@@ -198,36 +151,6 @@ async fn cancel(
     let operation_reference = request.operation_reference;
     let message = CancelProcessInstance { process_instance_key: key, operation_reference };
     call(message, &context).await?;
-    Ok(Done)
-}
-
-/// The business ID for an instance that has none.
-#[derive(Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct BusinessIdRequest {
-    business_id: String,
-}
-
-async fn assign_business_id(
-    KeyOf(key): KeyOf,
-    Context(context): Context,
-    Body(request): Body<BusinessIdRequest>,
-) -> ApiResult<Done> {
-    call(AssignBusinessId { process_instance_key: key, business_id: request.business_id }, &context).await?;
-    Ok(Done)
-}
-
-async fn set_suspended<const IS_SUSPENDED: bool>(
-    KeyOf(key): KeyOf,
-    Context(context): Context,
-    Optional(request): Optional<Reference>,
-) -> ApiResult<Done> {
-    let operation_reference = request.operation_reference;
-    call(
-        SetSuspended { process_instance_key: key, is_suspended: IS_SUSPENDED, operation_reference },
-        &context,
-    )
-    .await?;
     Ok(Done)
 }
 

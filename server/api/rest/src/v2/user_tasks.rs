@@ -174,11 +174,25 @@ async fn update(
 
 fn changes(changes: TaskChangeset) -> ApiResult<UserTaskChanges> {
     let (due_date, follow_up_date) = (changes.due_date.0, changes.follow_up_date.0);
+    for (name, date) in [("due", &due_date), ("follow-up", &follow_up_date)] {
+        if let Some(date) = date.as_ref().filter(|date| !date.is_empty() && !is_date(date)) {
+            return Err(Problem::invalid(format!(
+                "The provided {name} date '{date}' cannot be parsed as a date according to RFC 3339, section 5.6."
+            )));
+        }
+    }
+    if let Some(priority) = changes.priority.filter(|priority| !(0..=100).contains(priority)) {
+        return Err(Problem::invalid(format!(
+            "The value for priority is '{priority}' but must be within the [0,100] range."
+        )));
+    }
     let (candidate_groups, candidate_users) = (changes.candidate_groups, changes.candidate_users);
     let priority = changes.priority;
-    let changes = UserTaskChanges { candidate_groups, candidate_users, due_date, follow_up_date, priority };
-    changes.check()?;
-    Ok(changes)
+    Ok(UserTaskChanges { candidate_groups, candidate_users, due_date, follow_up_date, priority })
+}
+
+fn is_date(text: &str) -> bool {
+    text.parse::<jiff::Timestamp>().is_ok()
 }
 
 #[cfg(test)]

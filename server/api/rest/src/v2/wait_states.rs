@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use axum::Json;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use tidemill_auth::declare::*;
 use tidemill_dispatch::query_key;
@@ -20,14 +21,9 @@ pub(super) fn routes(routes: &mut Routes) {
         "Count the waiting elements of a running instance");
 }
 
-/// Elements that wait only while a child does. An ad-hoc sub-process can also wait for its job or for an activation.
-const SCOPES: [&str; 5] = [
-    "PROCESS",
-    "SUB_PROCESS",
-    "EVENT_SUB_PROCESS",
-    "AD_HOC_SUB_PROCESS_INNER_INSTANCE",
-    "MULTI_INSTANCE_BODY",
-];
+/// Elements that wait only while a child does.
+const SCOPES: [&str; 5] =
+    ["PROCESS", "SUB_PROCESS", "EVENT_SUB_PROCESS", "AD_HOC_SUB_PROCESS", "MULTI_INSTANCE_BODY"];
 
 /// The number of waiting instances of each element.
 #[derive(Debug, PartialEq, Eq, Serialize, ToSchema)]
@@ -57,13 +53,7 @@ struct Element {
     element_id: String,
     bpmn_element_type: String,
     process_instance_key: i64,
-    waits_for: Vec<Wait>,
-}
-
-#[derive(Deserialize)]
-struct Wait {
-    #[serde(rename = "type")]
-    kind: String,
+    waits_for: Vec<IgnoredAny>,
 }
 
 impl From<Instance> for WaitStatesResponse {
@@ -73,9 +63,7 @@ impl From<Instance> for WaitStatesResponse {
         for element in instance.elements {
             let is_own = element.process_instance_key == instance.process_instance_key;
             let is_scope = SCOPES.contains(&&*element.bpmn_element_type);
-            let is_ad_hoc = element.bpmn_element_type == "AD_HOC_SUB_PROCESS";
-            let counts = |wait: &Wait| !is_ad_hoc || matches!(&*wait.kind, "JOB" | "AD_HOC_ACTIVATION");
-            if is_own && !is_scope && element.waits_for.iter().any(counts) {
+            if is_own && !is_scope && !element.waits_for.is_empty() {
                 *waiting.entry(element.element_id).or_default() += 1;
             }
         }

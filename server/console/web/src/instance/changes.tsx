@@ -1,4 +1,4 @@
-// What can be done with a running instance: suspend, resume or cancel it, or migrate it to another version.
+// What can be done with a running instance: cancel it, or migrate it to another version.
 
 import { useState } from "preact/hooks";
 
@@ -140,13 +140,9 @@ export function Changes(props: Omit<Change, "onClose">) {
   };
   const Open = open && DIALOGS[open];
   if (!may("process:change")) return null;
-  const isSuspended = props.instance.state === "SUSPENDED";
-  const path = `process-instances/${props.instance.processInstanceKey}/${isSuspended ? "resumption" : "suspension"}`;
-  const offered: Name[] = isSuspended ? ["cancel"] : ["migrate", "cancel"];
   return (
     <>
-      <Act do={() => ask({ method: "POST", path })}>{isSuspended ? text.instance.resume : text.instance.suspend}</Act>
-      {offered.map((name) => (
+      {(Object.keys(DIALOGS) as Name[]).map((name) => (
         <button type="button" key={name} onClick={() => setOpen(name)}>
           {names[name]}
         </button>

@@ -15,7 +15,6 @@ export interface Wait {
   messageName?: string;
   correlationKey?: string;
   signalName?: string;
-  condition?: string;
   assignee?: string;
   bpmnProcessId?: string;
   processInstanceKeyText?: string;

@@ -30,7 +30,7 @@ export function useRecords({ processInstanceKey: key, state }: Instance): LogRec
     }
     return records;
   };
-  return useData(load, [key, state], state !== "ACTIVE" && state !== "SUSPENDED").value ?? NONE;
+  return useData(load, [key, state], state !== "ACTIVE").value ?? NONE;
 }
 
 const NONE: LogRecord[] = [];

@@ -49,8 +49,6 @@ function reason(wait: Wait) {
       return waits.message(wait.messageName ?? "", wait.correlationKey ?? "");
     case "SIGNAL":
       return waits.signal(wait.signalName ?? "");
-    case "CONDITION":
-      return waits.condition(wait.condition ?? "");
     case "TIMER":
       return (
         <>
@@ -67,8 +65,6 @@ function reason(wait: Wait) {
       );
     case "JOIN":
       return waits.join;
-    case "AD_HOC_ACTIVATION":
-      return waits.adHoc;
     default:
       return undefined;
   }

@@ -259,7 +259,7 @@ function Head({ found, records, model, onModify }: { found: Found; records: LogR
             </button>
           </May>
         )}
-        {!instance.endDate && <Changes instance={instance} steps={steps} model={model} />}
+        {instance.state === "ACTIVE" && <Changes instance={instance} steps={steps} model={model} />}
         <May do="process:start">
           <button type="button" onClick={() => setStarting(true)}>
             {text.instance.alike}
@@ -289,7 +289,7 @@ function Page({ found, xml }: { found: Found; xml: string }) {
   const tabs = TABS.filter((tab) => numbers[tab] !== 0 || tab === "steps");
   const tab: Tab = tabs.find((tab) => tab === asked) ?? "steps";
   const name = (id: string) => model.elements.get(id)?.name ?? id;
-  const isActive = !instance.endDate;
+  const isActive = instance.state === "ACTIVE";
   const state = useData(async () => (isActive ? engineState(key) : undefined), [key, isActive], !isActive).value;
   const [edited, setDraft] = useState<Draft>();
   const draft = isActive && state ? edited : undefined;

@@ -67,7 +67,7 @@ async function load(query: Query) {
 
 /** `matches` is undefined while the rows still belong to the previous filters. */
 function InstanceRows({ items, matches }: { items: Instance[]; matches?: Matches }) {
-  const selection = useSelection(items, (it) => (matches && !it.endDate ? it.processInstanceKey : undefined));
+  const selection = useSelection(items, ({ processInstanceKey, state }) => (matches && state === "ACTIVE" ? processInstanceKey : undefined));
   const canSelect = may("process:change");
   const hasBusinessIds = selection.rows.some((instance) => instance.businessId);
   const filter = { processInstanceKey: { $in: selection.keys } };
@@ -110,10 +110,6 @@ function InstanceRows({ items, matches }: { items: Instance[]; matches?: Matches
       </Table>
       <SelectionBar of={selection}>
         <Bulk name={text.selection.retry} what="incident-resolution" body={{ filter, incidentFilter: matches?.incidentFilter }} onStart={selection.clear} />
-        <Bulk name={text.instance.suspend} what="suspension" body={{ filter }} onStart={selection.clear} />
-        {selection.rows.some((instance) => instance.state === "SUSPENDED") && (
-          <Bulk name={text.instance.resume} what="resumption" body={{ filter }} onStart={selection.clear} />
-        )}
         <Bulk name={text.selection.cancel} what="cancellation" body={{ filter }} onStart={selection.clear} />
       </SelectionBar>
     </>
@@ -125,20 +121,12 @@ function Actions({ matches: { search, incidentFilter } }: { matches: Matches }) 
   const isEverything = Object.keys(search.filter ?? {}).length === 0;
   const filter = isEverything ? { state: "ACTIVE" } : search.filter!;
   if (filter.state === "COMPLETED" || filter.state === "TERMINATED") return null;
-  const toCancel = isEverything ? { state: { $in: ["ACTIVE", "SUSPENDED"] } } : filter;
   const { instances } = text;
   const consent = isEverything ? instances.everything : undefined;
   return (
     <>
-      {filter.state === "SUSPENDED" ? (
-        <Bulk name={instances.resumeAll} what="resumption" body={{ filter }} />
-      ) : (
-        <>
-          <Bulk name={instances.retryAll} what="incident-resolution" body={{ filter, incidentFilter }} consent={consent} />
-          <Bulk name={instances.suspendAll} what="suspension" body={{ filter }} consent={consent} />
-        </>
-      )}
-      <Bulk name={instances.cancelAll} what="cancellation" body={{ filter: toCancel }} consent={consent} />
+      <Bulk name={instances.retryAll} what="incident-resolution" body={{ filter, incidentFilter }} consent={consent} />
+      <Bulk name={instances.cancelAll} what="cancellation" body={{ filter }} consent={consent} />
     </>
   );
 }

@@ -36,7 +36,6 @@ interface Message {
 function Publish({ message, onClose }: { message: Message; onClose: () => void }) {
   const [name, setName] = useState(message.name);
   const [correlationKey, setCorrelationKey] = useState(message.correlationKey);
-  const [businessId, setBusinessId] = useState("");
   const [seconds, setSeconds] = useState(0);
   const [variables, setVariables] = useState("{}");
   const isRight = name.trim() !== "" && !fault(variables, true);
@@ -44,11 +43,10 @@ function Publish({ message, onClose }: { message: Message; onClose: () => void }
   const call: Call = {
     method: "POST",
     path: "messages/publication",
-    body: { name, correlationKey, businessId: businessId || undefined, timeToLive: seconds * 1_000, variables: sent },
+    body: { name, correlationKey, timeToLive: seconds * 1_000, variables: sent },
   };
   const command = tidemill(
     "publish", name, "--correlation-key", correlationKey, "--time-to-live", String(seconds), "--variables", variables,
-    ...(businessId ? ["--business-id", businessId] : []),
   );
   const publish = async () => {
     await ask(call);
@@ -62,9 +60,6 @@ function Publish({ message, onClose }: { message: Message; onClose: () => void }
       </Field>
       <Field label={text.messages.key}>
         <input value={correlationKey} onInput={(event) => setCorrelationKey(event.currentTarget.value)} />
-      </Field>
-      <Field label={text.columns.businessId}>
-        <input value={businessId} onInput={(event) => setBusinessId(event.currentTarget.value)} />
       </Field>
       <Field label={text.messages.seconds}>
         <input

@@ -1,7 +1,7 @@
 // Is all well? If not, what first?
 
 import { href } from "../address";
-import { type Job, OPEN_JOB_STATES, OPEN_TASK_STATES, type Page, USER_TASK_JOB, type UserTask, search } from "../api";
+import { type Job, OPEN_JOB_STATES, type Page, USER_TASK_JOB, type UserTask, search } from "../api";
 import { groups } from "../cause";
 import { useData } from "../live";
 import { Empty, Loaded } from "../parts";
@@ -18,7 +18,7 @@ async function load() {
   const [found, incidents, tasks, jobTasks, failing] = await Promise.all([
     processes(),
     openIncidents(),
-    search<UserTask>("user-tasks", { filter: { state: { $in: OPEN_TASK_STATES } }, limit: 1 }),
+    search<UserTask>("user-tasks", { filter: { state: "CREATED" }, limit: 1 }),
     search<Job>("jobs", { filter: { type: USER_TASK_JOB, state: { $in: OPEN_JOB_STATES } }, limit: 1 }),
     search<Job>("jobs", { filter: FAILED, limit: 1 }),
   ]);

@@ -159,7 +159,7 @@ function Delete({ definition, onClose }: { definition: Definition; onClose: () =
         <button type="button" onClick={onClose}>
           {text.common.cancel}
         </button>
-        <Act kind="danger" do={act} disabled={!running.value}>
+        <Act kind="danger" do={act} disabled={(running.value?.get(key)?.running ?? 1) > 0}>
           {text.processes.delete(`v${version}`)}
         </Act>
       </p>

@@ -2,10 +2,9 @@
 
 import { useEffect, useRef, useState } from "preact/hooks";
 
-import { type Call, type Json, ask } from "../api";
+import { type Call, ask } from "../api";
 import { draftOf, dropDraft, keepDraft } from "../draft";
 import { Fields, type Written } from "../fields";
-import { uploaded } from "../documents";
 import { type Answer, TaskForm } from "../form";
 import type { FormData } from "../form-data";
 import { useData } from "../live";
@@ -76,15 +75,14 @@ function Work({ task, content, isReadOnly, onDone }: {
   const { schema, loaded } = content;
   const key = task.userTaskKey;
   const answer: Answer = useRef(() => ({}));
-  const completion = (variables: Json = answer.current() ?? {}): Call => ({
+  const completion = (): Call => ({
     method: "POST",
     path: `${task.job ? "jobs" : "user-tasks"}/${key}/completion`,
-    body: { variables },
+    body: { variables: answer.current() ?? {} },
   });
   const complete = async () => {
-    const variables = answer.current();
-    if (!variables) return tell(text.tasks.incomplete);
-    await ask(completion(await uploaded(variables, task)));
+    if (!answer.current()) return tell(text.tasks.incomplete);
+    await ask(completion());
     dropDraft(key);
     onDone();
   };
@@ -116,7 +114,7 @@ function Work({ task, content, isReadOnly, onDone }: {
       )}
       {may("process:work") && !task.completionDate && (
         <p class="actions end">
-          {isReadOnly && !task.job && task.state === "CREATED" && <span class="hint">{text.tasks.assignFirst}</span>}
+          {isReadOnly && !task.job && <span class="hint">{text.tasks.assignFirst}</span>}
           {!isTasksOnly() && may("process:change") && <CopyAs calls={() => [completion()]} />}
           <Act kind="main" do={complete} disabled={isReadOnly}>
             {text.tasks.complete}
@@ -132,8 +130,6 @@ export function TaskDetails({ of, onDone }: { of: string; onDone: () => void }) 
   const content = useData(async () => loadContent(await loadTask(of)), [of], true);
   // Who has it now, until the history tells the same.
   const [owner, setOwner] = useState<string>();
-  // A listener can correct the assignee, so the history decides as soon as it has a newer one.
-  useEffect(() => setOwner(undefined), [data.value?.assignee, data.value?.state]);
   const title = useRef<HTMLHeadingElement>(null);
   const isThere = data.value !== undefined;
   // Those who use the keyboard or a screen reader go on in the task that has opened.
@@ -143,11 +139,10 @@ export function TaskDetails({ of, onDone }: { of: string; onDone: () => void }) 
     <Loaded data={data}>
       {(task) => {
         const isOpen = !task.completionDate && !["COMPLETED", "CANCELED"].includes(task.state);
-        const transition = text.tasks.transitions[task.state];
         const current = owner ?? task.assignee ?? "";
         // Anonymous users can work on any task. A job cannot be assigned, so it is only locked if it belongs to someone else.
         const isOthers = task.job ? current !== "" && current !== me() && !may("process:change") : current !== me();
-        const isReadOnly = !isOpen || transition !== undefined || !may("process:work") || (me() !== "" && isOthers);
+        const isReadOnly = !isOpen || !may("process:work") || (me() !== "" && isOthers);
         return (
           <section class="panel task" aria-labelledby="task-title">
             <header>
@@ -172,11 +167,7 @@ export function TaskDetails({ of, onDone }: { of: string; onDone: () => void }) 
               </p>
               {isOpen && <Due at={task.dueDate} />}
             </header>
-            {transition ? (
-              <p class="calm" role="status">
-                {transition} {text.tasks.waitsForListeners}
-              </p>
-            ) : isOpen ? (
+            {isOpen ? (
               <Owner
                 task={task}
                 owner={current}

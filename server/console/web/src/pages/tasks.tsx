@@ -73,7 +73,6 @@ function Entry({ task, summary, isChosen, query }: { task: Task; summary?: strin
           )}
         </span>
         {summary && <span>{summary}</span>}
-        {tasks.transitions[task.state] && <span class="about">{tasks.transitions[task.state]}</span>}
         <span class="about">
           {task.processName || task.processDefinitionId}
           {task.assignee && ` · ${task.assignee === me() && !task.completionDate ? tasks.yours : task.assignee}`}

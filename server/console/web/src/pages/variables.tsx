@@ -116,7 +116,7 @@ export function Variables(props: {
     `${name} ${value}`.toLowerCase().includes(filter.toLowerCase()) &&
     (chosen === "" || scopeKey === key || scopes.get(scopeKey)?.elementId === chosen);
   const isNow = at === undefined;
-  const mayChange = !instance.endDate && may("process:change");
+  const mayChange = instance.state === "ACTIVE" && may("process:change");
   const isOpen = (scope: string) =>
     isNow && mayChange && (scope === key || scopes.get(scope)?.state === "ACTIVE");
   const isKnown = isNow || changes.size > 0;

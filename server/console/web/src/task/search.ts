@@ -1,6 +1,6 @@
 // Finds the tasks of a list. Native user tasks are filtered and sorted by the broker, and job-based ones are merged in.
 
-import { type Filter, type Instance, OPEN_TASK_STATES, type Page, type Search, search } from "../api";
+import { type Filter, type Instance, type Page, type Search, search } from "../api";
 import { ROWS_MAX, comparator, containsAnywhere, sortOf, variableOf } from "../query";
 import { OPEN_JOB_TASKS, type Task, jobTasks } from "./job-tasks";
 
@@ -52,7 +52,7 @@ export function searchOf(query: TaskQuery): Search {
   const byView = alternatives(query);
   const both = byText.flatMap((text) => byView.map((view) => ({ ...text, ...view })));
   const filter: Filter = {
-    state: query.view === "completed" ? "COMPLETED" : { $in: OPEN_TASK_STATES },
+    state: query.view === "completed" ? "COMPLETED" : "CREATED",
     processDefinitionId: query.process || undefined,
     processInstanceVariables: variable && [variable],
     $or: [both, byText, byView].find((filters) => filters.length > 0),

@@ -37,34 +37,15 @@ const HEADER: Fields = &[
     (Stored, "authorizations"),
 ];
 
-const JOB_RESULT_CORRECTIONS: Fields = &[
-    (Keyword, "assignee dueDate followUpDate"),
-    (Text, "candidateGroupsList candidateUsersList"),
-    (Integer, "priority"),
-];
-
-const JOB_RESULT: Fields = &[
-    (Keyword, "type correctedAttributes"),
-    (Text, "deniedReason"),
-    (Boolean, "denied isCompletionConditionFulfilled isCancelRemainingInstances"),
-    (Object(JOB_RESULT_CORRECTIONS), "corrections"),
-    (Object(&[(Keyword, "elementId"), (Stored, "variables")]), "activateElements"),
-];
-
-const GLOBAL_LISTENER: Fields =
-    &[(Keyword, "id type eventTypes"), (Integer, "retries priority"), (Boolean, "afterNonGlobal")];
-
 /// The fields of a job. Zeebe maps the deadline differently in jobs and in batches of jobs.
 #[rustfmt::skip]
-const fn job(deadline: Kind) -> [(Kind, &'static str); 8] {
+const fn job(deadline: Kind) -> [(Kind, &'static str); 6] {
     [
         (Keyword, "type bpmnProcessId worker tenantId jobKind jobListenerEventType tags businessId traceparent"),
         (Text, "elementId errorMessage errorCode changedAttributes"),
         (Long, "elementInstanceKey processInstanceKey processDefinitionKey retries retryBackoff recurringTime timeout"),
-        (Integer, "processDefinitionVersion priority"),
+        (Integer, "processDefinitionVersion"),
         (Stored, "customHeaders variables"),
-        (Keyword, "jobLeaseToken"),
-        (Object(JOB_RESULT), "result"),
         (deadline, "deadline"),
     ]
 }
@@ -95,14 +76,6 @@ const FORM: Fields = &[
     (Keyword, "formId versionTag tenantId"),
     (Text, "resourceName"),
     (Long, "version formKey deploymentKey"),
-    (Boolean, "duplicate"),
-    (Stored, "resource checksum"),
-];
-
-const RESOURCE: Fields = &[
-    (Keyword, "resourceId versionTag tenantId"),
-    (Text, "resourceName"),
-    (Long, "version resourceKey deploymentKey"),
     (Boolean, "duplicate"),
     (Stored, "resource checksum"),
 ];
@@ -140,16 +113,8 @@ const MOVE_INSTRUCTION: Fields = &[
 
 #[rustfmt::skip]
 const VALUES: &[(ValueType, Fields)] = &[
-    (ValueType::AdHocSubProcessInstruction, &[
-        (Keyword, "tenantId"),
-        (Long, "adHocSubProcessInstanceKey processInstanceKey"),
-        (Boolean, "cancelRemainingInstances completionConditionFulfilled"),
-        (Object(&[(Keyword, "elementId"), (Stored, "variables")]), "activateElements"),
-    ]),
     (ValueType::BatchOperationChunk, &[(Long, "batchOperationKey firstIndex itemKeys processInstanceKeys")]),
     (ValueType::BatchOperationCreation, &[
-        (Keyword, "changedAttributes"),
-        (Long, "timeout priority"),
         (Keyword, "batchOperationType actorType actorId tenantId"),
         (Text, "entityFilter"),
         (Long, "batchOperationKey targetProcessDefinitionKey retries operationReference"),
@@ -167,7 +132,6 @@ const VALUES: &[(ValueType, Fields)] = &[
     ]),
     (ValueType::Clock, &[(Long, "time offset added")]),
     (ValueType::Cluster, &[(Text, "brokers former"), (Long, "change"), (Integer, "partition firstPartition")]),
-    (ValueType::ClusterVariable, &[(Keyword, "name scope tenantId"), (Variable, "value"), (Stored, "metadata")]),
     (ValueType::CommandDistribution, &[
         (Keyword, "queueId valueType intent"),
         (Integer, "partitionId"),
@@ -178,18 +142,6 @@ const VALUES: &[(ValueType, Fields)] = &[
         (Long, "processInstanceKey processDefinitionKey throwEventInstanceKey compensationHandlerInstanceKey"),
         (Long, "compensableActivityScopeKey compensableActivityInstanceKey"),
         (Stored, "variables"),
-    ]),
-    (ValueType::ConditionalEvaluation, &[
-        (Keyword, "tenantId"),
-        (Long, "processDefinitionKey"),
-        (Stored, "variables"),
-        (Object(&[(Long, "processDefinitionKey processInstanceKey")]), "startedProcessInstances"),
-    ]),
-    (ValueType::ConditionalSubscription, &[
-        (Keyword, "bpmnProcessId catchEventId variableNames variableEvents tenantId"),
-        (Text, "condition"),
-        (Long, "scopeKey elementInstanceKey processInstanceKey processDefinitionKey"),
-        (Boolean, "interrupting"),
     ]),
     (ValueType::Decision, DECISION),
     (ValueType::DecisionEvaluation, &[
@@ -208,7 +160,6 @@ const VALUES: &[(ValueType, Fields)] = &[
         (Object(DECISION), "decisionsMetadata"),
         (Object(DECISION_REQUIREMENTS), "decisionRequirementsMetadata"),
         (Object(FORM), "formMetadata"),
-        (Object(RESOURCE), "resourceMetadata"),
     ]),
     (ValueType::DeploymentDistribution, &[(Integer, "partitionId")]),
     (ValueType::Error, &[(Text, "exceptionMessage stacktrace"), (Long, "errorEventPosition processInstanceKey")]),
@@ -217,9 +168,6 @@ const VALUES: &[(ValueType, Fields)] = &[
         (Long, "processInstanceKey"),
     ]),
     (ValueType::Form, FORM),
-    (ValueType::GlobalListener, GLOBAL_LISTENER),
-    (ValueType::GlobalListenerBatch, &[(Long, "globalListenerBatchKey"), (Object(GLOBAL_LISTENER), "listeners")]),
-    (ValueType::Resource, RESOURCE),
     (ValueType::HistoryDeletion, &[(Keyword, "resourceType tenantId"), (Long, "resourceKey")]),
     (ValueType::Incident, &[
         (Keyword, "errorType bpmnProcessId elementId tenantId"),
@@ -230,8 +178,6 @@ const VALUES: &[(ValueType, Fields)] = &[
     ]),
     (ValueType::Job, &job(Long)),
     (ValueType::JobBatch, &[
-        (Integer, "fromPriority"),
-        (Boolean, "withLease"),
         (Keyword, "type worker tenantIds processIds"),
         (Long, "timeout jobKeys fromKey"),
         (Integer, "maxJobsToActivate"),
@@ -239,14 +185,14 @@ const VALUES: &[(ValueType, Fields)] = &[
         (Object(&job(Date)), "jobs"),
     ]),
     (ValueType::Message, &[
-        (Keyword, "name messageId tenantId businessId"),
+        (Keyword, "name messageId tenantId"),
         (Text, "correlationKey"),
         (Long, "timeToLive deadline"),
         (Stored, "variables"),
     ]),
     (ValueType::MessageBatch, &[(Long, "messageKeys")]),
     (ValueType::MessageCorrelation, &[
-        (Keyword, "name tenantId businessId"),
+        (Keyword, "name tenantId"),
         (Text, "correlationKey"),
         (Long, "messageKey processInstanceKey requestId"),
         (Integer, "requestStreamId"),
@@ -259,7 +205,7 @@ const VALUES: &[(ValueType, Fields)] = &[
         (Stored, "variables"),
     ]),
     (ValueType::MessageSubscription, &[
-        (Keyword, "messageName bpmnProcessId tenantId businessId messageBusinessId"),
+        (Keyword, "messageName bpmnProcessId tenantId"),
         (Text, "correlationKey"),
         (Long, "processInstanceKey elementInstanceKey messageKey"),
         (Boolean, "interrupting"),
@@ -277,20 +223,12 @@ const VALUES: &[(ValueType, Fields)] = &[
         (Integer, "version"),
     ]),
     (ValueType::ProcessInstanceBatch, &[(Keyword, "tenantId"), (Long, "processInstanceKey batchElementInstanceKey index")]),
-    (ValueType::ProcessInstanceBusinessId, &[
-        (Keyword, "businessId bpmnProcessId messageName tenantId"),
-        (Text, "correlationKey"),
-        (Long, "processInstanceKey processDefinitionKey messageKey"),
-        (Boolean, "called late"),
-        (Stored, "variables"),
-    ]),
     (ValueType::ProcessInstanceCreation, &[
         (Keyword, "bpmnProcessId tenantId tags businessId traceparent"),
         (Long, "processDefinitionKey processInstanceKey"),
         (Integer, "version"),
         (Stored, "variables"),
         (Object(&[(Keyword, "elementId")]), "startInstructions"),
-        (Object(&[(Keyword, "afterElementId")]), "runtimeInstructions"),
     ]),
     (ValueType::ProcessInstanceMigration, &[
         (Long, "processInstanceKey targetProcessDefinitionKey"),
@@ -310,15 +248,13 @@ const VALUES: &[(ValueType, Fields)] = &[
         (Stored, "variables"),
     ]),
     (ValueType::ProcessMessageSubscription, &[
-        (Keyword, "messageName bpmnProcessId correlationKey tenantId businessId"),
+        (Keyword, "messageName bpmnProcessId correlationKey tenantId"),
         (Text, "elementId"),
         (Long, "processInstanceKey elementInstanceKey messageKey"),
         (Boolean, "interrupting"),
         (Stored, "variables"),
     ]),
     (ValueType::Purge, &[(Keyword, "tenantId")]),
-    (ValueType::RuntimeInstruction, &[(Keyword, "elementId tenantId"), (Long, "processInstanceKey")]),
-    (ValueType::Deferral, &[(Keyword, "valueType tenantId"), (Long, "processInstanceKey targetKey")]),
     (ValueType::ResourceDeletion, &[(Keyword, "tenantId"), (Long, "resourceKey")]),
     (ValueType::Signal, &[(Keyword, "signalName tenantId"), (Stored, "variables")]),
     (ValueType::SignalSubscription, &[
@@ -337,11 +273,10 @@ const VALUES: &[(ValueType, Fields)] = &[
     ]),
     (ValueType::UserTask, &[
         (Keyword, "assignee dueDate followUpDate externalFormReference bpmnProcessId tenantId"),
-        (Text, "candidateGroupsList candidateUsersList changedAttributes action elementId deniedReason"),
+        (Text, "candidateGroupsList candidateUsersList changedAttributes action elementId"),
         (Long, "userTaskKey formKey creationTimestamp elementInstanceKey processInstanceKey processDefinitionKey"),
-        (Integer, "processDefinitionVersion priority listenerIndex"),
+        (Integer, "processDefinitionVersion priority"),
         (Stored, "variables customHeaders"),
-        (Object(GLOBAL_LISTENER), "globalListeners"),
     ]),
     (ValueType::Variable, &[
         (Keyword, "name bpmnProcessId tenantId"),
@@ -425,7 +360,6 @@ mod tests {
         // These fields are printed without the macro.
         let field = |name: &str, rust_type: &str| (name.to_owned(), rust_type.to_owned());
         definitions.insert("TerminateInstruction".to_owned(), vec![field("elementInstanceKey", "i64")]);
-        definitions.insert("EncodedJobResult".to_owned(), definitions["JobResultValue"].clone());
         let distribution = definitions.get_mut("CommandDistributionValue").unwrap();
         distribution.extend([field("intent", "&'a str"), field("commandValue", "Document<'a>")]);
         definitions

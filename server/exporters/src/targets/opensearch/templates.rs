@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use serde_json::{Value, json};
 use tidemill_core::time::Clock;
-use tidemill_record::{RECORD_FORMAT_VERSION, RecordHeader, ValueType};
+use tidemill_record::{COMPATIBLE_VERSION, RecordHeader, ValueType};
 use tidemill_sinks::Failure;
 
 use super::api::Api;
@@ -37,7 +37,7 @@ impl Indices {
     }
 
     fn template_name(&self, value_type: ValueType) -> String {
-        format!("{}_{}_{RECORD_FORMAT_VERSION}", self.prefix, type_name(value_type))
+        format!("{}_{}_{COMPATIBLE_VERSION}", self.prefix, type_name(value_type))
     }
 }
 

@@ -6,12 +6,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tidemill_history::{ElementIncident, ElementSummary};
-use tidemill_record::value::{
-    BusinessIdValue, IncidentValue, ProcessInstanceCreationValue, ProcessInstanceValue, Value,
-};
+use tidemill_record::value::{IncidentValue, ProcessInstanceCreationValue, ProcessInstanceValue, Value};
 use tidemill_record::{
-    BusinessIdIntent, IncidentIntent, Malformed, ProcessInstanceIntent as Intent, RawRecord, RecordHeader,
-    RecordView, TraceContext, ValueType,
+    IncidentIntent, Malformed, ProcessInstanceIntent as Intent, RawRecord, RecordHeader, RecordView,
+    TraceContext, ValueType,
 };
 use tidemill_sinks::Failure;
 
@@ -80,9 +78,6 @@ impl Tracker {
                     Some(Intent::ElementActivating | Intent::ElementCompleted | Intent::ElementTerminated)
                 ),
                 Some(ValueType::Incident) => record.intent() == IncidentIntent::Created.into(),
-                Some(ValueType::ProcessInstanceBusinessId) => {
-                    record.intent() == BusinessIdIntent::Assigned.into()
-                }
                 other => other == Some(ValueType::ProcessInstanceCreation),
             }
     }
@@ -96,10 +91,6 @@ impl Tracker {
                 if !value.business_id.is_empty() {
                     self.update(value.process_instance_key, |it| it.business_id = value.business_id.into());
                 }
-            }
-            ValueType::ProcessInstanceBusinessId => {
-                let value = BusinessIdValue::take(record.body)?;
-                self.update(value.process_instance_key, |it| it.business_id = value.business_id.into());
             }
             ValueType::Incident => {
                 let value = IncidentValue::take(record.body)?;

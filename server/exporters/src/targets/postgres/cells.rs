@@ -91,16 +91,6 @@ impl Format {
         }
     }
 
-    /// The value of rows that are older than the column. It is read as 0 or as the empty text.
-    pub fn sql_default(self) -> String {
-        match self {
-            Self::Integer | Self::Hidden => "0".to_owned(),
-            Self::RequiredTime => "'epoch'".to_owned(),
-            Self::Name(_) => format!("'{}'", self.name_of(0)),
-            Self::Key | Self::Time | Self::Text | Self::Json | Self::ExactJson => "NULL".to_owned(),
-        }
-    }
-
     /// Whether the column is a timestamp.
     pub fn is_time(self) -> bool {
         matches!(self, Self::Time | Self::RequiredTime)

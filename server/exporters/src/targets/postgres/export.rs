@@ -15,8 +15,8 @@ use tidemill_record::value::{
     DecisionEvaluationValue, HistoryDeletionValue, ProcessInstanceValue, Value as _,
 };
 use tidemill_record::{
-    BpmnElementType, DEFAULT_TENANT, HistoryDeletionIntent, HistoryDeletionType, Malformed,
-    ProcessInstanceIntent, RawRecord, RecordView, ValueType,
+    BpmnElementType, DEFAULT_TENANT, HistoryDeletionType, Malformed, ProcessInstanceIntent, RawRecord,
+    RecordView, ValueType,
 };
 use tidemill_sinks::{Batch, Failure, Place, SinkState, oldest_place, read_batch};
 
@@ -206,8 +206,10 @@ impl Session {
         let is_wanted = |record: RawRecord<'_>| match record.value_type() {
             _ if !record.is_event() => false,
             Some(ValueType::ProcessInstance) => ends.iter().any(|intent| record.intent() == (*intent).into()),
-            Some(ValueType::HistoryDeletion) => record.intent() == HistoryDeletionIntent::Deleted.into(),
-            other => matches!(other, Some(ValueType::DecisionEvaluation | ValueType::Purge)),
+            other => matches!(
+                other,
+                Some(ValueType::DecisionEvaluation | ValueType::HistoryDeletion | ValueType::Purge)
+            ),
         };
         for record in batch.records_where(is_wanted) {
             let record = record.map_err(Failure::of)?;

@@ -1,6 +1,5 @@
 //! The tables in PostgreSQL, and how their columns correspond to those of the history.
 
-use std::collections::HashSet;
 use std::fmt::Write;
 use std::sync::LazyLock;
 
@@ -12,7 +11,7 @@ use tidemill_sinks::Failure;
 use super::cells::Format::{self, *};
 use super::connection::{Connection, Error};
 
-/// The version of the tables. Any change to them needs a migration, except for a new column, which [`install`] adds.
+/// The version of the tables. A change to them, or to the columns of the history, needs a migration.
 pub const VERSION: i32 = 1;
 
 /// Serializes changes to the schema until the end of the transaction. The number is arbitrary.
@@ -91,7 +90,6 @@ pub static SCHEMA: LazyLock<Vec<Table>> = LazyLock::new(|| vec![
             ("ended ended_at", RequiredTime), ("parent parent_process_instance_key", Key),
             ("parent_element parent_element_instance_key", Key), ("root root_process_instance_key", Key),
             ("business_id", Text), ("tags", Json), ("incidents", Hidden),
-            ("business_id_key", Hidden), ("suspended", Hidden),
         ])
     },
     table("element", "element_instances", &[], &[
@@ -113,8 +111,6 @@ pub static SCHEMA: LazyLock<Vec<Table>> = LazyLock::new(|| vec![
         ("listener_event listener_event_type", names(&JOBS, "listenerEventType")), ("retries", Integer),
         ("deadline", Time), ("error_code", Text), ("error_message", Text), ("headers custom_headers", Json),
         ("created created_at", Time), ("updated updated_at", Time), ("ended ended_at", Time),
-        ("denied", Integer), ("denied_reason", Text),
-        ("priority", Integer),
     ]),
     table("user_task", "user_tasks", &[], &[
         ("state", names(&USER_TASKS, "state")), ("assignee", Text), ("candidate_groups", Json),
@@ -198,7 +194,7 @@ impl Table {
     }
 }
 
-/// Creates the tables unless they exist, checks their version, and adds missing columns. It must be called in a transaction.
+/// Creates the tables unless they exist, and checks their version. It must be called in a transaction.
 pub fn install(connection: &Connection, schema: &str) -> Result<(), Error> {
     let encoding: String = connection.value("SELECT current_setting('server_encoding')")?;
     if encoding != "UTF8" {
@@ -226,33 +222,12 @@ pub fn install(connection: &Connection, schema: &str) -> Result<(), Error> {
         ))?;
     }
     match connection.value::<i32>("SELECT version FROM schema_info")? {
-        VERSION => add_columns(connection, schema),
+        VERSION => Ok(()),
         version => {
             Err(Failure(format!("the schema {schema} has version {version}, which is from a later release"))
                 .into())
         }
     }
-}
-
-/// `ALTER TABLE` waits for running queries, so it is used only if a column is missing. It does not rewrite the table.
-fn add_columns(connection: &Connection, schema: &str) -> Result<(), Error> {
-    let mut existing = HashSet::<(String, String)>::new();
-    for row in connection.query(&format!(
-        "SELECT relname::text, attname::text FROM pg_attribute JOIN pg_class c ON c.oid = attrelid
-         JOIN pg_namespace n ON n.oid = relnamespace WHERE nspname = '{schema}' AND relkind = 'p'"
-    ))? {
-        existing.insert((row.try_get(0)?, row.try_get(1)?));
-    }
-    for table in SCHEMA.iter() {
-        for (name, format) in table.all_columns() {
-            if !existing.contains(&(table.name.to_owned(), name.to_owned())) {
-                let (table, kind, default) = (table.name, format.sql_type(), format.sql_default());
-                connection
-                    .execute(&format!("ALTER TABLE {table} ADD COLUMN {name} {kind} DEFAULT {default}"))?;
-            }
-        }
-    }
-    Ok(())
 }
 
 fn exists(connection: &Connection, schema: &str, table: &str) -> Result<bool, Error> {

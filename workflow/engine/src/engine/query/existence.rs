@@ -6,7 +6,6 @@ use tidemill_record::value::{ProcessValue, Value};
 use tidemill_record::{List, put_key};
 
 use super::QueryResult;
-use crate::behavior::global_listeners;
 use crate::definition::{Definition, Definitions};
 use crate::engine::Engine;
 use crate::limits::COMPILED_FOR_ANSWER_BYTES;
@@ -25,13 +24,10 @@ impl Engine {
         QueryResult::complete(format!("{{\"isAwaited\":{is_awaited}}}"))
     }
 
-    /// Returns whether there are jobs of a type, or a process or global listener that can create them. Definitions that are
-    /// not cached have to be compiled, a limited number for each answer. The next query continues at `from`.
+    /// Returns whether there are jobs of a type, or a process that can create them. Definitions that are not cached
+    /// have to be compiled, a limited number for each answer. The next query continues at `from`.
     pub(super) fn query_job_type(&self, job_type: &str, from: i64) -> QueryResult {
-        let configured = global_listeners::configured(&self.config, self.config.level.get());
-        let mut listeners = configured.iter().chain(global_listeners::from_api(&self.state, configured));
-        let mut found = listeners.any(|listener| listener.job_type == job_type)
-            || self.state.activatable_from(text_hash_wide(job_type), i64::MIN).is_some();
+        let mut found = self.state.activatable_from(text_hash_wide(job_type), i64::MIN).is_some();
         let mut next = -1;
         if !found {
             next = self.look_at_definitions(from, |definition| {

@@ -55,9 +55,7 @@ impl Engine {
         let mut definitions = DefinitionLookup { engine: self, compiled: Definitions::default() };
         let definition = definitions.of(&root);
         let is_banned = self.state.banned.contains(&instance_key);
-        let state =
-            if self.state.is_suspended(instance_key) { "SUSPENDED" } else { root.element_state().name() };
-        let state = if is_banned { "SET_ASIDE" } else { state };
+        let state = if is_banned { "SET_ASIDE" } else { root.element_state().name() };
 
         let mut json = String::from("{");
         put_key("processInstanceKey", instance_key, &mut json);
@@ -89,14 +87,6 @@ impl Engine {
         let incomplete = lists.iter().filter(|(_, has_all)| !has_all).map(|(name, _)| *name);
         put(&mut json, format_args!(",\"incomplete\":{:?}}}", incomplete.collect::<Vec<_>>()));
         assert!(json.len() <= ANSWER_BYTES_MAX, "an answer is no larger than a message");
-        QueryResult::complete(json)
-    }
-
-    pub(super) fn query_element(&self, key: i64) -> QueryResult {
-        let Some(row) = self.state.element(key) else { return QueryResult::not_found() };
-        let mut definitions = DefinitionLookup { engine: self, compiled: Definitions::default() };
-        let mut json = String::new();
-        self.put_element(&mut definitions, &ElementEntry { key, row }, &mut json);
         QueryResult::complete(json)
     }
 

@@ -5,18 +5,15 @@
 
 use std::sync::LazyLock;
 
-use tidemill_record::value::{
-    BusinessIdValue, ProcessInstanceCreationValue, ProcessInstanceValue, Value, VariableValue,
-};
+use tidemill_record::value::{ProcessInstanceCreationValue, ProcessInstanceValue, Value, VariableValue};
 use tidemill_record::{
-    BusinessIdIntent, DecisionIntent, DecisionRequirementsIntent, FormIntent, IncidentIntent, Intent,
-    JobIntent, MessageStartEventSubscriptionIntent, PackedValue, ProcessInstanceCreationIntent,
-    ProcessInstanceIntent, ProcessIntent, ProcessMessageSubscriptionIntent, RecordHeader, RecordType,
-    RecordView, RejectionType, UserTaskIntent, ValueType, VariableIntent, put_record,
+    DecisionIntent, DecisionRequirementsIntent, FormIntent, IncidentIntent, Intent, JobIntent,
+    MessageStartEventSubscriptionIntent, PackedValue, ProcessInstanceCreationIntent, ProcessInstanceIntent,
+    ProcessIntent, ProcessMessageSubscriptionIntent, RecordHeader, RecordType, RecordView, RejectionType,
+    UserTaskIntent, ValueType, VariableIntent, put_record,
 };
 
 use super::instance::ElementEntry;
-use crate::behavior::business_ids;
 use crate::definition::Definitions;
 use crate::engine::Engine;
 use crate::state::{
@@ -139,9 +136,6 @@ impl Engine {
         let mut events = Events { time_ms: self.time_ms(), take, record: &mut Vec::new() };
         for (_, key, value) in state.processes.rows_from(0) {
             events.bytes(ValueType::Process, ProcessIntent::Created.into(), key, value);
-            if state.deleting.contains(&key) {
-                events.bytes(ValueType::Process, ProcessIntent::Deleting.into(), key, value);
-            }
         }
         for (_, key, value) in state.requirements.rows_from(0) {
             let intent = DecisionRequirementsIntent::Created.into();
@@ -152,9 +146,6 @@ impl Engine {
         }
         for (_, key, value) in state.forms.rows_from(0) {
             events.bytes(ValueType::Form, FormIntent::Created.into(), key, value);
-        }
-        for (_, key, value) in state.resources.rows_from(0) {
-            events.bytes(ValueType::Resource, tidemill_record::ResourceIntent::Created.into(), key, value);
         }
         for (_, row) in state.message_starts.range_from((i64::MIN, 0)) {
             let row = StartSubscriptionRow::take(row).expect("rows contain valid values");
@@ -180,11 +171,6 @@ impl Engine {
         };
         let intent = ProcessInstanceIntent::ElementActivating.into();
         events.put(ValueType::ProcessInstance, intent, key, |out| element.put(out));
-        if state.is_suspended(key) {
-            events.put(ValueType::ProcessInstance, ProcessInstanceIntent::Suspended.into(), key, |out| {
-                element.put(out)
-            });
-        }
         let labels = Some(key).filter(|key| *key == row.process_instance_key).map(|key| state.labels_of(key));
         if let Some(labels) =
             labels.filter(|labels| !labels.tags.is_empty() || !labels.business_id.is_empty())
@@ -198,15 +184,6 @@ impl Engine {
             };
             let created = (ValueType::ProcessInstanceCreation, ProcessInstanceCreationIntent::Created.into());
             events.put_version(2, created, key, |out| value.put(out));
-            if labels.assignment_key > 0 {
-                let value = BusinessIdValue {
-                    is_late: true,
-                    ..business_ids::assignment(&definition, key, labels.business_id)
-                };
-                let (value_type, intent) =
-                    (ValueType::ProcessInstanceBusinessId, BusinessIdIntent::Assigned.into());
-                events.put(value_type, intent, labels.assignment_key, |out| value.put(out));
-            }
         }
         for variable in state.local_variables(key) {
             let value = VariableValue {
@@ -231,10 +208,6 @@ impl Engine {
         if let Some((task_key, task)) = task.and_then(|row| Some((row.number, state.user_task(row.number)?)))
         {
             events.put(ValueType::UserTask, UserTaskIntent::Created.into(), task_key, |out| task.put(out));
-            if let Some(transition) = state.task_transition(key) {
-                let started = (ValueType::UserTask, transition.started_by().into());
-                events.put_version(2, started, task_key, |out| task.put(out));
-            }
         }
         for incident in self.incidents_of(key, row.job_key) {
             let value = self.incident(incident);

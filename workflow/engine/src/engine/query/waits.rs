@@ -5,13 +5,13 @@ use std::fmt::Write;
 use tidemill_feel::temporal::LocalDateTime;
 use tidemill_model::{ElementIndex, ElementType};
 use tidemill_record::value::Value;
-use tidemill_record::{JobListenerEventType, escape_json, put_key};
+use tidemill_record::{escape_json, put_key};
 
 use super::entries::Entries;
 use super::instance::{DefinitionLookup, ElementEntry, put};
 use crate::engine::Engine;
 use crate::limits::WAITS_LISTED_MAX;
-use crate::state::{ElementState, JobState, NumberRow, ProcessMessageSubscriptionRow, SubscriptionState};
+use crate::state::{JobState, NumberRow, ProcessMessageSubscriptionRow, SubscriptionState};
 
 /// The names of wait states in answers.
 const INCIDENT: &str = "INCIDENT";
@@ -21,9 +21,7 @@ const CALLED_INSTANCE: &str = "CALLED_PROCESS_INSTANCE";
 const MESSAGE: &str = "MESSAGE";
 const TIMER: &str = "TIMER";
 const SIGNAL: &str = "SIGNAL";
-const CONDITION: &str = "CONDITION";
 const JOIN: &str = "JOIN";
-const AD_HOC_ACTIVATION: &str = "AD_HOC_ACTIVATION";
 
 impl Engine {
     /// Writes the list of wait states. Events are listed with the id of their own element, for example of a boundary
@@ -50,25 +48,12 @@ impl Engine {
                 });
             }
         }
-        let is_idle = entry.row.child_count == 0 && entry.row.job_key < 0;
-        if element.ad_hoc.is_some() && is_idle && entry.row.element_state() == ElementState::Activated {
-            waits.add(|out| put_wait(AD_HOC_ACTIVATION, &[], out));
-        }
         self.add_messages(entry, &mut waits);
         self.add_timers(entry, &mut waits);
         for key in self.state.signal_subscriptions_of(entry.key) {
             let signal = self.state.signal_subscription(key).expect("an indexed subscription exists");
             let texts = [("elementId", signal.catch_event_id), ("signalName", signal.signal_name)];
             waits.add(|out| put_wait(SIGNAL, &texts, out));
-        }
-        for (_, subscription) in self.state.conditions_of(entry.key) {
-            let texts = [("elementId", subscription.catch_event_id), ("condition", subscription.condition)];
-            waits.add(|out| {
-                begin_wait(CONDITION, &texts, out);
-                out.push_str(",\"variableEvents\":");
-                tidemill_record::Field::print(&subscription.variable_events, out);
-                out.push('}');
-            });
         }
         let tokens = self.state.taken_flows.keys().range_from((entry.key, 0, 0));
         for (_, gateway, flow) in tokens.take_while(|(scope, ..)| *scope == entry.key) {
@@ -98,9 +83,6 @@ impl Engine {
             let kind = job.job_kind.name();
             begin_wait(JOB, &[("jobType", job.job_type), ("jobKind", kind), ("state", state.name())], out);
             put(out, format_args!(",\"retries\":{}", job.retries));
-            if job.job_listener_event_type != JobListenerEventType::Unspecified {
-                put(out, format_args!(",\"listenerEventType\":\"{}\"", job.job_listener_event_type.name()));
-            }
             if state == JobState::Activated {
                 out.push_str(",\"worker\":");
                 escape_json(job.worker, out);
@@ -118,11 +100,6 @@ impl Engine {
         let Some(task) = self.state.user_task(number) else { return };
         waits.add(|out| {
             begin_wait(USER_TASK, &[("assignee", task.assignee)], out);
-            if let Some(transition) = self.state.task_transition(entry.key) {
-                let state = tidemill_record::Intent::from(transition.started_by())
-                    .name(tidemill_record::ValueType::UserTask);
-                put(out, format_args!(",\"state\":\"{state}\""));
-            }
             for (name, people) in
                 [("candidateGroups", task.candidate_groups), ("candidateUsers", task.candidate_users)]
             {

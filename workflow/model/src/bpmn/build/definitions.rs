@@ -83,15 +83,14 @@ impl Builder<'_> {
     fn conditional(&self, definition: NodeId) -> Option<Conditional> {
         let model = self.model;
         let filter = model.extension(definition, "conditionalFilter");
-        let events = filter.and_then(|filter| model.attribute(filter, "variableEvents")).unwrap_or_default();
+        let list = |attribute| -> Box<[Arc<str>]> {
+            let text = filter.and_then(|f| model.attribute(f, attribute)).unwrap_or_default();
+            text.split(',').map(str::trim).filter(|t| !t.is_empty()).map(Into::into).collect()
+        };
         Some(Conditional {
             condition: self.text_child(definition, "condition")?,
-            variable_events: events
-                .split(',')
-                .map(str::trim)
-                .filter(|t| !t.is_empty())
-                .map(Arc::from)
-                .collect(),
+            variable_names: list("variableNames"),
+            variable_events: list("variableEvents"),
         })
     }
 }

@@ -1,7 +1,7 @@
 //! The first pass creates flow nodes, scope by scope.
 
 use super::Builder;
-use crate::graph::{ElementIndex, ElementType, EventType};
+use crate::graph::{AdHoc, ElementIndex, ElementType, EventType};
 use crate::violation::Violation;
 use crate::xml::NodeId;
 
@@ -10,19 +10,8 @@ impl Builder<'_> {
     pub(super) fn scope(&mut self, node: NodeId, scope: ElementIndex) -> Result<(), Violation> {
         let model = self.model;
         self.extension_elements(node, scope);
-        self.elements[scope.index()].children = self.children(&model.node(node).children, scope)?.into();
-        Ok(())
-    }
-
-    /// Adds the flow nodes among these XML elements to a scope. Returns them, except for boundary events.
-    pub(super) fn children(
-        &mut self,
-        nodes: &[NodeId],
-        scope: ElementIndex,
-    ) -> Result<Vec<ElementIndex>, Violation> {
-        let model = self.model;
         let mut children = Vec::new();
-        for child in nodes {
+        for child in &model.node(node).children {
             if model.kind(*child) == "sequenceFlow" {
                 self.flow_nodes.push((*child, scope));
             } else if let Some(kind) = element_type(model.kind(*child)) {
@@ -32,7 +21,8 @@ impl Builder<'_> {
                 }
             }
         }
-        Ok(children)
+        self.elements[scope.index()].children = children.into();
+        Ok(())
     }
 
     /// Adds a flow node, with a multi-instance body around it if necessary.
@@ -53,11 +43,6 @@ impl Builder<'_> {
             model.attribute(node, "isForCompensation") == Some("true");
         let inner = self.activity(node, kind, body)?;
         self.elements[body.index()].children = Box::new([inner]);
-        let before_all = self.execution_listeners(node, "beforeAll");
-        if !before_all.is_empty() {
-            self.elements[body.index()].start_listeners = before_all;
-            self.elements[body.index()].task_headers = self.elements[inner.index()].task_headers.clone();
-        }
         Ok(body)
     }
 
@@ -76,13 +61,36 @@ impl Builder<'_> {
             model.attribute(node, "isForCompensation") == Some("true");
         match kind {
             ElementType::SubProcess | ElementType::EventSubProcess => self.scope(node, index)?,
-            ElementType::AdHocSubProcess => self.ad_hoc_scope(node, index)?,
+            ElementType::AdHocSubProcess => {
+                self.scope(node, index)?;
+                self.ad_hoc(node, index)?;
+            }
             _ => {
                 self.extension_elements(node, index);
                 self.event(node, index);
             }
         }
         Ok(index)
+    }
+
+    fn ad_hoc(&mut self, node: NodeId, index: ElementIndex) -> Result<(), Violation> {
+        let model = self.model;
+        let mut ad_hoc = AdHoc {
+            cancel_remaining_instances: model.attribute(node, "cancelRemainingInstances") != Some("false"),
+            completion_condition: self.text_child(node, "completionCondition"),
+            ..AdHoc::default()
+        };
+        if let Some(extension) = model.extension(node, "adHoc") {
+            ad_hoc.active_elements_collection = self.text(extension, "activeElementsCollection");
+            ad_hoc.output_collection = model.filled(extension, "outputCollection").map(Into::into);
+            ad_hoc.output_element = self.text(extension, "outputElement");
+        }
+        let inner = self.push(node, ElementType::AdHocSubProcessInnerInstance, index)?;
+        let id = format!("{}#innerInstance", self.elements[inner.index()].id);
+        self.elements[inner.index()].id = id.into();
+        self.elements[inner.index()].name = None;
+        self.elements[index.index()].ad_hoc = Some(Box::new(ad_hoc));
+        Ok(())
     }
 
     /// Sets the event type and the event definition.

@@ -28,13 +28,11 @@ impl Builder<'_> {
     /// Reads all extension elements of a node.
     pub(super) fn extension_elements(&mut self, node: NodeId, index: ElementIndex) {
         let model = self.model;
-        let [start_listeners, end_listeners, cancel_listeners] =
-            ["start", "end", "cancel"].map(|event| self.execution_listeners(node, event));
+        let (start_listeners, end_listeners) = self.execution_listeners(node);
         let inputs = self.mappings(node, "input");
         let outputs = self.mappings(node, "output");
         let task_headers = self.task_headers(node);
         let task_definition = model.extension(node, "taskDefinition").and_then(|d| self.task_definition(d));
-        let job_priority = self.job_priority(node, task_definition.is_some());
         let called_element = model.extension(node, "calledElement").and_then(|c| self.called_element(c));
         let called_decision = model.extension(node, "calledDecision").and_then(|c| self.called_decision(c));
         let script = model.extension(node, "script").and_then(|s| {
@@ -48,8 +46,6 @@ impl Builder<'_> {
         let element = &mut self.elements[index.index()];
         element.start_listeners = start_listeners;
         element.end_listeners = end_listeners;
-        element.cancel_listeners = cancel_listeners;
-        element.job_priority = job_priority;
         element.inputs = inputs;
         element.outputs = outputs;
         element.task_headers = task_headers;
@@ -65,8 +61,8 @@ impl Builder<'_> {
 
     fn mappings(&self, node: NodeId, name: &str) -> Box<[Mapping]> {
         let items = self.model.extension_items(node, "ioMapping", name);
-        let source = |item| self.model.filled(item, "source").map(PropertyText::new);
-        let mapping = |item: NodeId| Mapping { source: source(item), target: self.shared(item, "target") };
+        let mapping =
+            |item: NodeId| Mapping { source: self.text(item, "source"), target: self.shared(item, "target") };
         items.into_iter().map(mapping).collect()
     }
 
@@ -75,21 +71,9 @@ impl Builder<'_> {
         Some(TaskDefinition { job_type: self.text(node, "type")?, retries })
     }
 
-    /// The process is read before its elements, so its default is known.
-    fn job_priority(&self, node: NodeId, has_job: bool) -> Option<PropertyText> {
-        let definition = self.model.extension(node, "jobPriorityDefinition");
-        let own = definition.and_then(|it| self.model.filled(it, "priority")).map(PropertyText::new);
-        own.or_else(|| self.elements[ElementIndex::PROCESS.index()].job_priority.clone().filter(|_| has_job))
-    }
-
     /// Headers without a key or a value are ignored, as in Zeebe.
     fn task_headers(&self, node: NodeId) -> TaskHeaders {
-        // The headers of a listener are its direct child.
-        let own = self.model.children(node, Namespace::Zeebe, "taskHeaders").next();
-        let items: Vec<NodeId> = match own {
-            Some(list) => self.model.children(list, Namespace::Zeebe, "header").collect(),
-            None => self.model.extension_items(node, "taskHeaders", "header"),
-        };
+        let items = self.model.extension_items(node, "taskHeaders", "header");
         let pairs = items
             .into_iter()
             .map(|item| (self.shared(item, "key"), self.shared(item, "value")))
@@ -115,8 +99,6 @@ impl Builder<'_> {
         let flag = |name| self.model.attribute(node, name) != Some("false");
         Some(CalledElement {
             process_id: self.text(node, "processId")?,
-            // Earlier releases ignored the attribute, so deployed models may have an invalid one.
-            business_id: self.text(node, "businessId").filter(|id| id.business_id_error().is_none()),
             binding: self.binding(node),
             propagate_all_child_variables: flag("propagateAllChildVariables"),
             propagate_all_parent_variables: flag("propagateAllParentVariables"),
@@ -126,14 +108,7 @@ impl Builder<'_> {
     fn called_decision(&self, node: NodeId) -> Option<CalledDecision> {
         let decision_id = self.text(node, "decisionId")?;
         let result_variable = self.shared(node, "resultVariable");
-        let binding = self.binding(node);
-        let is_evaluated = |tag: &PropertyText| {
-            matches!(binding, Binding::VersionTag(_))
-                && tag.is_expression()
-                && tag.expression_error().is_none()
-        };
-        let version_tag = self.text(node, "versionTag").filter(is_evaluated);
-        Some(CalledDecision { decision_id, version_tag, result_variable, binding })
+        Some(CalledDecision { decision_id, result_variable, binding: self.binding(node) })
     }
 
     /// The extension is in the event definition or, for send tasks, in the task.
@@ -148,11 +123,11 @@ impl Builder<'_> {
         })
     }
 
-    /// The execution listeners of an element for one event type.
-    pub(super) fn execution_listeners(&self, node: NodeId, event: &str) -> Box<[Listener]> {
-        let items = self.model.extension_items(node, "executionListeners", "executionListener").into_iter();
-        let items = items.filter(|item| self.model.attribute(*item, "eventType") == Some(event));
-        items.filter_map(|item| self.listener(item)).collect()
+    fn execution_listeners(&self, node: NodeId) -> (Box<[Listener]>, Box<[Listener]>) {
+        let items = self.model.extension_items(node, "executionListeners", "executionListener");
+        let listeners = items.into_iter().filter_map(|item| self.listener(item));
+        let (start, end): (Vec<_>, Vec<_>) = listeners.partition(|l| l.event == ListenerEvent::Start);
+        (start.into(), end.into())
     }
 
     /// A listener; `None` for an unknown event type, which validation reports.
@@ -160,8 +135,6 @@ impl Builder<'_> {
         let event = match self.model.attribute(node, "eventType")? {
             "start" => ListenerEvent::Start,
             "end" => ListenerEvent::End,
-            "beforeAll" => ListenerEvent::BeforeAll,
-            "cancel" if &*self.model.node(node).name == "executionListener" => ListenerEvent::Cancel,
             "creating" | "create" => ListenerEvent::Creating,
             "assigning" | "assignment" => ListenerEvent::Assigning,
             "updating" | "update" => ListenerEvent::Updating,
@@ -170,7 +143,7 @@ impl Builder<'_> {
             _ => return None,
         };
         let TaskDefinition { job_type, retries } = self.task_definition(node)?;
-        Some(Listener { event, job_type, retries, headers: self.task_headers(node) })
+        Some(Listener { event, job_type, retries })
     }
 
     /// Reads the multi-instance characteristics.

@@ -1,7 +1,6 @@
 //! Builds the graph of each process in three passes: flow nodes in document order, sequence flows, and relations
 //! between elements. The model was validated before. Remaining problems are reported as violations.
 
-mod ad_hoc;
 mod definitions;
 mod elements;
 mod extensions;
@@ -31,13 +30,7 @@ pub(super) fn processes(model: &Model<'_>) -> Result<Vec<Process>, Vec<Violation
     let mut processes = Vec::new();
     let mut violations = Vec::new();
     for node in nodes {
-        let built = Builder {
-            model,
-            elements: Vec::new(),
-            by_node: HashMap::new(),
-            flow_nodes: Vec::new(),
-            ad_hoc_nodes: Vec::new(),
-        };
+        let built = Builder { model, elements: Vec::new(), by_node: HashMap::new(), flow_nodes: Vec::new() };
         match built.process(node) {
             Ok(process) => processes.push(process),
             // Unresolved references do not matter in processes that are not executable.
@@ -55,8 +48,6 @@ struct Builder<'a> {
     by_node: HashMap<NodeId, ElementIndex>,
     /// The sequence flows and their scopes, for the second pass.
     flow_nodes: Vec<(NodeId, ElementIndex)>,
-    /// The ad-hoc sub-processes, for the third pass.
-    ad_hoc_nodes: Vec<(NodeId, ElementIndex)>,
 }
 
 impl Builder<'_> {

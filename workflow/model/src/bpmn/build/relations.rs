@@ -6,15 +6,14 @@ use crate::violation::Violation;
 use tidemill_feel::budget;
 
 impl Builder<'_> {
-    /// Sets all relations between elements. Returns violations for boundary events without an activity, and for
-    /// invalid `fromAi` calls.
+    /// Sets all relations between elements. Returns violations for boundary events without an activity.
     pub(super) fn relations(&mut self) -> Vec<Violation> {
-        let mut violations = self.attach_boundary_events();
+        let violations = self.attach_boundary_events();
         self.start_events();
         self.inclusive_joins();
         self.links();
         self.compensation_handlers();
-        violations.extend(self.describe_ad_hoc_elements());
+        self.ad_hoc_activities();
         for at in 0..self.elements.len() {
             let subscriptions = self.subscriptions(&self.elements[at]);
             let catchers = self.catchers(&self.elements[at]);
@@ -103,6 +102,21 @@ impl Builder<'_> {
             };
             if self.elements[source.index()].compensation.is_some() {
                 self.elements[source.index()].compensation_handler = Some(target);
+            }
+        }
+    }
+
+    fn ad_hoc_activities(&mut self) {
+        for at in 0..self.elements.len() {
+            if self.elements[at].ad_hoc.is_none() {
+                continue;
+            }
+            let children = self.elements[at].children.iter().map(|c| &self.elements[c.index()]);
+            let activatable =
+                children.filter(|c| c.incoming.is_empty() && c.element_type != ElementType::EventSubProcess);
+            let ids = activatable.map(|c| c.id.clone()).collect();
+            if let Some(ad_hoc) = &mut self.elements[at].ad_hoc {
+                ad_hoc.activatable = ids;
             }
         }
     }

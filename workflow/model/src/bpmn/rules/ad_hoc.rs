@@ -38,8 +38,8 @@ impl Checker<'_> {
             }
         }
         if let Some(extension) = model.extension(node, "adHoc") {
-            let element = model.filled(extension, "outputElement");
-            let collection = model.filled(extension, "outputCollection");
+            let element = model.attribute(extension, "outputElement");
+            let collection = model.attribute(extension, "outputCollection");
             if element.is_some() != collection.is_some() {
                 let message = format!(
                     "OutputElement and OutputCollection must both be set, or neither of them set. \
@@ -49,7 +49,7 @@ impl Checker<'_> {
                 );
                 self.report(node, message);
             }
-            if has_job && model.filled(extension, "activeElementsCollection").is_some() {
+            if has_job && model.attribute(extension, "activeElementsCollection").is_some() {
                 let message =
                     "Must not define activeElementsCollection in combination with zeebe:taskDefinition.";
                 self.report(node, message);

@@ -4,9 +4,6 @@ use super::Checker;
 use crate::PropertyText;
 use crate::xml::NodeId;
 
-/// The maximal number of variables in the condition of a conditional event. The engine indexes each subscription by them.
-const CONDITION_VARIABLES_MAX: usize = 100;
-
 impl Checker<'_> {
     pub(super) fn event_definition(&mut self, node: NodeId) {
         let model = self.model;
@@ -116,13 +113,6 @@ impl Checker<'_> {
             self.report(condition, "Attribute 'condition' must be present and not empty");
         }
         self.dynamic(condition, model.text(condition), true);
-        let count = PropertyText::new(model.text(condition)).variable_names().count();
-        if count > CONDITION_VARIABLES_MAX {
-            let message = format!(
-                "A condition can refer to at most {CONDITION_VARIABLES_MAX} variables, but has {count}"
-            );
-            self.report(node, message);
-        }
     }
 
     fn compensation_definition(&mut self, node: NodeId) {

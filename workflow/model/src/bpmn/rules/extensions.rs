@@ -14,7 +14,7 @@ impl Checker<'_> {
                 self.job_properties(node);
             }
             "input" => {
-                self.optional(node, attribute("source").unwrap_or_default());
+                self.mandatory(node, attribute("source").unwrap_or_default());
                 self.path(node, attribute("target"));
             }
             "output" => {
@@ -34,19 +34,11 @@ impl Checker<'_> {
             "calledElement" => {
                 self.required(node, &["processId"]);
                 self.mandatory(node, attribute("processId").unwrap_or_default());
-                if let Some(error) =
-                    attribute("businessId").and_then(|id| crate::PropertyText::new(id).business_id_error())
-                {
-                    self.report(node, error);
-                }
                 self.binding(node);
             }
             "calledDecision" => {
                 self.required(node, &["decisionId", "resultVariable"]);
                 self.mandatory(node, attribute("decisionId").unwrap_or_default());
-                if attribute("bindingType") == Some("versionTag") {
-                    self.optional(node, attribute("versionTag").unwrap_or_default());
-                }
                 self.binding(node);
             }
             "script" => {
@@ -68,11 +60,6 @@ impl Checker<'_> {
                 self.date_time(node, attribute("followUpDate"));
             }
             "priorityDefinition" => self.priority(node, attribute("priority")),
-            "jobPriorityDefinition" => self.job_priority(node),
-            "linkedResource" => {
-                self.required(node, &["resourceId", "resourceType"]);
-                self.binding(node);
-            }
             "taskHeaders" => self.task_headers(node),
             "adHoc" => {
                 self.dynamic(node, attribute("activeElementsCollection").unwrap_or_default(), false);
@@ -94,8 +81,6 @@ impl Checker<'_> {
             "assignmentDefinition",
             "taskSchedule",
             "priorityDefinition",
-            "jobPriorityDefinition",
-            "linkedResources",
             "userTask",
             "executionListeners",
             "taskListeners",
@@ -122,18 +107,6 @@ impl Checker<'_> {
         self.mandatory(node, model.attribute(node, "type").unwrap_or_default());
         if let Some(retries) = model.attribute(node, "retries") {
             self.optional(node, retries);
-        }
-    }
-
-    fn job_priority(&mut self, node: NodeId) {
-        let Some(text) = self.model.filled(node, "priority") else { return };
-        if crate::PropertyText::new(text).is_expression() {
-            self.optional(node, text);
-        } else if text.trim().parse::<i32>().is_err() {
-            self.report(
-                node,
-                format!("Expected the job priority to be a 32-bit integer, but found '{text}'."),
-            );
         }
     }
 

@@ -1,7 +1,6 @@
 //! Rules for execution and task listeners.
 
 use super::Checker;
-use crate::limits::TASK_LISTENERS_MAX;
 use crate::xml::NodeId;
 use std::collections::HashMap;
 
@@ -57,7 +56,7 @@ impl Checker<'_> {
             );
             self.report(node, message);
         }
-        self.listeners(node, &["start", "end", "beforeAll", "cancel"]);
+        self.listeners(node, &["start", "end"]);
         self.listener_events(owner, node);
     }
 
@@ -74,12 +73,6 @@ impl Checker<'_> {
                 .any(|listener| model.attribute(*listener, "eventType") == Some(event))
         };
         let (starts, ends) = (listens("start"), listens("end"));
-        if listens("cancel") && model.kind(owner) != "process" {
-            self.unsupported_listener(owner, "'cancel'", "elements other than the process");
-        }
-        if listens("beforeAll") && model.bpmn(owner, "multiInstanceLoopCharacteristics").next().is_none() {
-            self.unsupported_listener(owner, "'beforeAll'", "elements other than multi-instance activities");
-        }
         match (model.kind(owner), definition) {
             ("boundaryEvent", "compensateEventDefinition") if starts || ends => {
                 self.unsupported_listener(owner, "'start' and 'end'", "[compensation] boundary events");
@@ -105,9 +98,6 @@ impl Checker<'_> {
         let owner = model.node(node).parent.and_then(|extensions| model.node(extensions).parent);
         if owner.is_none_or(|task| model.extension(task, "userTask").is_none()) {
             self.report(node, "Task listeners are only allowed on Camunda user tasks.");
-        }
-        if model.node(node).children.len() > TASK_LISTENERS_MAX {
-            self.report(node, format!("A user task can have at most {TASK_LISTENERS_MAX} task listeners."));
         }
         self.listeners(node, TASK_EVENTS);
     }

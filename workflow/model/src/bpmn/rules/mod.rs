@@ -16,7 +16,6 @@ mod properties;
 mod references;
 mod start_events;
 mod throw_events;
-mod unsupported;
 
 use super::Model;
 use crate::limits::VIOLATIONS_MAX;
@@ -147,7 +146,6 @@ impl<'a> Checker<'a> {
             Namespace::Zeebe => self.zeebe(node),
             _ => return,
         }
-        self.unsupported_extensions(node);
         for child in &model.node(node).children {
             self.visit(*child);
         }

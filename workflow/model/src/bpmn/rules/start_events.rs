@@ -28,10 +28,7 @@ impl Checker<'_> {
         let model = self.model;
         let Some(named) = model.referenced(definition, reference, kind) else { return };
         let Some(name) = model.filled(named, "name") else { return };
-        let text = PropertyText::new(name);
-        if !text.reads_camunda_context()
-            && let Err(found) = text.constant_string()
-        {
+        if let Err(found) = PropertyText::new(name).constant_string() {
             let message = format!(
                 "Expected constant expression of type String for {kind} name '{name}', but was {found}"
             );
@@ -50,10 +47,7 @@ impl Checker<'_> {
         for (name, kind, word) in forms {
             let Some(child) = model.bpmn(definition, name).next() else { continue };
             let text = PropertyText::new(model.text(child));
-            if text.expression_error().is_some()
-                || (text.is_expression() && !evaluate)
-                || text.reads_camunda_context()
-            {
+            if text.expression_error().is_some() || (text.is_expression() && !evaluate) {
                 continue;
             }
             if let Err(problem) = text.constant_timer(kind) {
@@ -98,13 +92,10 @@ impl Checker<'_> {
                      escalation or conditional",
                 );
             }
-            // Camunda defines the interruption only for sub-processes that have a job worker.
-            let has_no_worker =
-                |p| model.kind(p) == "adHocSubProcess" && model.extension(p, "taskDefinition").is_none();
-            if interrupting && parent.is_some_and(has_no_worker) {
+            if interrupting && parent.is_some_and(|p| model.kind(p) == "adHocSubProcess") {
                 self.report(
                     node,
-                    "An interrupting event subprocess is not allowed inside an ad-hoc subprocess without a job worker",
+                    "An interrupting event subprocess is not allowed inside an ad-hoc subprocess",
                 );
             }
         }

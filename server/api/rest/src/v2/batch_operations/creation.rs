@@ -8,13 +8,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tidemill_auth::Principal;
 use tidemill_dispatch::commands::{
-    AddBatchItems, BatchChange, BatchPace, ChangeBatchOperation, CreateBatchOperation, JobChanges,
+    AddBatchItems, BatchChange, BatchPace, ChangeBatchOperation, CreateBatchOperation,
 };
 use tidemill_dispatch::tenant::Tenants;
 use tidemill_dispatch::{RequestContext, call, topics};
 use tidemill_identity::CallerKind;
 use tidemill_record::BatchOperationType;
-use tidemill_search::entity::{DECISION_INSTANCES, INCIDENTS, JOBS, PROCESS_INSTANCES};
+use tidemill_search::entity::{DECISION_INSTANCES, INCIDENTS, PROCESS_INSTANCES};
 use tidemill_search::{Condition, Query};
 use tokio::time::sleep;
 use utoipa::ToSchema;
@@ -26,7 +26,6 @@ use crate::json_body::{Body, Optional};
 use crate::key::{Key, KeyOf};
 use crate::problem::{ApiResult, Problem};
 use crate::state::{AppState, RestState};
-use crate::v2::jobs::{self, JobChangeset};
 use crate::v2::search::searched_partitions;
 use crate::validation::Checks;
 
@@ -84,20 +83,8 @@ creation_request! {
 }
 
 creation_request! {
-    /// Process instances to suspend or to resume.
-    BatchSuspensionRequest {}
-}
-
-creation_request! {
     /// Finished process instances or decision instances to delete from the history.
     BatchDeletionRequest {}
-}
-
-creation_request! {
-    /// Jobs to update.
-    BatchJobUpdateRequest {
-        changeset: Option<JobChangeset>,
-    }
 }
 
 creation_request! {
@@ -166,24 +153,6 @@ pub(super) async fn cancel(
     Creation::of_instances(request.common(), operation)?.run(&state, context).await
 }
 
-pub(super) async fn suspend(
-    State(state): AppState,
-    Context(context): Context,
-    Body(mut request): Body<BatchSuspensionRequest>,
-) -> ApiResult<Json<BatchCreationResponse>> {
-    let operation = operation(BatchOperationType::SuspendProcessInstance);
-    Creation::of_instances(request.common(), operation)?.run(&state, context).await
-}
-
-pub(super) async fn resume(
-    State(state): AppState,
-    Context(context): Context,
-    Body(mut request): Body<BatchSuspensionRequest>,
-) -> ApiResult<Json<BatchCreationResponse>> {
-    let operation = operation(BatchOperationType::ResumeProcessInstance);
-    Creation::of_instances(request.common(), operation)?.run(&state, context).await
-}
-
 pub(super) async fn delete_process_instances(
     State(state): AppState,
     Context(context): Context,
@@ -199,16 +168,6 @@ pub(super) async fn delete_decision_instances(
     Body(mut request): Body<BatchDeletionRequest>,
 ) -> ApiResult<Json<BatchCreationResponse>> {
     let operation = operation(BatchOperationType::DeleteDecisionInstance);
-    Creation::of_instances(request.common(), operation)?.run(&state, context).await
-}
-
-pub(super) async fn update_jobs(
-    State(state): AppState,
-    Context(context): Context,
-    Body(mut request): Body<BatchJobUpdateRequest>,
-) -> ApiResult<Json<BatchCreationResponse>> {
-    let job_changes = jobs::changes(request.changeset.take())?;
-    let operation = CreateBatchOperation { job_changes, ..operation(BatchOperationType::UpdateJob) };
     Creation::of_instances(request.common(), operation)?.run(&state, context).await
 }
 
@@ -275,7 +234,6 @@ fn operation(operation_type: BatchOperationType) -> CreateBatchOperation {
         target_process_definition_key: -1,
         mappings: Vec::new(),
         retries: 1,
-        job_changes: JobChanges::default(),
         filter: String::new(),
         operation_reference: None,
         actor: Default::default(),
@@ -345,13 +303,13 @@ impl Creation {
         let parse = |entity, filter: &Filter, path| {
             Query::with_filter(entity, &filter.clone().into(), path).map(|it| it.filter)
         };
-        let entity = match criteria.operation {
-            BatchOperationType::DeleteDecisionInstance => &DECISION_INSTANCES,
-            BatchOperationType::UpdateJob => &JOBS,
-            _ => &PROCESS_INSTANCES,
-        };
+        let of_decisions = criteria.operation == BatchOperationType::DeleteDecisionInstance;
         let filters = [
-            parse(entity, &criteria.instances, "filter")?,
+            parse(
+                if of_decisions { &DECISION_INSTANCES } else { &PROCESS_INSTANCES },
+                &criteria.instances,
+                "filter",
+            )?,
             parse(&INCIDENTS, &criteria.incidents, "incidentFilter")?,
         ];
         check_criteria(&filters)?;

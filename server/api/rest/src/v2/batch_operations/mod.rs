@@ -34,18 +34,11 @@ pub(super) fn routes(routes: &mut Routes) {
     routes.tag = "Decision instance";
     routes.add("POST /v2/decision-instances/deletion", Full(ProcessChange), creation::delete_decision_instances,
         "Delete matching decision instances from the history").audit(AuditKind::batch(BatchType::DeleteDecisionInstance));
-    routes.tag = "Job";
-    routes.add("POST /v2/jobs/batch-update", Full(ProcessChange), creation::update_jobs,
-        "Update all matching jobs").audit(AuditKind::batch(BatchType::UpdateJob));
     routes.tag = "Process instance";
     routes.add("POST /v2/process-instances/deletion", Full(ProcessChange), creation::delete_process_instances,
         "Delete matching finished instances from the history").audit(AuditKind::batch(BatchType::DeleteProcessInstance));
     routes.add("POST /v2/process-instances/cancellation", Full(ProcessChange), creation::cancel,
         "Cancel all matching instances").audit(AuditKind::batch(BatchType::CancelProcessInstance));
-    routes.add("POST /v2/process-instances/suspension", Full(ProcessChange), creation::suspend,
-        "Suspend all matching instances").audit(AuditKind::batch(BatchType::SuspendProcessInstance));
-    routes.add("POST /v2/process-instances/resumption", Full(ProcessChange), creation::resume,
-        "Resume all matching instances").audit(AuditKind::batch(BatchType::ResumeProcessInstance));
     routes.add("POST /v2/process-instances/migration", Full(ProcessChange), creation::migrate,
         "Migrate all matching instances").audit(AuditKind::batch(BatchType::MigrateProcessInstance));
     routes.add("POST /v2/process-instances/modification", Full(ProcessChange), creation::modify,

@@ -44,7 +44,7 @@ const EXAMPLES: usize = 20;
 pub(super) struct Criteria {
     /// It determines the kind of the items.
     pub(super) operation: BatchOperationType,
-    /// Filter of process instances, of decision instances for their deletion, or of jobs for their update.
+    /// Filter of process instances, or of decision instances for their deletion.
     pub(super) instances: Map<String, Value>,
     /// Filter of incidents.
     pub(super) incidents: Map<String, Value>,
@@ -160,8 +160,7 @@ impl Selection {
         let instance = item.process_instance_key.map_or(-1, |key| key.0);
         let is_incident = item.incident_key.is_some();
         self.items.push((
-            // An incident also has the key of its job.
-            item.incident_key.or(item.job_key).or(item.decision_evaluation_key).map_or(instance, |key| key.0),
+            item.incident_key.or(item.decision_evaluation_key).map_or(instance, |key| key.0),
             instance,
         ));
         let text = |text: &Option<Cow<'_, str>>| text.as_deref().unwrap_or_default().to_owned();
@@ -188,7 +187,6 @@ impl Selection {
 #[serde(rename_all = "camelCase")]
 struct Found<'a> {
     incident_key: Option<Key>,
-    job_key: Option<Key>,
     decision_evaluation_key: Option<Key>,
     /// A decision can be evaluated without an instance.
     process_instance_key: Option<Key>,
@@ -233,15 +231,10 @@ impl Search<'_> {
         match criteria.operation {
             BatchOperationType::CancelProcessInstance => {
                 // A called instance ends with its caller and cannot be cancelled separately.
-                let of_roots = json!({"parentProcessInstanceKey": {"$exists": false}, "state": {"$in": ["ACTIVE", "SUSPENDED"]}});
+                let of_roots = json!({"parentProcessInstanceKey": {"$exists": false}});
                 add("process-instances/search", &running(of_roots, instances))?;
             }
-            BatchOperationType::ResumeProcessInstance => {
-                add("process-instances/search", &running(json!({"state": "SUSPENDED"}), instances))?;
-            }
-            BatchOperationType::MigrateProcessInstance
-            | BatchOperationType::ModifyProcessInstance
-            | BatchOperationType::SuspendProcessInstance => {
+            BatchOperationType::MigrateProcessInstance | BatchOperationType::ModifyProcessInstance => {
                 add("process-instances/search", &running(json!({}), instances))?;
             }
             BatchOperationType::DeleteProcessInstance => {
@@ -252,10 +245,6 @@ impl Search<'_> {
             }
             BatchOperationType::DeleteDecisionInstance => {
                 add("decision-instances/search", &json!(instances))?
-            }
-            BatchOperationType::UpdateJob => {
-                let open = json!({"$notIn": ["COMPLETED", "CANCELED", "ERROR_THROWN"]});
-                add("jobs/search", &json!({"state": open, "$or": [instances]}))?;
             }
             BatchOperationType::ResolveIncident if instances.is_empty() => {
                 add("incidents/search", &running(json!({}), incidents))?;
@@ -338,10 +327,10 @@ impl Search<'_> {
     }
 }
 
-/// A filter for items that match both filters. They must be active, unless `own` has a state.
+/// A filter for active items that match both filters.
 fn running(own: Value, of_client: &Map<String, Value>) -> Value {
     let Value::Object(mut filter) = own else { panic!("a filter is an object") };
-    filter.entry("state").or_insert_with(|| "ACTIVE".into());
+    filter.insert("state".to_owned(), "ACTIVE".into());
     if of_client.keys().any(|name| filter.contains_key(name)) {
         // Both name the same field, so nest one in a single-element `$or`.
         filter.insert("$or".to_owned(), json!([of_client]));

@@ -69,9 +69,6 @@ fn camunda_names(permission: Permission) -> Option<(&'static str, &'static [&'st
         }
         Permission::DecisionRead => (DECISION, &["READ_DECISION_DEFINITION", "READ_DECISION_INSTANCE"]),
         Permission::DecisionEvaluate => (DECISION, &["CREATE_DECISION_INSTANCE"]),
-        Permission::DocumentRead => ("DOCUMENT", &["READ"]),
-        Permission::DocumentCreate => ("DOCUMENT", &["CREATE"]),
-        Permission::DocumentDelete => ("DOCUMENT", &["DELETE"]),
         Permission::SystemRead => ("SYSTEM", &["READ"]),
         Permission::SystemChange => ("SYSTEM", &["UPDATE"]),
         Permission::TopicRead | Permission::TopicCreate | Permission::TenantAll => return None,
@@ -175,12 +172,8 @@ impl TryFrom<AuthorizationRequest> for Authorization {
                 excerpt(&resource_type)
             ));
         };
-        let mut wanted: BTreeSet<String> =
+        let wanted: BTreeSet<String> =
             permission_types.iter().map(|name| name.to_ascii_uppercase()).collect();
-        // The set of `process:change` allows suspensions too, but clients before Camunda 8.10 cannot name that type.
-        if wanted.contains("CANCEL_PROCESS_INSTANCE") {
-            wanted.remove("SUSPEND_PROCESS_INSTANCE");
-        }
         let is_whole = |types: &[&str]| types.iter().all(|name| wanted.contains(*name));
         let whole: Vec<_> = of_type().filter(|(.., types)| is_whole(types)).collect();
         let is_left = |name: &&String| !whole.iter().any(|(.., types)| types.contains(&name.as_str()));

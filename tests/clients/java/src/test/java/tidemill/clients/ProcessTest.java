@@ -32,7 +32,7 @@ final class ProcessTest {
   @Test
   void topologyNamesPartitionsAndVersions() {
     Topology topology = session.client.newTopologyRequest().send().join();
-    assertTrue(topology.getGatewayVersion().startsWith("8.10."), topology.getGatewayVersion());
+    assertTrue(topology.getGatewayVersion().startsWith("8.6."), topology.getGatewayVersion());
     assertEquals(topology.getClusterSize(), topology.getBrokers().size());
     assertTrue(topology.getReplicationFactor() >= 1);
     long partitions = topology.getBrokers().stream().flatMap(broker -> broker.getPartitions().stream())

@@ -1,0 +1,1 @@
+import{a,b}from"./part-chunk-YBEXO4LO.js";import"./part-chunk-O4DEG23K.js";import"./part-chunk-3HQDUXP7.js";import"./part-chunk-QCC6MFCX.js";import"./part-chunk-62GQRJZE.js";import"./part-chunk-UKJ2726C.js";import"./part-chunk-74Q6FXMA.js";export{b as Decisions,a as Evaluations};
