@@ -73,3 +73,17 @@ fn inputs_without_a_source_have_none() {
     let output = "<zeebe:ioMapping><zeebe:output target='a'/></zeebe:ioMapping>";
     check(&model("", output, "true"), "Expected expression but not found");
 }
+
+#[test]
+fn headers_of_task_listeners_are_rejected() {
+    let user_task = |inside: &str| {
+        let listener =
+            format!("<zeebe:taskListener eventType='creating' type='x'>{inside}</zeebe:taskListener>");
+        model("", &format!("<zeebe:taskListeners>{listener}</zeebe:taskListeners>"), "true")
+            .replace("serviceTask", "userTask")
+            .replace(r#"<zeebe:taskDefinition type="x"/>"#, "<zeebe:userTask/>")
+    };
+    check(&user_task(""), "");
+    let headers = "<zeebe:taskHeaders><zeebe:header key='a' value='b'/></zeebe:taskHeaders>";
+    check(&user_task(headers), "A task listener cannot have headers");
+}

@@ -109,6 +109,14 @@ impl Checker<'_> {
         if model.node(node).children.len() > TASK_LISTENERS_MAX {
             self.report(node, format!("A user task can have at most {TASK_LISTENERS_MAX} task listeners."));
         }
+        for listener in &model.node(node).children {
+            if model.node(*listener).children.iter().any(|child| &*model.node(*child).name == "taskHeaders") {
+                self.report(
+                    *listener,
+                    "A task listener cannot have headers. Its job has those of the user task.",
+                );
+            }
+        }
         self.listeners(node, TASK_EVENTS);
     }
 
