@@ -107,7 +107,9 @@ def cancellations():
 
         with ThreadPoolExecutor(len(keys)) as threads:
             list(threads.map(lambda key: eventually("a cancellation", lambda: cancel(key), seconds=180), keys))
-        eventually("their end", lambda: all(broker.get(f"/query/instance/{key}")[0] == 404 for key in keys), seconds=180)
+        eventually(
+            "their end", lambda: all(broker.get(f"/query/instance/{key}")[0] == 404 for key in keys), seconds=180
+        )
         return f"{before}, then {expect_peak_within_budget(broker)}"
 
 

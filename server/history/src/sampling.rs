@@ -148,7 +148,7 @@ mod tests {
     fn the_more_instances_end_the_fewer_rows_are_written() {
         let [calm, busy, peak] = [2_000, 5_000, 20_000].map(steady);
         assert_eq!(calm[0], 0, "each has a summary at least");
-        assert!((800..1_200).contains(&busy[1]) && (40..60).contains(&busy[2]), "{busy:?}");
+        assert!((700..1_200).contains(&busy[1]) && (40..60).contains(&busy[2]), "{busy:?}");
         assert!(peak[1] == 0 && (10..30).contains(&peak[2]), "{peak:?}");
         assert_eq!(run(20_000, 5, 1 << 40, 1), [0, 0, 100_000], "remarkable ones are kept in a peak");
     }

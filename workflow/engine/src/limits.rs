@@ -190,8 +190,9 @@ pub const TENANT_ID_CHARS_MAX: usize = 31;
 const _: () = assert!(RECORDS_IN_BATCH_SOFT < RECORDS_IN_BATCH_MAX);
 // The `camunda` context has each variable of both scopes twice.
 const _: () = assert!(4 * (CLUSTER_VARIABLE_BYTES_MAX + 8 * CLUSTER_VARIABLES_MAX) < ANSWER_BYTES_MAX);
-const _: () =
-    assert!(tidemill_model::limits::BUSINESS_ID_CHARS_MAX == tidemill_record::limits::BUSINESS_ID_CHARS_MAX);
+const _: () = assert!(
+    tidemill_model::limits::STATIC_BUSINESS_ID_CHARS_MAX == tidemill_record::limits::BUSINESS_ID_CHARS_MAX
+);
 const _: () = assert!(JOB_FIELDS_BYTES * JOBS_IN_ACTIVATION_MAX < MESSAGE_BYTES);
 const _: () = assert!(DUE_IN_SWEEP_MAX <= COMMANDS_IN_BATCH);
 const _: () = assert!(EXPIRED_IN_SWEEP_MAX * 4 < RECORDS_IN_BATCH_MAX);

@@ -35,4 +35,4 @@ const _: () = assert!(RESOURCE_BYTES_MAX < u32::MAX as usize, "node offsets are 
 const _: () = assert!(PROCESS_ELEMENTS_MAX < u32::MAX as usize, "element indexes are u32");
 
 /// The maximal length of a static business id, in characters.
-pub const BUSINESS_ID_CHARS_MAX: usize = 256;
+pub const STATIC_BUSINESS_ID_CHARS_MAX: usize = 256;

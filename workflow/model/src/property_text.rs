@@ -1,7 +1,7 @@
 //! A property of a BPMN element: an `=expression` or a static value.
 
 use crate::graph::TimerKind;
-use crate::limits::BUSINESS_ID_CHARS_MAX;
+use crate::limits::STATIC_BUSINESS_ID_CHARS_MAX;
 use std::fmt;
 use std::sync::Arc;
 use tidemill_feel::budget;
@@ -79,9 +79,9 @@ impl PropertyText {
     /// Why the property cannot be a business id: an invalid expression, or a static text that is too long.
     pub fn business_id_error(&self) -> Option<String> {
         let length = self.static_value().map_or(0, |text| text.chars().count());
-        if length > BUSINESS_ID_CHARS_MAX {
+        if length > STATIC_BUSINESS_ID_CHARS_MAX {
             return Some(format!(
-                "Attribute 'businessId' has {length} characters, but must have at most {BUSINESS_ID_CHARS_MAX}"
+                "Attribute 'businessId' has {length} characters, but must have at most {STATIC_BUSINESS_ID_CHARS_MAX}"
             ));
         }
         self.expression_error()

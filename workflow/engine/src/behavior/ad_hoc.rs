@@ -158,6 +158,11 @@ pub fn check(
         return Err((RejectionType::InvalidState, cause));
     }
     let elements = &instruction.activate_elements;
+    if !elements.is_empty() && context.state.fulfilled_ad_hoc.contains(&sub_process.key) {
+        let id = &sub_process.element.id;
+        let cause = format!("the completion condition of ad-hoc sub-process '{id}' is already fulfilled.");
+        return Err((RejectionType::InvalidState, cause));
+    }
     if instruction.completion_condition_fulfilled && !elements.is_empty() {
         let cause = "it cannot both activate elements and fulfill the completion condition.";
         return Err((RejectionType::InvalidArgument, cause.to_owned()));

@@ -84,6 +84,10 @@ pub fn acknowledge(context: &mut Context<'_, '_, '_>, key: i64) {
         ..CommandDistributionValue::default()
     };
     let origin = partition_of_key(key) as i32;
+    if origin < 1 {
+        // No partition has generated this key, so none is waiting.
+        return;
+    }
     let intent = CommandDistributionIntent::Acknowledge.into();
     partitions::send_keyed(context, origin, key, ValueType::CommandDistribution, intent, &value);
 }

@@ -8,8 +8,8 @@ use tidemill_record::value::{IncidentValue, JobValue, Value, VariableValue};
 use tidemill_record::{IncidentIntent, JobIntent, PackedValue, ValueType, VariableIntent};
 
 use super::{
-    ad_hoc, conditions, signals, subscriptions, timers, transitions, user_task_migration, user_tasks, waiting,
-    waiting_tokens,
+    ad_hoc, conditions, signals, subscriptions, timers, transitions, user_task_migration, user_tasks,
+    waiting, waiting_tokens,
 };
 use crate::context::Context;
 use crate::definition::Definition;

@@ -78,16 +78,30 @@ pub struct Block {
 #[derive(Clone, Copy, Debug)]
 pub enum Step {
     /// `choice` is the decision of a listener or of the worker of an ad-hoc sub-process.
-    CompleteJob { pick: u64, choice: u64, change: Option<(usize, u64)> },
-    CompleteTask { pick: u64 },
-    ThrowError { pick: u64 },
-    SendEvent { pick: u64 },
-    ActivateAdHoc { pick: u64 },
+    CompleteJob {
+        pick: u64,
+        choice: u64,
+        change: Option<(usize, u64)>,
+    },
+    CompleteTask {
+        pick: u64,
+    },
+    ThrowError {
+        pick: u64,
+    },
+    SendEvent {
+        pick: u64,
+    },
+    ActivateAdHoc {
+        pick: u64,
+    },
     SetVariable(usize, u64),
     Poll,
     SuspendOrResume,
     Cancel,
-    Restart { from_snapshot: bool },
+    Restart {
+        from_snapshot: bool,
+    },
 }
 
 #[derive(Clone, Debug)]
@@ -129,7 +143,13 @@ impl Generator {
     }
 
     /// A scope catches each error at most once.
-    fn events(&mut self, depth: u32, (min, max): (u64, u64), mut may_be_error: bool, are_scopes: bool) -> Vec<Event> {
+    fn events(
+        &mut self,
+        depth: u32,
+        (min, max): (u64, u64),
+        mut may_be_error: bool,
+        are_scopes: bool,
+    ) -> Vec<Event> {
         self.several(min, max, |this| {
             let trigger = this.trigger(may_be_error);
             may_be_error &= trigger != Trigger::Error;
@@ -158,7 +178,11 @@ impl Generator {
         let shape = match self.random.below(if may_nest { 15 } else { 7 }) {
             0..3 if std::env::var("NO_PRIO").is_ok() => Shape::Service { priority: 0 }, // TEMPORARY
             0..3 => Shape::Service { priority: self.random.below(3) },
-            3 | 4 => Shape::User(Listeners { creating: self.one_in(3), completing: self.one_in(2), canceling: self.one_in(2) }),
+            3 | 4 => Shape::User(Listeners {
+                creating: self.one_in(3),
+                completing: self.one_in(2),
+                canceling: self.one_in(2),
+            }),
             5 if self.one_in(2) => Shape::Manual,
             5 | 6 => Shape::Catch(self.trigger(false)),
             7 | 8 => Shape::SubProcess,
@@ -166,7 +190,9 @@ impl Generator {
             10 if std::env::var("NO_ADHOC").is_ok() => Shape::SubProcess, // TEMPORARY
             10 => Shape::AdHoc { has_worker: self.one_in(2), has_condition: self.one_in(2) },
             11 => Shape::EventGateway,
-            _ => Shape::Gateway([Split::Exclusive, Split::Inclusive, Split::Parallel][self.random.below(3) as usize]),
+            _ => Shape::Gateway(
+                [Split::Exclusive, Split::Inclusive, Split::Parallel][self.random.below(3) as usize],
+            ),
         };
         let mut block = Block { shape, paths: Vec::new(), events: Vec::new(), items: None };
         match shape {
@@ -188,7 +214,11 @@ impl Generator {
     fn step(&mut self) -> Step {
         let (pick, (variable, value)) = (self.random.below(60), self.variable_and_value(VALUE_END));
         match self.random.below(40) {
-            0..14 => Step::CompleteJob { pick, choice: self.random.below(12), change: self.one_in(2).then_some((variable, value)) },
+            0..14 => Step::CompleteJob {
+                pick,
+                choice: self.random.below(12),
+                change: self.one_in(2).then_some((variable, value)),
+            },
             14..19 => Step::CompleteTask { pick },
             19 => Step::ThrowError { pick },
             20..27 => Step::SendEvent { pick },
@@ -223,8 +253,11 @@ impl Case {
 
     /// The cases that differ from this one by a single simplification.
     pub fn simplifications(&self) -> Vec<Self> {
-        let mut all: Vec<Self> = without_one(&self.steps).map(|steps| Self { steps, ..self.clone() }).collect();
-        all.extend(self.process.simplifications().into_iter().map(|process| Self { process, ..self.clone() }));
+        let mut all: Vec<Self> =
+            without_one(&self.steps).map(|steps| Self { steps, ..self.clone() }).collect();
+        all.extend(
+            self.process.simplifications().into_iter().map(|process| Self { process, ..self.clone() }),
+        );
         all.extend(self.stop_after.map(|_| Self { stop_after: None, ..self.clone() }));
         all.extend((self.commands_in_batch < 100).then(|| Self { commands_in_batch: 100, ..self.clone() }));
         all
@@ -249,7 +282,9 @@ impl Path {
         let mut lists = simpler_lists(&self.blocks, 0, Block::simplifications);
         for (at, block) in self.blocks.iter().enumerate() {
             let inner = block.paths.iter().chain(block.events.iter().map(|event| &event.path));
-            lists.extend(inner.map(|path| [&self.blocks[..at], &path.blocks, &self.blocks[at + 1..]].concat()));
+            lists.extend(
+                inner.map(|path| [&self.blocks[..at], &path.blocks, &self.blocks[at + 1..]].concat()),
+            );
         }
         let mut all: Vec<Self> = lists.into_iter().map(|blocks| Self { blocks, ..self.clone() }).collect();
         let handlers = simpler_lists(&self.handlers, 0, Event::simplifications);

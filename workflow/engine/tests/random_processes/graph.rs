@@ -53,7 +53,17 @@ impl Graph {
 
     fn add(&mut self, kind: Kind, scope: Option<usize>) -> usize {
         let [next, boundary_events, starts, handlers] = Default::default();
-        self.0.push(Node { kind, scope, next, trigger: None, interrupts: true, boundary_events, starts, handlers, items: None });
+        self.0.push(Node {
+            kind,
+            scope,
+            next,
+            trigger: None,
+            interrupts: true,
+            boundary_events,
+            starts,
+            handlers,
+            items: None,
+        });
         self.0.len() - 1
     }
 
@@ -123,7 +133,9 @@ impl Graph {
             Shape::Manual => Kind::Manual,
             Shape::SubProcess => Kind::SubProcess,
             Shape::Call => Kind::Call { process: self.add(Kind::Process, None) },
-            Shape::AdHoc { has_worker, has_condition } => Kind::AdHoc { has_worker, has_condition: has_condition && !has_worker },
+            Shape::AdHoc { has_worker, has_condition } => {
+                Kind::AdHoc { has_worker, has_condition: has_condition && !has_worker }
+            }
         };
         let activity = self.append(last, kind);
         self.0[activity].items = block.items;
@@ -167,7 +179,8 @@ impl Graph {
     }
 
     fn declaration(&self, at: usize) -> String {
-        let key = r#"<bpmn:extensionElements><zeebe:subscription correlationKey="=1"/></bpmn:extensionElements>"#;
+        let key =
+            r#"<bpmn:extensionElements><zeebe:subscription correlationKey="=1"/></bpmn:extensionElements>"#;
         match self.0[at].trigger {
             Some(Trigger::Message) => node("message", &format!("d{at}"), &format!(r#"name="n{at}""#), key),
             Some(Trigger::Signal) => node("signal", &format!("d{at}"), &format!(r#"name="n{at}""#), ""),
@@ -176,7 +189,10 @@ impl Graph {
     }
 
     fn content(&self, scope: usize) -> String {
-        (0..self.0.len()).filter(|at| self.0[*at].scope == Some(scope)).map(|at| self.element(at) + &self.flows(at)).collect()
+        (0..self.0.len())
+            .filter(|at| self.0[*at].scope == Some(scope))
+            .map(|at| self.element(at) + &self.flows(at))
+            .collect()
     }
 
     fn flows(&self, at: usize) -> String {
@@ -188,7 +204,8 @@ impl Graph {
                 Kind::Fork(Split::Inclusive) => Some(format!("x > {number}")),
                 _ => None,
             };
-            let condition = condition.map(|text| format!("<bpmn:conditionExpression>={text}</bpmn:conditionExpression>"));
+            let condition =
+                condition.map(|text| format!("<bpmn:conditionExpression>={text}</bpmn:conditionExpression>"));
             let ends = format!(r#"sourceRef="n{at}" targetRef="n{target}""#);
             node("sequenceFlow", &format!("f{at}_{target}_{number}"), &ends, &condition.unwrap_or_default())
         };
@@ -197,7 +214,9 @@ impl Graph {
 
     fn event_definition(&self, at: usize) -> String {
         match self.0[at].trigger {
-            None if self.0[at].kind == (Kind::End { terminates: true }) => "<bpmn:terminateEventDefinition/>".to_owned(),
+            None if self.0[at].kind == (Kind::End { terminates: true }) => {
+                "<bpmn:terminateEventDefinition/>".to_owned()
+            }
             None => String::new(),
             Some(Trigger::Message) => format!(r#"<bpmn:messageEventDefinition messageRef="d{at}"/>"#),
             Some(Trigger::Signal) => format!(r#"<bpmn:signalEventDefinition signalRef="d{at}"/>"#),
@@ -205,7 +224,10 @@ impl Graph {
             Some(Trigger::Timer) => crate::common::paths::timer("Duration", "PT1H"),
             // The conditions of a scope must have different texts.
             Some(Trigger::Condition(variable, value)) => {
-                let condition = format!("<bpmn:condition>={} > {value} and {at} > 0</bpmn:condition>", VARIABLES[variable]);
+                let condition = format!(
+                    "<bpmn:condition>={} > {value} and {at} > 0</bpmn:condition>",
+                    VARIABLES[variable]
+                );
                 node("conditionalEventDefinition", &format!("c{at}"), "", &condition)
             }
         }
@@ -215,15 +237,21 @@ impl Graph {
         match self.0[at].kind {
             Kind::Service { priority: 0 } => r#"<zeebe:taskDefinition type="work"/>"#.to_owned(),
             Kind::Service { priority } => {
-                format!(r#"<zeebe:taskDefinition type="work"/><zeebe:jobPriorityDefinition priority="{priority}"/>"#)
+                format!(
+                    r#"<zeebe:taskDefinition type="work"/><zeebe:jobPriorityDefinition priority="{priority}"/>"#
+                )
             }
             Kind::User(Listeners { creating, completing, canceling }) => {
                 let events = [(creating, "creating"), (completing, "completing"), (canceling, "canceling")];
-                let listener = |(_, event): &(bool, &str)| format!(r#"<zeebe:taskListener eventType="{event}" type="{event}"/>"#);
+                let listener = |(_, event): &(bool, &str)| {
+                    format!(r#"<zeebe:taskListener eventType="{event}" type="{event}"/>"#)
+                };
                 let listeners: String = events.iter().filter(|(is_set, _)| *is_set).map(listener).collect();
                 format!("<zeebe:userTask/><zeebe:taskListeners>{listeners}</zeebe:taskListeners>")
             }
-            Kind::Call { process } => format!(r#"<zeebe:calledElement processId="n{process}" propagateAllChildVariables="false"/>"#),
+            Kind::Call { process } => {
+                format!(r#"<zeebe:calledElement processId="n{process}" propagateAllChildVariables="false"/>"#)
+            }
             Kind::AdHoc { has_worker: true, .. } => r#"<zeebe:taskDefinition type="agent"/>"#.to_owned(),
             Kind::AdHoc { .. } => {
                 let ids: Vec<String> = self.0[at].starts.iter().map(|start| format!("n{start}")).collect();
@@ -247,12 +275,17 @@ impl Graph {
             Kind::Service { .. } => plain("serviceTask"),
             Kind::User(_) => plain("userTask"),
             Kind::Manual => plain("manualTask"),
-            Kind::Start if trigger.is_some() => ("startEvent".to_owned(), format!(r#"isInterrupting="{interrupts}""#)),
+            Kind::Start if trigger.is_some() => {
+                ("startEvent".to_owned(), format!(r#"isInterrupting="{interrupts}""#))
+            }
             Kind::Start => plain("startEvent"),
             Kind::Catch => plain("intermediateCatchEvent"),
             Kind::Boundary => {
                 let activity = self.0.iter().position(|other| other.boundary_events.contains(&at)).unwrap();
-                ("boundaryEvent".to_owned(), format!(r#"attachedToRef="n{activity}" cancelActivity="{interrupts}""#))
+                (
+                    "boundaryEvent".to_owned(),
+                    format!(r#"attachedToRef="n{activity}" cancelActivity="{interrupts}""#),
+                )
             }
             Kind::End { .. } => plain("endEvent"),
             Kind::Fork(Split::Parallel) => plain("parallelGateway"),
@@ -263,11 +296,19 @@ impl Graph {
         let mut inside = format!("<bpmn:extensionElements>{}</bpmn:extensionElements>", self.extensions(at));
         for (source, other) in self.0.iter().enumerate() {
             let numbers = (0..other.next.len()).filter(|number| other.next[*number] == at);
-            inside.extend(numbers.map(|number| format!("<bpmn:incoming>f{source}_{at}_{number}</bpmn:incoming>")));
+            inside.extend(
+                numbers.map(|number| format!("<bpmn:incoming>f{source}_{at}_{number}</bpmn:incoming>")),
+            );
         }
-        inside.extend((0..next.len()).map(|number| format!("<bpmn:outgoing>{}</bpmn:outgoing>", flow_id(number))));
+        inside.extend(
+            (0..next.len()).map(|number| format!("<bpmn:outgoing>{}</bpmn:outgoing>", flow_id(number))),
+        );
         if let Some((count, is_sequential)) = *items {
-            inside += &multi_instance_of(&format!(r#"inputCollection="={:?}""#, vec![0; count as usize]), is_sequential, "");
+            inside += &multi_instance_of(
+                &format!(r#"inputCollection="={:?}""#, vec![0; count as usize]),
+                is_sequential,
+                "",
+            );
         }
         inside += &(self.event_definition(at) + &self.content(at));
         if matches!(kind, Kind::AdHoc { has_condition: true, .. }) {

@@ -51,17 +51,26 @@ impl Run<'_> {
     }
 
     fn first_elements(&self, ad_hoc: usize, count: usize) -> Value {
-        self.graph.0[ad_hoc].starts.iter().take(count).map(|start| json!({"elementId": format!("n{start}")})).collect()
+        self.graph.0[ad_hoc]
+            .starts
+            .iter()
+            .take(count)
+            .map(|start| json!({"elementId": format!("n{start}")}))
+            .collect()
     }
 
     fn complete_job(&mut self, pick: u64, choice: u64, change: Option<(usize, u64)>) -> Option<Request> {
         let (key, node, work) = self.pick_work(pick, |work| work.value_type == "JOB")?;
         let Decision { start_count, is_fulfilled, cancels } = Decision::new(choice);
         let value = match (work.label.as_str(), change) {
-            ("work" | "polled", Some((variable, value))) => json!({"variables": {VARIABLES[variable]: value}}),
+            ("work" | "polled", Some((variable, value))) => {
+                json!({"variables": {VARIABLES[variable]: value}})
+            }
             ("completing", _) => json!({"result": {"type": "USER_TASK", "denied": denies(choice)}}),
-            ("agent", _) => json!({"result": {"type": "AD_HOC_SUB_PROCESS", "isCancelRemainingInstances": cancels,
-                "activateElements": self.first_elements(node, start_count), "isCompletionConditionFulfilled": is_fulfilled}}),
+            ("agent", _) => {
+                json!({"result": {"type": "AD_HOC_SUB_PROCESS", "isCancelRemainingInstances": cancels,
+                "activateElements": self.first_elements(node, start_count), "isCompletionConditionFulfilled": is_fulfilled}})
+            }
             _ => json!({}),
         };
         self.harness.command("JOB", "COMPLETE", key, &value);
@@ -69,11 +78,14 @@ impl Run<'_> {
     }
 
     fn send_event(&mut self, pick: u64) -> Option<Request> {
-        let is_event = |work: &Work| work.label.starts_with('@') && work.value_type != "CONDITIONAL_SUBSCRIPTION";
+        let is_event =
+            |work: &Work| work.label.starts_with('@') && work.value_type != "CONDITIONAL_SUBSCRIPTION";
         let (key, _, work) = self.pick_work(pick, is_event)?;
         match work.value_type.as_str() {
             "TIMER" => self.harness.command("TIMER", "TRIGGER", key, &json!({})),
-            "SIGNAL_SUBSCRIPTION" => self.harness.command("SIGNAL", "BROADCAST", -1, &json!({"signalName": work.label[1..]})),
+            "SIGNAL_SUBSCRIPTION" => {
+                self.harness.command("SIGNAL", "BROADCAST", -1, &json!({"signalName": work.label[1..]}))
+            }
             _ => self.harness.publish(&work.label[1..], "1", 0, json!({})),
         };
         node_of(&work.label).map(Request::SendEvent)
@@ -85,8 +97,11 @@ impl Run<'_> {
             Step::Restart { .. } => return None,
             Step::CompleteJob { pick, choice, change } => return self.complete_job(pick, choice, change),
             Step::CompleteTask { pick } => {
-                let is_idle = |owner| !self.observer.work.values().any(|work| work.owner == owner && work.value_type == "JOB");
-                let (key, node, _) = self.pick_work(pick, |work| work.label == "task" && is_idle(work.owner))?;
+                let is_idle = |owner| {
+                    !self.observer.work.values().any(|work| work.owner == owner && work.value_type == "JOB")
+                };
+                let (key, node, _) =
+                    self.pick_work(pick, |work| work.label == "task" && is_idle(work.owner))?;
                 self.harness.command("USER_TASK", "COMPLETE", key, &json!({}));
                 Request::CompleteTask(node)
             }
@@ -101,7 +116,11 @@ impl Run<'_> {
             }
             Step::SuspendOrResume => {
                 self.is_suspended = !self.is_suspended;
-                let (intent, request) = if self.is_suspended { ("SUSPEND", Request::Suspend) } else { ("RESUME", Request::Resume) };
+                let (intent, request) = if self.is_suspended {
+                    ("SUSPEND", Request::Suspend)
+                } else {
+                    ("RESUME", Request::Resume)
+                };
                 self.harness.command("PROCESS_INSTANCE", intent, self.instance, &json!({}));
                 request
             }
@@ -114,7 +133,12 @@ impl Run<'_> {
                 Request::ThrowError(node)
             }
             Step::ActivateAdHoc { pick } => {
-                let all: Vec<_> = self.observer.elements.iter().filter(|(_, it)| it.element_type == "AD_HOC_SUB_PROCESS").collect();
+                let all: Vec<_> = self
+                    .observer
+                    .elements
+                    .iter()
+                    .filter(|(_, it)| it.element_type == "AD_HOC_SUB_PROCESS")
+                    .collect();
                 let (key, element) = pick_from(&all, pick)?;
                 let node = node_of(&element.id)?;
                 let value = json!({"activateElements": self.first_elements(node, 1)});
@@ -186,7 +210,9 @@ impl Run<'_> {
         self.harness.wait(1_000);
         self.observer.update(&self.harness)?;
         let is_left = |(table, count): &(&str, usize)| {
-            *count > 0 && !["processes", "latest_processes", "process_versions", "processes_of_deployment"].contains(table)
+            *count > 0
+                && !["processes", "latest_processes", "process_versions", "processes_of_deployment"]
+                    .contains(table)
         };
         let left: Vec<_> = self.harness.row_counts().into_iter().filter(is_left).collect();
         if left.is_empty() { Ok(()) } else { Err(format!("rows remain after the cancellation: {left:?}")) }
@@ -196,7 +222,8 @@ impl Run<'_> {
 /// Runs a case. Returns the number of steps that were compared, and whether the comparison lasted to the end.
 fn check(case: &Case) -> Result<(usize, bool), String> {
     let graph = Graph::new(&case.process);
-    let mut harness = Harness::with(EngineConfig { max_commands_in_batch: case.commands_in_batch, ..config() });
+    let mut harness =
+        Harness::with(EngineConfig { max_commands_in_batch: case.commands_in_batch, ..config() });
     harness.deploy_bytes(&graph.resources());
     let reason = &harness.answers.last().expect("a response").reason;
     if !reason.is_empty() {
@@ -204,15 +231,19 @@ fn check(case: &Case) -> Result<(usize, bool), String> {
     }
     let is_activity = |at: &usize| {
         let kind = graph.0[*at].kind;
-        graph.process_of(*at) == 0 && matches!(kind, Kind::Service { .. } | Kind::User(_) | Kind::SubProcess | Kind::Call { .. })
+        graph.process_of(*at) == 0
+            && matches!(kind, Kind::Service { .. } | Kind::User(_) | Kind::SubProcess | Kind::Call { .. })
     };
     let activities: Vec<usize> = (0..graph.0.len()).filter(is_activity).collect();
     let stop_after = case.stop_after.and_then(|pick| pick_from(&activities, pick));
-    let instructions: Vec<Value> = stop_after.iter().map(|at| json!({"afterElementId": format!("n{at}")})).collect();
-    let creation = json!({"bpmnProcessId": "n0", "variables": {"x": 0, "y": 0}, "runtimeInstructions": instructions});
+    let instructions: Vec<Value> =
+        stop_after.iter().map(|at| json!({"afterElementId": format!("n{at}")})).collect();
+    let creation =
+        json!({"bpmnProcessId": "n0", "variables": {"x": 0, "y": 0}, "runtimeInstructions": instructions});
     harness.command("PROCESS_INSTANCE_CREATION", "CREATE", -1, &creation);
     let (instance, models) = (harness.instance_of("n0"), vec![Model::new(&graph, stop_after)]);
-    let mut run = Run { graph: &graph, harness, observer: Observer::default(), instance, is_suspended: false, models };
+    let mut run =
+        Run { graph: &graph, harness, observer: Observer::default(), instance, is_suspended: false, models };
     let (mut count, mut is_conclusive) = (0, run.compare()?);
     for step in &case.steps {
         if !is_conclusive || run.observer.elements.is_empty() {
@@ -232,7 +263,9 @@ fn check(case: &Case) -> Result<(usize, bool), String> {
 
 /// Simplifies a failing case until no simplification fails, and describes the result.
 fn shrink(mut case: Case, mut problem: String) -> String {
-    while let Some(simpler) = case.simplifications().into_iter().find_map(|case| Some((check(&case).err()?, case))) {
+    while let Some(simpler) =
+        case.simplifications().into_iter().find_map(|case| Some((check(&case).err()?, case)))
+    {
         (problem, case) = simpler;
     }
     let resources = Graph::new(&case.process).resources();
@@ -242,12 +275,15 @@ fn shrink(mut case: Case, mut problem: String) -> String {
 
 #[test]
 fn the_engine_agrees_with_the_model() {
-    let number = |name: &str, default: u64| std::env::var(name).map_or(default, |text| text.parse().expect("a number"));
+    let number = |name: &str, default: u64| {
+        std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
+    };
     let seeds = number("FIRST_SEED", 1)..=number("SEEDS", 100);
     let (mut case_count, mut step_count, mut inconclusive_count) = (0, 0, 0);
     for seed in seeds {
         let case = Case::generate(seed);
-        let (count, is_conclusive) = check(&case).unwrap_or_else(|problem| panic!("seed {seed}: {}", shrink(case, problem)));
+        let (count, is_conclusive) =
+            check(&case).unwrap_or_else(|problem| panic!("seed {seed}: {}", shrink(case, problem)));
         (case_count, step_count) = (case_count + 1, step_count + count);
         inconclusive_count += usize::from(!is_conclusive);
     }

@@ -106,7 +106,16 @@ const ROOT: usize = 0;
 impl<'g> Model<'g> {
     pub fn new(graph: &'g Graph, stop_after: Option<usize>) -> Self {
         let (instances, actions, completed) = Default::default();
-        let mut model = Self { graph, instances, next_id: ROOT, actions, completed, is_suspended: false, stop_after, is_stopped: false };
+        let mut model = Self {
+            graph,
+            instances,
+            next_id: ROOT,
+            actions,
+            completed,
+            is_suspended: false,
+            stop_after,
+            is_stopped: false,
+        };
         model.start_process(0, None, [0, 0]);
         model
     }
@@ -183,8 +192,12 @@ impl<'g> Model<'g> {
             _ => None,
         };
         let targets = self.find(|id, instance| match request {
-            Request::CompleteJob { node, job, .. } => instance.node == *node && instance.job == Some(job.as_str()),
-            Request::CompleteTask(node) => instance.node == *node && instance.has_task && instance.job.is_none(),
+            Request::CompleteJob { node, job, .. } => {
+                instance.node == *node && instance.job == Some(job.as_str())
+            }
+            Request::CompleteTask(node) => {
+                instance.node == *node && instance.has_task && instance.job.is_none()
+            }
             Request::ThrowError(node) => instance.node == *node && instance.job == Some("work"),
             Request::SendEvent(event) => instance.subscriptions.contains(event),
             Request::ActivateAdHoc(node) => instance.node == *node && instance.role == Role::Element,
@@ -195,7 +208,11 @@ impl<'g> Model<'g> {
             _ => id == ROOT,
         });
         let is_broadcast = matches!(request, Request::SendEvent(event) if self.graph.0[*event].trigger == Some(Trigger::Signal));
-        let groups = if is_broadcast || targets.is_empty() { vec![targets] } else { targets.into_iter().map(|id| vec![id]).collect() };
+        let groups = if is_broadcast || targets.is_empty() {
+            vec![targets]
+        } else {
+            targets.into_iter().map(|id| vec![id]).collect()
+        };
         let outcome = |ids: Vec<usize>| {
             let mut model = self.clone();
             ids.into_iter().for_each(|id| model.apply(id, request));
@@ -251,7 +268,9 @@ impl<'g> Model<'g> {
     /// As in Zeebe, an error does not leave a scope that an event sub-process has interrupted.
     fn throw_error(&mut self, id: usize) {
         self.get(id).job = None;
-        for scope in self.ancestors(id).into_iter().take_while(|id| self.instances[id].interrupted_by.is_none()) {
+        for scope in
+            self.ancestors(id).into_iter().take_while(|id| self.instances[id].interrupted_by.is_none())
+        {
             let (handlers, boundary_events) = self.events_of(scope);
             let is_error = |event: &&usize| self.graph.0[**event].trigger == Some(Trigger::Error);
             if let Some(event) = handlers.iter().chain(boundary_events).find(is_error) {
@@ -313,9 +332,11 @@ impl<'g> Model<'g> {
         loop {
             self.actions.retain(|(id, _)| self.instances.contains_key(id));
             self.release_inclusive_joins();
-            let ready: Vec<usize> = (0..self.actions.len()).filter(|at| !self.is_held(self.actions[*at].0)).collect();
+            let ready: Vec<usize> =
+                (0..self.actions.len()).filter(|at| !self.is_held(self.actions[*at].0)).collect();
             let Some(oldest) = ready.first().copied() else { return };
-            let first = |is_it: fn(Action) -> bool| ready.iter().copied().find(|at| is_it(self.actions[*at].1));
+            let first =
+                |is_it: fn(Action) -> bool| ready.iter().copied().find(|at| is_it(self.actions[*at].1));
             let termination = first(|action| action == Action::Terminate);
             let other = match schedule % 4 {
                 _ if schedule == 0 => oldest,
@@ -327,7 +348,9 @@ impl<'g> Model<'g> {
             let at = first(|action| matches!(action, Action::Check(_))).unwrap_or(other);
             match self.actions.remove(at) {
                 (scope, Action::Enter(node)) if self.admits(scope, node) => self.enter(scope, node),
-                (id, Action::Complete(change)) if self.may_continue(id) && self.is_empty(id) => self.complete(id, change),
+                (id, Action::Complete(change)) if self.may_continue(id) && self.is_empty(id) => {
+                    self.complete(id, change)
+                }
                 (id, Action::Terminate) => self.terminate(id),
                 (id, Action::Check(event)) => self.check(id, event),
                 _ => {}
@@ -338,10 +361,17 @@ impl<'g> Model<'g> {
     fn check(&mut self, id: usize, event: usize) {
         let Some(Trigger::Condition(variable, value)) = self.graph.0[event].trigger else { unreachable!() };
         let process = self.process_of(id);
-        let is_alive = self.ancestors(id).into_iter().filter(|id| *id >= process).all(|id| self.may_continue(id));
+        let is_alive =
+            self.ancestors(id).into_iter().filter(|id| *id >= process).all(|id| self.may_continue(id));
         let instance = &self.instances[&id];
-        let has_returned = matches!(self.node(id).kind, Kind::Call { .. }) && instance.role == Role::Element && self.is_empty(id);
-        if is_alive && !has_returned && instance.subscriptions.contains(&event) && self.variables(id)[variable] > value {
+        let has_returned = matches!(self.node(id).kind, Kind::Call { .. })
+            && instance.role == Role::Element
+            && self.is_empty(id);
+        if is_alive
+            && !has_returned
+            && instance.subscriptions.contains(&event)
+            && self.variables(id)[variable] > value
+        {
             self.trigger(id, event);
         }
     }
@@ -396,7 +426,8 @@ impl<'g> Model<'g> {
 
     fn enter(&mut self, scope: usize, index: usize) {
         let node = &self.graph.0[index];
-        if let Some((count, is_sequential)) = node.items.filter(|_| self.instances[&scope].role != Role::Body) {
+        if let Some((count, is_sequential)) = node.items.filter(|_| self.instances[&scope].role != Role::Body)
+        {
             let body = self.add(index, Role::Body, Some(scope));
             let at_once = if is_sequential { count.min(1) } else { count };
             self.get(body).items_left = count - at_once;
@@ -407,7 +438,9 @@ impl<'g> Model<'g> {
         let id = self.add(index, Role::Element, Some(scope));
         match node.kind {
             // A scope subscribes when its start event has completed.
-            Kind::SubProcess | Kind::EventSubProcess => return self.actions.push((id, Action::Enter(node.starts[0]))),
+            Kind::SubProcess | Kind::EventSubProcess => {
+                return self.actions.push((id, Action::Enter(node.starts[0])));
+            }
             Kind::Call { process } => self.start_process(process, Some(id), self.variables(id)),
             Kind::AdHoc { has_worker: true, .. } => self.get(id).job = Some("agent"),
             Kind::AdHoc { .. } => self.start_inner_flows(id, usize::MAX),
@@ -423,7 +456,8 @@ impl<'g> Model<'g> {
     /// Removes an instance, and applies the runtime instruction.
     fn remove(&mut self, id: usize) -> Instance {
         let instance = self.instances.remove(&id).unwrap();
-        let is_whole = instance.role == Role::Body || (instance.role == Role::Element && self.graph.0[instance.node].items.is_none());
+        let is_whole = instance.role == Role::Body
+            || (instance.role == Role::Element && self.graph.0[instance.node].items.is_none());
         if is_whole && self.stop_after == Some(instance.node) {
             self.is_stopped = true;
             self.actions.push((ROOT, Action::Terminate));
@@ -479,7 +513,8 @@ impl<'g> Model<'g> {
             _ => return node.next.clone(),
         };
         let (default, others) = node.next.split_last().unwrap();
-        let taken: Vec<usize> = (0..others.len()).filter(|number| is_true(&x, number)).map(|number| others[number]).collect();
+        let taken: Vec<usize> =
+            (0..others.len()).filter(|number| is_true(&x, number)).map(|number| others[number]).collect();
         if taken.is_empty() { vec![*default] } else { taken }
     }
 
@@ -490,7 +525,8 @@ impl<'g> Model<'g> {
             return self.actions.push((scope, Action::Enter(target)));
         }
         self.get(scope).tokens.push(target);
-        let incoming = self.graph.0.iter().flat_map(|node| &node.next).filter(|next| **next == target).count();
+        let incoming =
+            self.graph.0.iter().flat_map(|node| &node.next).filter(|next| **next == target).count();
         if self.instances[&scope].tokens.iter().filter(|join| **join == target).count() == incoming {
             self.release(scope, target);
         }
@@ -546,7 +582,10 @@ impl<'g> Model<'g> {
     fn terminated(&mut self, id: usize) {
         let instance = self.remove(id);
         let Some(scope) = instance.parent else { return };
-        match instance.triggered.filter(|event| self.graph.0[*event].kind == Kind::Boundary && self.admits(scope, *event)) {
+        match instance
+            .triggered
+            .filter(|event| self.graph.0[*event].kind == Kind::Boundary && self.admits(scope, *event))
+        {
             Some(event) => self.enter(scope, event),
             None => self.child_ended(scope),
         }
@@ -579,16 +618,23 @@ impl<'g> Model<'g> {
 
     fn subtree(&self, id: usize, is_complete: bool) -> String {
         let instance = &self.instances[&id];
-        let mut parts: Vec<String> = self.children(id).into_iter().map(|child| self.subtree(child, is_complete)).collect();
+        let mut parts: Vec<String> =
+            self.children(id).into_iter().map(|child| self.subtree(child, is_complete)).collect();
         parts.extend(instance.subscriptions.iter().map(|event| format!("@n{event}")));
         parts.extend(instance.job.map(str::to_owned));
         parts.extend(instance.has_task.then(|| "task".to_owned()));
         parts.extend(instance.has_incident.then(|| "incident".to_owned()));
         parts.extend(instance.variables.map(|variables| format!("{variables:?}")));
         if is_complete {
-            let Instance { tokens, items_left, is_fulfilled, is_terminating, triggered, pending_handler, .. } = instance;
-            let actions: Vec<_> = self.actions.iter().filter(|(other, _)| *other == id).map(|(_, action)| action).collect();
-            parts.push(format!("{:?}", (tokens, items_left, is_fulfilled, is_terminating, triggered, pending_handler, actions)));
+            let Instance {
+                tokens, items_left, is_fulfilled, is_terminating, triggered, pending_handler, ..
+            } = instance;
+            let actions: Vec<_> =
+                self.actions.iter().filter(|(other, _)| *other == id).map(|(_, action)| action).collect();
+            parts.push(format!(
+                "{:?}",
+                (tokens, items_left, is_fulfilled, is_terminating, triggered, pending_handler, actions)
+            ));
         }
         parts.sort_unstable();
         let suffix = if instance.role == Role::InnerFlow { "#innerInstance" } else { "" };

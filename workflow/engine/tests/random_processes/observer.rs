@@ -54,13 +54,20 @@ impl Observer {
 
     fn read(&mut self, record: &Value) {
         let (key, value) = (record["key"].as_i64().unwrap(), &record["value"]);
-        let (value_type, intent) = (record["valueType"].as_str().unwrap(), record["intent"].as_str().unwrap());
+        let (value_type, intent) =
+            (record["valueType"].as_str().unwrap(), record["intent"].as_str().unwrap());
         let text = |name: &str| value[name].as_str().unwrap().to_owned();
         let number = |name: &str| value[name].as_i64();
         let label = match (value_type, intent) {
             ("PROCESS_INSTANCE", "ELEMENT_ACTIVATING") => {
-                let parent = number("flowScopeKey").filter(|key| *key >= 0).or(number("parentElementInstanceKey")).unwrap();
-                self.elements.insert(key, Element { id: text("elementId"), element_type: text("bpmnElementType"), parent });
+                let parent = number("flowScopeKey")
+                    .filter(|key| *key >= 0)
+                    .or(number("parentElementInstanceKey"))
+                    .unwrap();
+                self.elements.insert(
+                    key,
+                    Element { id: text("elementId"), element_type: text("bpmnElementType"), parent },
+                );
                 return;
             }
             ("PROCESS_INSTANCE", "ELEMENT_COMPLETED" | "ELEMENT_TERMINATED") => {
@@ -72,7 +79,8 @@ impl Observer {
             }
             ("JOB_BATCH", "ACTIVATED") => {
                 for job in value["jobKeys"].as_array().unwrap() {
-                    self.work.get_mut(&job.as_i64().unwrap()).expect("an open job").label = "polled".to_owned();
+                    self.work.get_mut(&job.as_i64().unwrap()).expect("an open job").label =
+                        "polled".to_owned();
                 }
                 return;
             }
@@ -81,8 +89,14 @@ impl Observer {
             ("INCIDENT", "CREATED") => "incident".to_owned(),
             ("TIMER", "CREATED") => format!("@{}", text("targetElementId")),
             ("PROCESS_MESSAGE_SUBSCRIPTION", "CREATING") => format!("@{}", text("elementId")),
-            ("SIGNAL_SUBSCRIPTION" | "CONDITIONAL_SUBSCRIPTION", "CREATED") => format!("@{}", text("catchEventId")),
-            (_, "COMPLETED" | "CANCELED" | "ERROR_THROWN" | "RESOLVED" | "DELETING" | "DELETED" | "TRIGGERED" | "CORRELATED") => {
+            ("SIGNAL_SUBSCRIPTION" | "CONDITIONAL_SUBSCRIPTION", "CREATED") => {
+                format!("@{}", text("catchEventId"))
+            }
+            (
+                _,
+                "COMPLETED" | "CANCELED" | "ERROR_THROWN" | "RESOLVED" | "DELETING" | "DELETED" | "TRIGGERED"
+                | "CORRELATED",
+            ) => {
                 let stays = value["interrupting"] == false && matches!(intent, "TRIGGERED" | "CORRELATED");
                 if !stays && self.work.get(&key).is_some_and(|work| work.value_type == value_type) {
                     self.work.remove(&key);
@@ -99,7 +113,10 @@ impl Observer {
     pub fn tree(&self, harness: &Harness) -> String {
         let roots = self.elements.iter().filter(|(_, element)| !self.elements.contains_key(&element.parent));
         let orphans = self.work.values().filter(|work| !self.elements.contains_key(&work.owner));
-        roots.map(|(key, _)| self.subtree(harness, *key)).chain(orphans.map(|work| format!("{work:?}"))).collect()
+        roots
+            .map(|(key, _)| self.subtree(harness, *key))
+            .chain(orphans.map(|work| format!("{work:?}")))
+            .collect()
     }
 
     fn subtree(&self, harness: &Harness, key: i64) -> String {
@@ -107,7 +124,10 @@ impl Observer {
         let mut parts: Vec<String> = children.map(|(child, _)| self.subtree(harness, *child)).collect();
         parts.extend(self.work.values().filter(|work| work.owner == key).map(|work| work.label.clone()));
         if self.elements[&key].element_type == "PROCESS" {
-            parts.push(format!("{:?}", VARIABLES.map(|name| harness.variable(key, name).and_then(|it| it.as_i64()).unwrap_or(-1))));
+            parts.push(format!(
+                "{:?}",
+                VARIABLES.map(|name| harness.variable(key, name).and_then(|it| it.as_i64()).unwrap_or(-1))
+            ));
         }
         parts.sort_unstable();
         format!("{}({})", self.elements[&key].id, parts.join(" "))

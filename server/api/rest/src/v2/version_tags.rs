@@ -35,7 +35,9 @@ pub(super) async fn definition_key(
     texts.push(&tag);
     let frame = QueryFrame { question: "tagged", texts: texts.as_list(), ..QueryFrame::default() };
     query(&context.principal, partition, frame).await?.parse()?.map(Key).ok_or_else(|| {
-        let detail = format!("Expected to find process definition with process ID '{id}' and version tag '{tag}', but none found");
+        let detail = format!(
+            "Expected to find process definition with ID '{id}' and version tag '{tag}', but none found"
+        );
         Problem::new(404, "NOT_FOUND", detail)
     })
 }

@@ -5,8 +5,8 @@ use tidemill_record::value::JobValue;
 use super::*;
 
 /// A state in which so many jobs of each type wait.
-fn state_with(types: &[(&str, usize)]) -> State {
-    let mut state = State::new();
+fn state_with(types: &[(&str, usize)]) -> Box<State> {
+    let mut state = Box::new(State::new());
     state.undo.begin_entry(1);
     let mut key = 0;
     for (job_type, count) in types {
