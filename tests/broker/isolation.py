@@ -604,8 +604,9 @@ def commands(world):
         for rule in (rule for rule in rules if is_destructive(rule.path) == destructive):
             responses = list(world.responses(user, rule))
             leaks += [leak for request, _, text in responses for leak in leaks_in(user, request, text)][:1]
-            # Uploads are covered by DeployResource, and a login carries nothing but credentials.
-            is_json = rule.path not in ("/v2/deployments", "/console/session", "/console/login")
+            # Uploads are covered by DeployResource and documents.py, and a login carries nothing but credentials.
+            uploads = ("/v2/deployments", "/v2/documents", "/v2/documents/batch")
+            is_json = rule.path not in (*uploads, "/console/session", "/console/login")
             if is_json and all(status in (400, 415) for _, status, _ in responses):
                 invalid.append(f"{responses[0][0]}: {responses[0][2][-200:]}")
         for path in (path for path in rpcs if is_destructive(path) == destructive):
