@@ -17,7 +17,7 @@ use super::chunk::{Bounds, Chunk, POSITION, column_number};
 use super::selection::Selection;
 use super::terms;
 use crate::database::{self, corruption};
-use crate::row::Row;
+use crate::row::{Row, existing_columns};
 use crate::tables::{DecisionInstance, Instance, TABLES, table_number};
 
 /// The version of the format.
@@ -39,13 +39,18 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// Reads the summary of a file.
+    /// Reads the summary of a file. Its copy of the instances gains the columns that were appended after it was written.
     pub fn read(number: i64, path: &Path) -> rusqlite::Result<Self> {
         let connection = database::open_existing(path)?;
         let bounds = match connection.query_row("PRAGMA user_version", [], |row| row.get(0))? {
             // A crash has interrupted its creation.
             0 => empty_bounds(),
-            VERSION => Segment(&connection).bounds_of(WHOLE, 0..TABLES.len())?,
+            VERSION => {
+                if existing_columns(&connection, Instance::TABLE)?.len() < Instance::COLUMNS.len() {
+                    Instance::create(&connection)?;
+                }
+                Segment(&connection).bounds_of(WHOLE, 0..TABLES.len())?
+            }
             version => {
                 return Err(database::io_error(format!(
                     "{} has the unknown version {version}",
