@@ -14,9 +14,13 @@ MIB = 1 << 20
 UNKNOWN = str((1 << 51) + 10**12)
 JSON = {"content-type": "application/json"}
 # Batch operations are not asked: what a filter may hold depends on a history, and the document does not tell it.
-BATCHES = re.compile(r"/batch-operation|/process-instances/(cancellation|migration|modification)$|/incident-resolution$")
+BATCHES = re.compile(r"/batch-operation|/process-instances/(cancellation|migration|modification)$|/incident-resolution$|/batch-update$")
 # Users, roles and the like have names, and any text may be one.
-NAMED = re.compile(r"^/v2/(authorizations|groups|mapping-rules|roles|tenants|users)/\{")
+NAMED = re.compile(
+    r"^/v2/(authorizations|groups|mapping-rules|roles|tenants|users|global-task-listeners|cluster-variables/\w+)/\{"
+)
+# These routes check the ranges of fields only if the other fields are valid.
+VALID_FIELDS = {"/v2/global-task-listeners": {"id": "a", "type": "a", "eventTypes": ["all"]}}
 METHODS = ("get", "post", "put", "patch", "delete")
 SOME = {"string": "x", "integer": 1, "number": 1, "boolean": True, "array": [], "object": {}, "null": None}
 # What cannot stand where one of these is expected.
@@ -167,11 +171,11 @@ def search_faults():
     yield 400, "after", {"page": {"after": "!"}}
 
 
-def broken_bodies():
+def broken_bodies(valid):
     """Title, bytes, headers, status and a word, at each route that takes JSON."""
     yield "broken JSON", b'{"a": ', JSON, 400, "request"
     yield "no object", b"[1]", JSON, 400, "request"
-    yield "more than an object", b"{} {}", JSON, 400, "request"
+    yield "more than an object", json.dumps(valid).encode() + b" {}", JSON, 400, "request"
     yield "Latin-1", '{"ä": 1}'.encode("latin-1"), JSON, 400, "UTF-8"
     yield "UTF-16", '{"a": 1}'.encode("utf-16"), JSON, 400, "UTF-8"
     yield "100,000 levels", b'{"a":' + b"[" * 100_000, JSON, 400, ""
@@ -193,7 +197,7 @@ def broken_forms():
     yield "no files", part('name="tenantId"', ""), form, 400, "resources"
     yield "a file without a name", part('name="resources"'), form, 400, "filename"
     yield "an unknown part", part('name="nobodys"'), form, 400, "nobodys"
-    yield "a file of unknown type", part('name="resources"; filename="a.txt"'), form, 400, "a.txt"
+    yield "XML that is not a model", part('name="resources"; filename="a.xml"'), form, 400, "a.xml"
     yield "5 MiB", part('name="resources"; filename="a.bpmn"', " " * 5 * MIB), form, 413, str(4 * MIB)
 
 
@@ -229,10 +233,10 @@ def route(api, method, path, operation):
     if "application/json" not in content:
         return count
     schema = api.schema(content["application/json"]["schema"])
-    for _, body, headers, status, word in broken_bodies():
+    for _, body, headers, status, word in broken_bodies(sample(api, schema) if "properties" in schema else {}):
         refused(api, method, known, status, word, body, headers)
         count += 1
-    faults = list(field_faults(api, schema, lambda body: body, ""))
+    faults = list(field_faults(api, schema, lambda body: VALID_FIELDS.get(path, {}) | body, ""))
     if path.endswith("/search"):
         faults += search_faults()
     for status, word, body in faults:

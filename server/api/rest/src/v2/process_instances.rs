@@ -105,10 +105,9 @@ struct RuntimeInstruction {
     after_element_id: String,
 }
 
-#[derive(Deserialize, ToSchema)]
-#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
-enum RuntimeInstructionType {
-    TerminateProcessInstance,
+words! {
+    /// What a runtime instruction does.
+    RuntimeInstructionType { TerminateProcessInstance = "TERMINATE_PROCESS_INSTANCE" }
 }
 
 /// The instance that was created.
