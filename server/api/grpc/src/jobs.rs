@@ -128,7 +128,6 @@ fn activated_job(key: i64, job: &JobValue<'_>) -> ActivatedJob {
         business_id: non_empty(job.business_id),
         job_lease_token: non_empty(job.lease_token),
         priority: job.priority,
-        ..Default::default()
     }
 }
 

@@ -150,7 +150,9 @@ export async function open(url, options = {}, { place = "", others = [], isHurri
     if (message.type() === "error" && !isAnswer) faults.push(message.text());
   });
   current.on("request", (request) => {
-    const isMeant = [url, "data:", ...others].some((start) => request.url().startsWith(start));
+    // A document preview uses blobs, and the browser's own PDF viewer.
+    const local = ["data:", `blob:${url}`, "chrome:", "chrome-extension:"];
+    const isMeant = [url, ...local, ...others].some((start) => request.url().startsWith(start));
     if (!isMeant) faults.push(`a request to ${request.url()}`);
   });
   await current.goto(url + place);

@@ -7,18 +7,14 @@ use tidemill_auth::declare::*;
 use crate::Routes;
 use crate::problem::Problem;
 
-/// These already have a permission, so that callers who lack it get 403.
-#[rustfmt::skip]
+/// This one already has a permission, so that callers who lack it get 403.
 pub(super) fn routes(routes: &mut Routes) {
-    for (route, requirement) in [
-        ("POST /v2/tenants/{tenantId}/roles/search", Full(SystemRead)),
-    ] {
-        let handler = async |method: Method, uri: Uri| no_route(&method, &uri);
-        routes.add_undocumented(route, requirement, handler, "Not implemented");
-    }
+    let handler = async |method: Method, uri: Uri| no_route(&method, &uri);
+    let route = "POST /v2/tenants/{tenantId}/roles/search";
+    routes.add_undocumented(route, Full(SystemRead), handler, "Not implemented");
 }
 
-/// The first path segments below `/v2` that Camunda serves.
+/// The first path segments/// The first path segments below `/v2` that Camunda serves.
 #[rustfmt::skip]
 const RESOURCES: [&str; 39] = [
     "agent-definitions", "agent-instances", "audit-logs", "authentication", "authorizations", "backups",
