@@ -14,7 +14,7 @@ pub(super) fn routes(routes: &mut Routes) {
     routes.add_undocumented(route, Full(SystemRead), handler, "Not implemented");
 }
 
-/// The first path segments/// The first path segments below `/v2` that Camunda serves.
+/// The first path segments below `/v2` that Camunda serves.
 #[rustfmt::skip]
 const RESOURCES: [&str; 39] = [
     "agent-definitions", "agent-instances", "audit-logs", "authentication", "authorizations", "backups",
