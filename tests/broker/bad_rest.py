@@ -99,7 +99,7 @@ def sample(api, schema):
         return schema["enum"][0]
     if "properties" in schema:
         return {name: sample(api, schema["properties"][name]) for name in schema.get("required", [])}
-    return SOME[types_of(schema)[0]]
+    return SOME[(types_of(schema) or ["string"])[0]]
 
 
 def wrong_values(schema):
