@@ -244,7 +244,8 @@ def route(api, method, path, operation):
         count += 1
     if schema.get("required"):
         for name in schema["required"]:
-            refused(api, method, known, 400, name, {})
+            others = VALID_FIELDS.get(path, {}) | sample(api, schema)
+            refused(api, method, known, 400, name, {other: value for other, value in others.items() if other != name})
         if operation["requestBody"].get("required") and schema.get("additionalProperties") is False:
             refused(api, method, known, 400, "body is missing", None)
             refused(api, method, known, 400, "body is missing", b" \n", JSON)
