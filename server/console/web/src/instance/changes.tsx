@@ -1,4 +1,4 @@
-// What can be done with a running instance: cancel it, or migrate it to another version.
+// Dialogs that cancel a running instance or migrate it to another version.
 
 import { useState } from "preact/hooks";
 
