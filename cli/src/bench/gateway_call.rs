@@ -1,6 +1,7 @@
 //! Calls through the request logic of a gateway thread, without sockets: what the gateway itself does for a call, whose
 //! instructions are counted. The HTTP/2 library is not in it.
 
+use tidemill_cluster::{Topic, TopicDirectory};
 use tidemill_core::limits::FRAME_BYTES_MAX;
 use tidemill_core::ring::{Consumer, Producer, ring};
 use tidemill_core::wake::{Sleeper, waker};
@@ -49,7 +50,7 @@ fn gateway() -> (SimulatedGateway, Shard) {
     let (answers, consumer) = ring(RING_BYTES, FRAME_BYTES_MAX, gateway_waker, Some(shard_waker));
     let config = SimulatedConfig {
         thread: 0,
-        partition_count: 1,
+        topics: TopicDirectory::new(Topic::default_one(1, 1)).into(),
         request_timeout_ms: 15_000,
         long_poll_ms: 10_000,
         started_ms: 0,

@@ -14,5 +14,6 @@ mod documents;
 mod history;
 mod http;
 pub mod memory;
+pub mod reconciler;
 pub mod shard;
 pub mod start;

@@ -13,7 +13,7 @@ use tidemill_net::limits::CONTACT_NODE_FIRST;
 
 use super::foreign_brokers::ForeignBrokers;
 use super::peer_frames::PeerFrameKind;
-use super::{BROKER_COUNT_MAX, ClusterView, HostNames, Peer, Release};
+use super::{BROKER_COUNT_MAX, ClusterView, HostNames, Peer};
 
 /// Interval for checking this broker's own status.
 const STATUS_MS: u64 = 50;
@@ -47,7 +47,7 @@ pub struct GossipDriver {
     contacts: Vec<String>,
     keep: Sender<Vec<Member>>,
     told_version: Option<(u64, DiskHealth)>,
-    told_level: Level,
+    announced: (Level, bool),
     next_status_ms: u64,
     next_addresses_ms: u64,
     bytes: Vec<u8>,
@@ -63,7 +63,7 @@ impl GossipDriver {
             gossip: Gossip::new(settings, known, now_ms),
             cluster_id,
             foreign_brokers: ForeignBrokers::default(),
-            told_level: view.level().get(),
+            announced: (view.level().get(), false),
             view,
             host_names,
             contacts,
@@ -117,9 +117,9 @@ impl GossipDriver {
     }
 
     fn publish_status(&mut self) {
-        let level = self.view.level().get();
-        if std::mem::replace(&mut self.told_level, level) != level {
-            self.gossip.set_version(Release::own(level, self.view.zone()));
+        let current = (self.view.level().get(), self.view.map().placement_change() > 0);
+        if std::mem::replace(&mut self.announced, current) != current {
+            self.gossip.set_version(self.view.announced_release());
         }
         let disk = match (self.view.is_disk_full(), self.view.is_disk_slow()) {
             (true, _) => DiskHealth::Full,

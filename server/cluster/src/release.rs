@@ -1,5 +1,6 @@
 //! The releases of brokers, which they tell by gossip: `0.2.0`, and `0.2.0+0.2.0` once the broker uses the formats of
-//! 0.2.0. A broker with a zone appends it, as in `0.3.0+0.3.0+west`. Release 0.1 tells its version alone.
+//! 0.2.0. A broker with a zone appends it, as in `0.3.0+0.3.0+west`. A broker that has stored a change of the
+//! cluster then appends `+changed`, after an empty zone if it has none. Release 0.1 announces only its version.
 
 use tidemill_core::level::Level;
 use tidemill_net::gossip::Member;
@@ -16,6 +17,19 @@ pub struct Release {
     pub agreed: Level,
     /// Its zone.
     pub zone: Option<String>,
+    /// Whether it has stored a change of the cluster.
+    pub has_changes: bool,
+}
+
+impl crate::ClusterView {
+    /// The version string that this broker announces.
+    pub fn announced_release(&self) -> String {
+        let agreed = self.level().get();
+        if self.map().placement_change() == 0 || agreed < Level::RELEASE_0_3 {
+            return Release::own(agreed, self.zone());
+        }
+        Release::own(agreed, Some(self.zone().unwrap_or_default())) + "+changed"
+    }
 }
 
 impl Release {
@@ -33,7 +47,9 @@ impl Release {
     pub fn of(member: &Member) -> Self {
         let (version, agreed) = member.version.split_once('+').unwrap_or((&member.version, ""));
         let (agreed, zone) = agreed.split_once('+').unwrap_or((agreed, ""));
+        let (zone, flags) = zone.split_once('+').unwrap_or((zone, ""));
         Self {
+            has_changes: flags.split('+').any(|flag| flag == "changed"),
             zone: is_zone_name(zone).then(|| zone.to_owned()),
             version: version.to_owned(),
             known: Level::of_release(version),

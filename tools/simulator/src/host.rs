@@ -6,6 +6,7 @@ mod process;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::channel;
 
+use tidemill_cluster::ClusterView;
 use tidemill_core::exit::Fatal;
 use tidemill_core::ids::ShardId;
 use tidemill_core::io::Token;
@@ -186,7 +187,7 @@ impl Host {
             sinks = folder.follow(pace, logs, (&self.disk, &clock), now_ns);
         }
         let gateway =
-            SimulatedGateway::new(&gateway_config(swarm, wall_ms), links(gateway_sides, &self.site));
+            SimulatedGateway::new(&gateway_config(swarm, &view, wall_ms), links(gateway_sides, &self.site));
         self.process = Some(Process {
             view,
             archivers: Vec::new(),
@@ -207,10 +208,10 @@ impl Host {
     }
 }
 
-fn gateway_config(swarm: &Swarm, wall_ms: i64) -> SimulatedConfig {
+fn gateway_config(swarm: &Swarm, view: &ClusterView, wall_ms: i64) -> SimulatedConfig {
     SimulatedConfig {
         thread: 0,
-        partition_count: swarm.partition_count,
+        topics: view.topic_directory().clone(),
         request_timeout_ms: swarm.request_timeout_ms,
         long_poll_ms: limits::PARKED_POLL_MS_DEFAULT,
         started_ms: wall_ms as u64,

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-use tidemill_cluster::{Topic, TopicDirectory};
+use tidemill_cluster::TopicDirectory;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::ring::Consumer;
 use tidemill_record::frame::QueryFrame;
@@ -28,8 +28,8 @@ const NS_PER_MS: u64 = 1_000_000;
 pub struct SimulatedConfig {
     /// The index of the gateway thread.
     pub thread: usize,
-    /// Partitions of the cluster.
-    pub partition_count: u32,
+    /// The broker's topics.
+    pub topics: Arc<TopicDirectory>,
     /// The timeout of requests, ms.
     pub request_timeout_ms: u64,
     /// The timeout of polls that have none, ms.
@@ -87,7 +87,7 @@ pub enum CallResult {
 }
 
 enum Call {
-    Command { request: ClientCall, attempt: Attempt, id: i64 },
+    Command { request: ClientCall, context: RequestContext, attempt: Attempt, id: i64 },
     Poll { poll: LongPoll, state: PollState },
     Stream(i64),
 }
@@ -114,7 +114,7 @@ impl SimulatedGateway {
     pub fn new(config: &SimulatedConfig, links: Vec<ShardLink>) -> Self {
         let requests_config = RequestsConfig {
             thread: config.thread,
-            topics: Arc::new(TopicDirectory::new(Topic::default_one(config.partition_count, 1))),
+            topics: config.topics.clone(),
             placement: PlacementSettings::default(),
             open_request_count_max: tidemill_core::limits::OPEN_REQUEST_COUNT_MAX,
             request_timeout_ms: config.request_timeout_ms,
@@ -145,22 +145,36 @@ impl SimulatedGateway {
     /// # Errors
     /// The request was refused before it was sent.
     pub fn start_call(&mut self, request: ClientCall, now_ns: u64) -> Result<CallId, ApiError> {
+        self.start_call_in(None, request, now_ns)
+    }
+
+    /// Starts a call that names its topic, as the header `tidemill-topic` does.
+    ///
+    /// # Errors
+    /// The request was refused before it was sent.
+    pub fn start_call_in(
+        &mut self,
+        topic: Option<String>,
+        request: ClientCall,
+        now_ns: u64,
+    ) -> Result<CallId, ApiError> {
+        let mut context = RequestContext::unrestricted();
+        context.options.topic = topic;
         self.requests.set_now(now_ns);
         let now_ms = now_ns / NS_PER_MS;
         let call = match request {
-            ClientCall::Activate(request) => Call::Poll {
-                poll: LongPoll::new(request, JobFilter::default(), 0, &mut self.requests, now_ms),
-                state: PollState::Step,
-            },
-            ClientCall::Stream(request) => Call::Stream(self.requests.open_stream(
-                &request,
-                &RequestContext::unrestricted(),
-                |_, job, out| job.put(out),
-            )?),
+            ClientCall::Activate(request) => {
+                let topic = self.requests.choose_own(&context, request.tenants(), 0)?;
+                let poll = LongPoll::new(request, JobFilter::default(), topic, &mut self.requests, now_ms);
+                Call::Poll { poll, state: PollState::Step }
+            }
+            ClientCall::Stream(request) => {
+                Call::Stream(self.requests.open_stream(&request, &context, |_, job, out| job.put(out))?)
+            }
             request => {
                 let mut attempt = Attempt::default();
-                let id = send(&mut self.requests, &request, &mut attempt, now_ms)?;
-                Call::Command { request, attempt, id }
+                let id = send(&mut self.requests, &request, &context, &mut attempt, now_ms)?;
+                Call::Command { request, context, attempt, id }
             }
         };
         self.next_call += 1;
@@ -241,7 +255,7 @@ fn advance(
 ) -> bool {
     let mut context = Context::from_waker(Waker::noop());
     match call {
-        Call::Command { request, attempt, id } => loop {
+        Call::Command { request, context: options, attempt, id } => loop {
             let Poll::Ready(outcome) = requests.poll_outcome(*id, &mut context) else { return false };
             let failed = match outcome {
                 Ok(reply) => {
@@ -251,7 +265,7 @@ fn advance(
                 Err(Failure::Failed(error)) => Err(error),
                 Err(Failure::Refused(refusal)) => attempt.refused(refusal),
             };
-            match failed.and_then(|()| send(requests, request, attempt, now_ms)) {
+            match failed.and_then(|()| send(requests, request, options, attempt, now_ms)) {
                 Ok(next) => *id = next,
                 Err(error) => {
                     results.push((call_id, CallResult::Failed(error)));
@@ -328,12 +342,12 @@ fn advance_poll(
 fn send(
     requests: &mut PendingRequests,
     request: &ClientCall,
+    context: &RequestContext,
     attempt: &mut Attempt,
     now_ms: u64,
 ) -> Result<i64, ApiError> {
-    let context = RequestContext::unrestricted();
     match request {
-        ClientCall::Command(command) => requests.send(&**command, &context, attempt, now_ms),
+        ClientCall::Command(command) => requests.send(&**command, context, attempt, now_ms),
         ClientCall::Query(question, key, partition) => {
             let frame = QueryFrame { question, key: *key, ..QueryFrame::default() };
             requests.query(&context.principal, *partition, &frame, now_ms)

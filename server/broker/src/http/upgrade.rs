@@ -22,6 +22,7 @@ impl ClusterRoutes {
         if node_id + 1 == view.node() {
             let (version, agreed) = (env!("CARGO_PKG_VERSION").to_owned(), view.level().get());
             return Some(Release {
+                has_changes: view.map().placement_change() > 0,
                 version,
                 known: Level::LATEST,
                 agreed,

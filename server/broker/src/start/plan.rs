@@ -11,7 +11,6 @@ use tidemill_core::stages::StageHistograms;
 use tidemill_core::time::Clock;
 use tidemill_engine::EngineConfig;
 use tidemill_journal::{Identity, Options};
-use tidemill_raft::NodeId;
 
 use super::clustering::HUB_TENANT;
 use super::data_directory::DataDirectory;
@@ -19,6 +18,7 @@ use super::machine::Machine;
 use crate::config::Config;
 use crate::disk_space::disk_bytes;
 use crate::memory::{HOT_ROWS_PART, MemoryBudget};
+use crate::reconciler::ReplicaSpec;
 use tidemill_cluster::ClusterView;
 use tidemill_partition::snapshot::{CheckpointSettings, Helper, LoadAhead, SnapshotSettings};
 use tidemill_partition::{
@@ -77,15 +77,11 @@ impl Plan {
     }
 }
 
-/// What a partition is started with; `place` is its number among those of its shard.
-pub(super) fn settings(plan: &Plan, place: usize, partition: u32) -> PartitionSettings {
+/// Completes the settings of a replica.
+pub(super) fn settings(plan: &Plan, replica: ReplicaSpec) -> PartitionSettings {
+    let ReplicaSpec { partition, tenant, engine, consensus, .. } = replica;
     let identity = plan.directory.identity();
-    let tenant = u8::try_from(place).expect("partitions per shard are bounded");
     assert!(tenant != HUB_TENANT || !plan.directory.has_peers(), "a shard has room for its connections");
-    let topics = plan.view.catalog().topics();
-    let topic = topics.iter().find(|topic| topic.contains(partition));
-    let (first, count) =
-        topic.map_or((1, identity.partitions), |it| (it.first_partition, it.partition_count));
     let journal_identity = Identity { cluster: identity.cluster_id, partition };
     let mut journal = Options::new(journal_identity, Token::new(tenant, 0));
     journal.method = plan.machine.method();
@@ -118,15 +114,14 @@ pub(super) fn settings(plan: &Plan, place: usize, partition: u32) -> PartitionSe
             compiled_bytes_max: compiled_bytes_max(plan),
             zone: plan.config.time_zone.zone,
             global_listeners: plan.config.global_listeners.clone(),
-            level: plan.view.level().clone(),
             is_restored: identity.is_restored(),
             checks_webhooks: plan.config.checks_webhooks,
             has_unique_business_ids: plan.config.placement.has_unique_business_ids,
-            ..EngineConfig::in_topic(partition, first, count)
+            ..engine
         },
         directory: plan.directory.partition_path(partition),
         journal,
-        consensus: consensus(plan, partition),
+        consensus: with_timeouts(plan, ConsensusSettings { seed: seed_of(plan, partition), ..consensus }),
         stages: StageHistograms::register(&plan.registry, &labels).timed_by(plan.clock.clone()),
         comparisons: ComparisonMetrics::register(&plan.registry, &labels),
         records: Some(RecordMetrics::register(&plan.registry, partition, &plan.job_types)),
@@ -154,18 +149,9 @@ pub(crate) fn lacks_space(registry: &Registry, partition: u32) -> Gauge {
     )
 }
 
-/// A replica's place in its group. A tick is half of a heartbeat, and elections start by chance between half of the
-/// timeout and all of it.
-fn consensus(plan: &Plan, partition: u32) -> ConsensusSettings {
-    let identity = plan.directory.identity();
-    let node = |node_id: u32| NodeId::new(u64::from(node_id) + 1);
-    let map = plan.view.map();
-    let founders: Vec<NodeId> = map.founders(partition).into_iter().map(node).collect();
-    let members: Vec<NodeId> = map.members(partition).into_iter().map(node).collect();
-    let own = ConsensusSettings::new(node(identity.node_id), &founders, seed_of(plan, partition));
-    let placement = map.placement();
-    let has_moved = placement.has_moved(partition) || (identity.joined && placement.is_of_first(partition));
-    let own = if has_moved { own.moved_to(&members) } else { own };
+/// Sets the timeouts of a replica. A tick is half of the heartbeat interval, and an election starts at a random time
+/// between half of the election timeout and all of it.
+fn with_timeouts(plan: &Plan, own: ConsensusSettings) -> ConsensusSettings {
     let cluster = &plan.config.cluster;
     let tick_ns = cluster.heartbeat_ms * 1_000_000 / 2;
     let election_ticks = cluster.election_timeout_ms * 1_000_000 / 2 / tick_ns;

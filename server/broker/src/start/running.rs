@@ -35,6 +35,7 @@ use crate::config::{Config, core_count};
 use crate::disk_space::{DiskGauges, DiskSpace};
 use crate::history::HistoryPeers;
 use crate::memory::{MemoryBudget, MemoryWatch};
+use crate::reconciler::Reconciler;
 use crate::shard::{BrokerShard, Outbound, ShardOrder, Workload};
 use tidemill_cluster::ClusterView;
 use tidemill_partition::JobTypes;
@@ -153,14 +154,16 @@ impl Running {
             memory: MemoryBudget::new(config.memory_bytes, shard_count, &registry),
             job_types: JobTypes::default(),
         };
-        let (mut shards, mut partitions, mut orders) = (Vec::new(), Vec::new(), Vec::new());
+        let founding = super::topics::founding(directory);
+        let (reconciler, replicas) = Reconciler::start(view.clone(), founding);
+        let partitions: Vec<_> = replicas.into_iter().map(|it| (it.shard, settings(&plan, it))).collect();
+        let (mut shards, mut orders) = (Vec::new(), Vec::new());
         for (number, side) in shard_sides.into_iter().enumerate() {
             let waker = side.sleeper.waker();
             let (order, taken) = mpsc::channel();
             orders.push(ShardWay::new(order, waker));
-            let own = view.map().held_by_shard(number);
-            let opened = own.iter().enumerate().map(|(place, partition)| settings(&plan, place, *partition));
-            partitions.extend(opened.map(|settings| (number, settings)));
+            let own =
+                partitions.iter().filter(|it| it.0 == number).map(|it| it.1.engine.partition_id).collect();
             shards.push(start_shard(&plan, number, side, &mut clustering, (own, taken))?);
         }
         let peers = HistoryPeers { view: view.clone(), rpc: clustering.rpc.clone() };
@@ -172,7 +175,7 @@ impl Running {
         loading.wait_for_small()?;
         let backup = BrokerPart::new(
             config.backup.clone(),
-            orders.clone(),
+            orders,
             directory.clone(),
             records.clone(),
             HistoryBackup::new(following.clone(), view.level().clone()),
@@ -180,7 +183,7 @@ impl Running {
             clock.clone(),
         )?;
         let backup = Arc::new(backup);
-        let topics = TopicStarter::start(plan, orders, (records.clone(), following.clone()))?;
+        let topics = TopicStarter::start(reconciler, plan, receivers)?;
         let peer_port = clustering.open_peer_port(config, directory.identity())?;
         let routes = ClusterRoutes::new(view.clone(), clustering.take_controls());
         let rpc = clustering.rpc.take();

@@ -7,9 +7,7 @@ use super::DataDirectory;
 impl DataDirectory {
     /// Removes what partitions left behind that have moved away: the others have it, and said so before they let go.
     pub(super) fn remove_moved(&self) {
-        let map = self.map();
-        let gone = |partition: &u32| self.placement.has_moved(*partition) && !map.is_held(*partition);
-        for partition in map.partitions().filter(gone) {
+        for partition in crate::reconciler::obsolete_partitions(&self.map()) {
             let folder = self.partition_path(partition);
             match fs::remove_dir_all(&folder) {
                 Ok(()) => tracing::info!(

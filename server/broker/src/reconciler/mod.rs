@@ -1,0 +1,290 @@
+//! Makes a broker match the catalog: stores new topics and placements in the data directory, opens the replicas that
+//! the broker should have, retires the others, and then publishes the topics to the gateway.
+//!
+//! The [`Reconciler`] never waits for another thread. The broker drives it on a thread of its own (`start/topics.rs`),
+//! and the simulator drives it between other events. Everything in which the two differ is behind [`Environment`].
+//!
+//! Invariant: a change is durable in the data directory before the broker acts on it. Every step can be repeated, and
+//! the catalog is learned again after a restart, so the next process finishes what a crash interrupts.
+
+mod founding;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, TryRecvError, channel};
+
+use tidemill_cluster::{ClusterView, PartitionMap, ReplicaPlacement, SHARD_PARTITION_COUNT_MAX, Topic};
+use tidemill_core::exit::Fatal;
+use tidemill_core::level::Level;
+use tidemill_engine::EngineConfig;
+use tidemill_journal::JournalHandle;
+use tidemill_partition::{ConsensusSettings, PartitionSettings};
+
+use crate::shard::{OpenedLog, ShardOrder};
+pub use founding::Founding;
+
+/// The storage, shards and log consumers of a broker. An error is a reason for the operator, and the call is repeated.
+#[allow(clippy::missing_errors_doc, reason = "the comment above applies to all methods")]
+pub trait Environment {
+    /// Durably records the formats in use, after which earlier releases refuse the data directory.
+    fn save_level(&mut self, level: Level) -> Result<(), String>;
+    /// Durably records the brokers and the placement of partitions.
+    fn save_placement(&mut self, placement: &ReplicaPlacement) -> Result<(), String>;
+    /// Durably records the topics other than the default one.
+    fn save_topics(&mut self, topics: &[Topic]) -> Result<(), String>;
+    /// Creates the directory of a replica and completes its settings.
+    fn prepare(&mut self, replica: ReplicaSpec) -> Result<PartitionSettings, String>;
+    /// Sends an order to a shard and wakes it.
+    fn send(&mut self, shard: usize, order: ShardOrder) -> Result<(), String>;
+    /// Connects sinks and record readers to the log of a replica that has been opened.
+    fn attach(&mut self, partition: u32, journal: JournalHandle);
+    /// Disconnects sinks and record readers from a replica that is about to be retired.
+    fn detach(&mut self, partition: u32);
+    /// The disk space that the journals of the current replicas need, in bytes.
+    fn reserved_bytes(&self) -> u64;
+}
+
+/// The settings of a replica that follow from the catalog.
+pub struct ReplicaSpec {
+    /// The partition.
+    pub partition: u32,
+    /// The shard that owns the replica.
+    pub shard: usize,
+    /// Distinguishes the replica's I/O tokens from the others of its shard.
+    pub tenant: u8,
+    /// Its founders and members, with default timeouts and without a random seed.
+    pub consensus: ConsensusSettings,
+    /// Its topic and the agreed formats, with defaults for everything else.
+    pub engine: EngineConfig,
+}
+
+/// The result of [`Reconciler::step`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Progress {
+    /// There may be more to do immediately.
+    Advanced,
+    /// A shard or another broker must act first. Poll again shortly.
+    Waiting,
+    /// There is nothing to do until the catalog changes.
+    Idle,
+}
+
+/// The state of one broker process.
+pub struct Reconciler {
+    view: Arc<ClusterView>,
+    founding: Founding,
+    /// The placement in the data directory.
+    placement: ReplicaPlacement,
+    /// The topics in the data directory.
+    topics: Vec<Topic>,
+    /// The number of those that the gateway knows.
+    published_count: usize,
+    /// Replicas that are open, or that the broker loads as part of its startup.
+    open: BTreeSet<u32>,
+    opening: BTreeMap<u32, Receiver<Result<OpenedLog, Fatal>>>,
+    /// The partitions that each shard has opened since startup, indexed by [`ReplicaSpec::tenant`].
+    tenants: Vec<Vec<u32>>,
+    /// Whether the set of replicas has changed since the shards and gossip were notified.
+    has_changed_replicas: bool,
+}
+
+/// The engine settings of a partition that follow from the catalog.
+pub fn engine_config(view: &ClusterView, partition: u32) -> EngineConfig {
+    let topic = view.catalog().topics().into_iter().find(|topic| topic.contains(partition));
+    let default = (1, view.map().distribution().partition_count());
+    let (first, count) = topic.map_or(default, |it| (it.first_partition, it.partition_count));
+    EngineConfig { level: view.level().clone(), ..EngineConfig::in_topic(partition, first, count) }
+}
+
+/// The partitions whose files a broker deletes at startup.
+pub fn obsolete_partitions(map: &PartitionMap) -> Vec<u32> {
+    map.partitions().filter(|it| map.placement().has_moved(*it) && !map.is_held(*it)).collect()
+}
+
+impl Reconciler {
+    /// Call this before the shards start, with a view that contains exactly what the data directory stores. Returns the
+    /// replicas that the caller must open as part of its startup.
+    pub fn start(view: Arc<ClusterView>, founding: Founding) -> (Self, Vec<ReplicaSpec>) {
+        let map = view.map();
+        let tenants: Vec<Vec<u32>> = (0..map.shard_count()).map(|shard| map.held_by_shard(shard)).collect();
+        let mut reconciler = Self {
+            view: view.clone(),
+            founding,
+            placement: map.placement().clone(),
+            topics: view.catalog().topics(),
+            published_count: 0,
+            open: tenants.iter().flatten().copied().filter(|it| founding.may_open(&view, *it)).collect(),
+            opening: BTreeMap::new(),
+            tenants,
+            has_changed_replicas: false,
+        };
+        reconciler.publish_topics();
+        let replicas = reconciler.open.iter().map(|it| reconciler.spec(*it)).collect();
+        (reconciler, replicas)
+    }
+
+    /// Takes the next step toward the catalog.
+    ///
+    /// # Errors
+    /// The reason why the step failed. Call this again after a pause.
+    pub fn step(&mut self, environment: &mut impl Environment) -> Result<Progress, String> {
+        self.take_opened(environment)?;
+        if !self.opening.is_empty() {
+            return Ok(Progress::Waiting);
+        }
+        // Read in this order, the placement is at least as recent as the topics, whose founders it determines.
+        let may_start_topics = self.founding.may_start_topics(&self.view);
+        let (mut topics, placement) = (self.view.catalog().topics(), self.view.catalog().placement());
+        if placement != self.placement {
+            self.store_placement(placement, environment)?;
+            return Ok(Progress::Advanced);
+        }
+        if !self.adjust_replicas(environment)? {
+            return Ok(Progress::Waiting);
+        }
+        self.announce_replicas(environment)?;
+        for topic in &self.topics[self.published_count..] {
+            tracing::info!(topic = %topic.name, first_partition = topic.first_partition,
+                partitions = topic.partition_count, "topic started");
+        }
+        self.publish_topics();
+        if topics.len() == self.topics.len() {
+            return Ok(Progress::Idle);
+        }
+        if !may_start_topics {
+            return Ok(Progress::Waiting);
+        }
+        topics.truncate(self.topics.len() + 1);
+        environment.save_topics(&topics)?;
+        self.view.map().add(&topics[self.topics.len()]);
+        self.topics = topics;
+        Ok(Progress::Advanced)
+    }
+
+    /// Blocks after [`Progress::Idle`] until the catalog changes. Returns `false` if the broker stops instead.
+    pub fn wait(&self) -> bool {
+        self.view.catalog().wait_beyond(self.topics.len(), &self.placement).is_some()
+    }
+
+    fn store_placement(
+        &mut self,
+        placement: ReplicaPlacement,
+        environment: &mut impl Environment,
+    ) -> Result<(), String> {
+        let (view, level) = (&self.view, placement.level());
+        if level > self.placement.level() {
+            environment.save_level(level)?;
+            view.level().raise(level);
+            tracing::info!(release = %level, "switched to the formats of this release; earlier releases can no longer open the data");
+        }
+        environment.save_placement(&placement)?;
+        let is_member = |it: &ReplicaPlacement| it.brokers().contains(&(view.node() - 1));
+        if is_member(&self.placement) != is_member(&placement) {
+            tracing::info!(is_member = is_member(&placement), "this broker's cluster membership changed");
+        }
+        let map = view.map();
+        map.set_placement(placement.clone());
+        view.topic_directory().set_broker_count(placement.brokers().len() as u32);
+        view.topic_directory().set_replication_factors(|it| placement.layout().factor(it, map.factor(it)));
+        self.placement = placement;
+        // The notification also wakes the shards, which pass the new members to their replicas.
+        self.has_changed_replicas = true;
+        Ok(())
+    }
+
+    /// Retires the replicas that have moved away, and starts to open the missing ones. Returns whether all are open.
+    fn adjust_replicas(&mut self, environment: &mut impl Environment) -> Result<bool, String> {
+        let view = self.view.clone();
+        let map = view.map();
+        let (wanted, unwanted): (Vec<u32>, Vec<u32>) = map.partitions().partition(|it| map.should_hold(*it));
+        for partition in unwanted {
+            map.hold(partition, false);
+            if self.open.remove(&partition) {
+                self.has_changed_replicas = true;
+                environment.detach(partition);
+                environment.send(map.shard_of(partition), ShardOrder::Retire(partition))?;
+            }
+        }
+        for &partition in &wanted {
+            if !self.open.contains(&partition) && self.founding.may_open(&view, partition) {
+                self.has_changed_replicas = true;
+                map.hold(partition, true);
+                self.start_opening(partition, environment)?;
+            }
+        }
+        Ok(wanted.len() == self.open.len())
+    }
+
+    fn start_opening(&mut self, partition: u32, environment: &mut impl Environment) -> Result<(), String> {
+        let shard = self.view.map().shard_of(partition);
+        let tenants = &mut self.tenants[shard];
+        if !tenants.contains(&partition) {
+            if tenants.len() >= SHARD_PARTITION_COUNT_MAX as usize {
+                return Err(format!(
+                    "shard {shard} has reached its limit of {SHARD_PARTITION_COUNT_MAX} partitions opened since startup; \
+                     restart the broker, with more --shards if necessary"
+                ));
+            }
+            tenants.push(partition);
+        }
+        let settings = environment.prepare(self.spec(partition))?;
+        let (sender, receiver) = channel();
+        environment.send(shard, ShardOrder::Open(Box::new(settings), sender))?;
+        self.opening.insert(partition, receiver);
+        Ok(())
+    }
+
+    fn spec(&self, partition: u32) -> ReplicaSpec {
+        let shard = self.view.map().shard_of(partition);
+        let tenant = self.tenants[shard].iter().position(|other| *other == partition);
+        ReplicaSpec {
+            partition,
+            shard,
+            tenant: tenant.and_then(|it| u8::try_from(it).ok()).expect("partitions per shard are bounded"),
+            consensus: self.founding.consensus(&self.view, partition),
+            engine: engine_config(&self.view, partition),
+        }
+    }
+
+    fn take_opened(&mut self, environment: &mut impl Environment) -> Result<(), String> {
+        while let Some(entry) = self.opening.first_entry() {
+            let opened = match entry.get().try_recv() {
+                Ok(opened) => opened.map_err(|fatal| fatal.reason),
+                Err(TryRecvError::Disconnected) => Err("its shard has stopped".to_owned()),
+                Err(TryRecvError::Empty) => break,
+            };
+            let (partition, _) = entry.remove_entry();
+            let OpenedLog { journal, hold } =
+                opened.map_err(|reason| format!("cannot open partition {partition}: {reason}"))?;
+            self.open.insert(partition);
+            environment.attach(partition, journal);
+            drop(hold);
+        }
+        Ok(())
+    }
+
+    /// Updates the disk space that the shards reserve, and the replicas that gossip reports.
+    fn announce_replicas(&mut self, environment: &mut impl Environment) -> Result<(), String> {
+        if self.has_changed_replicas {
+            let reserved_bytes = environment.reserved_bytes();
+            for shard in 0..self.tenants.len() {
+                environment.send(shard, ShardOrder::Reserve { reserved_bytes })?;
+            }
+            self.view.note_held();
+            self.has_changed_replicas = false;
+        }
+        Ok(())
+    }
+
+    /// Makes the stored topics available to the gateway.
+    fn publish_topics(&mut self) {
+        let map = self.view.map();
+        for topic in &self.topics[self.published_count..] {
+            let shards = topic.partitions().map(|partition| map.shard_of(partition.get()) as u16).collect();
+            let replication_factor =
+                self.placement.layout().factor(topic.first_partition, topic.replication_factor);
+            self.view.topic_directory().put(Topic { shards, replication_factor, ..topic.clone() });
+        }
+        self.published_count = self.topics.len();
+    }
+}
