@@ -201,5 +201,18 @@ const _: () = assert!(AD_HOC_FLOWS_MAX + 3 * AD_HOC_ACTIVATIONS_MAX < RECORDS_IN
 const _: () = assert!(LISTED_MAX <= ELEMENTS_SEARCHED_MAX);
 const _: () = assert!(BATCH_BYTES_SOFT > MESSAGE_BYTES);
 
+/// The maximum size of a row of the identity directory, bytes.
+pub const IDENTITY_ROW_BYTES_MAX: i64 = 512 << 10;
+/// The maximum size of all these rows, bytes.
+pub const IDENTITY_BYTES_MAX: i64 = 64 << 20;
+/// The maximum size of a console session, bytes.
+pub const SESSION_BYTES_MAX: usize = 64 << 10;
+/// A smaller session counts with this size, so that [`SESSIONS_BYTES_MAX`] also limits the number of sessions.
+pub const SESSION_BYTES_CHARGED_MIN: usize = 3 << 10;
+/// The size of all sessions above which those that expire first are evicted, bytes.
+pub const SESSIONS_BYTES_MAX: i64 = 10_000 * SESSION_BYTES_CHARGED_MIN as i64;
+/// The maximum number of expired sessions that are deleted when a session is stored.
+pub const SESSIONS_EXPIRED_PER_COMMAND_MAX: usize = 100;
+
 /// The maximal number of global task listeners, from the API and from the configuration file each.
 pub const GLOBAL_LISTENERS_MAX: usize = 100;

@@ -20,6 +20,7 @@ mod endless_timers;
 mod execution_listeners;
 mod expensive_expressions;
 mod golden;
+mod identity;
 mod inclusive_join_interruptions;
 mod inclusive_joins;
 mod job_leases;

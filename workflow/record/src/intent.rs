@@ -245,6 +245,10 @@ intents! {
         Deferred = 0 "DEFERRED", Release = 1 "RELEASE", Released = 2 "RELEASED",
         CollectionFrozen = 3 "COLLECTION_FROZEN",
     }
+    IdentityIntent of Identity {
+        Change = 0 "CHANGE", Changed = 1 "CHANGED", StoreSession = 2 "STORE_SESSION",
+        SessionStored = 3 "SESSION_STORED", EndSession = 4 "END_SESSION", SessionEnded = 5 "SESSION_ENDED",
+    }
     PurgeIntent of Purge {
         Purge = 0 "PURGE", Purged = 1 "PURGED",
     }

@@ -81,6 +81,10 @@ macro_rules! with_value {
                 type $view<'v> = value::ClockValue<'v>;
                 $use
             }
+            ValueType::Identity => {
+                type $view<'v> = value::IdentityValue<'v>;
+                $use
+            }
             ValueType::Purge => {
                 type $view<'v> = value::PurgeValue<'v>;
                 $use

@@ -72,6 +72,8 @@ pub enum ValueType {
     GlobalListener = 68,
     /// Camunda 8.10 has this name. The number is not part of its protocol.
     ProcessInstanceBusinessId = 235,
+    /// Not part of Zeebe's protocol: users, roles, groups, tenants and console sessions.
+    Identity = 230,
     /// Not part of Zeebe's protocol: the deletion of all process data, between tests.
     Purge = 248,
     /// Not part of Zeebe's protocol: one item of a long list changed.
@@ -150,6 +152,7 @@ const TABLE: &[(ValueType, &str)] = &[
     (ValueType::JobMetricsBatch, "JOB_METRICS_BATCH"),
     (ValueType::GlobalListener, "GLOBAL_LISTENER"),
     (ValueType::ProcessInstanceBusinessId, "PROCESS_INSTANCE_BUSINESS_ID"),
+    (ValueType::Identity, "IDENTITY"),
     (ValueType::Purge, "PURGE"),
     (ValueType::VariableItem, "VARIABLE_ITEM"),
     (ValueType::Topic, "TOPIC"),
@@ -190,7 +193,7 @@ impl ValueType {
             | Self::MessageCorrelation
             | Self::VariableItem => Level::RELEASE_0_2,
             Self::GlobalListener | Self::GlobalListenerBatch => Level::RELEASE_0_3,
-            Self::HistoryDeletion | Self::Purge => Level::RELEASE_0_3,
+            Self::HistoryDeletion | Self::Identity | Self::Purge => Level::RELEASE_0_3,
             Self::AdHocSubProcessInstruction | Self::Resource => Level::RELEASE_0_3,
             _ => Level::RELEASE_0_1,
         }

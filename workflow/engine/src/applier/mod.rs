@@ -28,6 +28,7 @@ mod element_terminating;
 mod form_created;
 mod form_deleted;
 mod global_listeners;
+mod identity;
 mod incident_created;
 mod incident_resolved;
 mod job;
@@ -292,6 +293,7 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
         (ValueType::Signal, 2) if intent == SignalIntent::Broadcasted.into() => Some(signal::apply_received),
         (ValueType::Purge, 1) if intent == PurgeIntent::Purged.into() => Some(purged::apply),
         (ValueType::ProcessInstanceBusinessId, 1) => business_id::applier(intent),
+        (ValueType::Identity, 1) => identity::applier(intent),
         (ValueType::ClusterVariable, 1) => cluster_variable::applier(intent),
         (ValueType::Clock, 1) => clock::applier(ClockIntent::from_intent(intent)?),
         (ValueType::Signal, 1) if intent == SignalIntent::Broadcasted.into() => Some(none),

@@ -7,6 +7,7 @@ mod cluster_variables;
 mod entries;
 mod existence;
 mod global_listeners;
+mod identity;
 mod incidents;
 mod inputs;
 mod instance;
@@ -95,6 +96,8 @@ impl Engine {
     ///   camunda      the `camunda` context of the element instance `key`, or of none; `texts`: the expression that reads it
     ///   cluster-variables  the variables of a scope; `texts`: `GLOBAL` or `TENANT`, a name or ""
     ///   clock        what the clock shows: {"pinned":MS}, {"offset":MS} or {}
+    ///   identity     the rows of the identity directory, from the revision `from` on; may need several queries
+    ///   session      a console session; `texts`: its id
     ///   listeners    the global task listeners
     ///   webhooks     the webhooks in use, from the index `from` on; `texts`: a context or ""; may need several queries
     ///   purge        the key of the last purge, or 0
@@ -140,6 +143,8 @@ impl Engine {
             "running" => self.query_running(key),
             "resource" => self.query_resource(key, from),
             "awaited" => self.query_awaited_instance(key),
+            "identity" => self.query_identity(from),
+            "session" => self.query_session(text()),
             "listeners" => self.query_global_listeners(),
             "webhooks" => self.query_webhooks(text(), from),
             "variables" => self.query_variables(key),

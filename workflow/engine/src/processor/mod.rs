@@ -17,6 +17,7 @@ mod deployment_create;
 mod element;
 mod global_listener;
 mod history_delete;
+mod identity;
 mod incident_resolve;
 mod instance_of;
 mod job;
@@ -278,6 +279,7 @@ fn processor(context: &Context<'_, '_, '_>) -> Option<Processor> {
             Some(history_delete::process)
         }
         ValueType::ProcessInstanceBusinessId => business_id::processor(intent),
+        ValueType::Identity => identity::processor(intent),
         ValueType::ClusterVariable => cluster_variable::processor(intent),
         ValueType::Purge if intent == PurgeIntent::Purge.into() => Some(purge::process),
         ValueType::Topic if intent == TopicIntent::Create.into() => Some(topic_create::process),

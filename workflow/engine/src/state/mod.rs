@@ -13,6 +13,7 @@ mod counters;
 mod decisions;
 mod elements;
 mod forms;
+mod identity;
 mod jobs;
 mod list_items;
 mod messages;
@@ -33,6 +34,7 @@ pub use changes::StateSavepoint;
 pub use cluster_variables::{ClusterVariableRow, cluster_variable_key};
 pub use conditions::{ConditionId, condition_owner, condition_variable_hash};
 pub use counters::{Counter, ShownTime};
+pub use identity::{IdentitySummaryRow, identity_row_bytes, session_bytes};
 pub use jobs::{JobPosition, prioritized_type, timer_owner};
 pub use messages::{retention_slot, texts_hash};
 pub use resources::resource_hashes;
@@ -260,6 +262,16 @@ tables! {
         159 => interrupted_instances: Ordered<i64> = Ordered::new;
         /// Processes in `deleting` whose history will be deleted with them.
         160 => deleting_history: Ordered<i64> = Ordered::new;
+        /// The identity directory by the revision that wrote each row, only on partition 1: `IdentityRowValue`.
+        170 => identity_rows: Table<i64> = Table::ordered;
+        /// The revisions of these rows by hash of the name.
+        171 => identity_revisions: Table<u128> = Table::new;
+        /// A single [`IdentitySummaryRow`].
+        172 => identity_summary: Table<u8> = Table::new;
+        /// Console sessions by hash of the id: `IdentityValue`.
+        173 => sessions: Table<u128> = Table::new;
+        /// Console sessions by expiry.
+        174 => session_expiries: Ordered<(i64, u128)> = Ordered::new;
         beside
         /// Element instances that the current entry has changed. Their rows in `elements` are old until it ends, so
         /// [`State::element`] and its neighbours are the way to them.

@@ -21,6 +21,7 @@ mod distribution;
 mod escalation;
 mod form;
 mod global_listener;
+mod identity;
 mod incident;
 mod job;
 mod job_result;
@@ -62,6 +63,7 @@ pub use distribution::{CommandDistributionValue, DeploymentDistributionValue, Er
 pub use escalation::EscalationValue;
 pub use form::{FormMetadata, FormValue};
 pub use global_listener::{GlobalListenerBatchValue, GlobalListenerValue};
+pub use identity::{IdentityRowValue, IdentityValue};
 pub use incident::IncidentValue;
 pub use job::{JobBatchValue, JobCompletion, JobPlace, JobValue};
 pub use job_result::{EncodedJobResult, JobResultActivateElement, JobResultCorrections, JobResultValue};
@@ -236,7 +238,7 @@ macro_rules! record_value {
         $out.push_str(concat!(",\"", $json, "\":"));
         $crate::value::print_field($json, &$self.$field, $form, $out);
     };
-    (@print hidden $self:ident $field:ident $json:literal $form:ident $out:ident) => {};
+    (@print hidden $self:ident $field:ident $json:literal $form:ident $out:ident) => { let _ = $form; };
     (@print $newer:ident $self:ident $field:ident $json:literal $form:ident $out:ident) => {
         if $self.$field != Self::default().$field {
             $crate::record_value!(@print shown $self $field $json $form $out);

@@ -320,6 +320,7 @@ const VALUES: &[(ValueType, Fields)] = &[
         (Boolean, "interrupting"),
         (Stored, "variables"),
     ]),
+    (ValueType::Identity, &[(Long, "revision")]),
     (ValueType::Purge, &[(Keyword, "tenantId")]),
     (ValueType::RuntimeInstruction, &[(Keyword, "elementId tenantId"), (Long, "processInstanceKey")]),
     (ValueType::Deferral, &[(Keyword, "valueType tenantId"), (Long, "processInstanceKey targetKey")]),
