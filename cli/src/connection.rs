@@ -303,6 +303,24 @@ impl Connection {
         )?)
     }
 
+    /// Sends a request with a timeout, and with a JSON document unless `body` is empty. Returns the JSON response.
+    pub fn request_within(
+        &self,
+        method: Method,
+        path: &str,
+        body: String,
+        timeout: Duration,
+    ) -> Result<Value, CliError> {
+        let address = self.http_address(timeout)?;
+        let request = request(method, &address, path);
+        json_of(match body.is_empty() {
+            true => self.send(&address, request, (), Some(timeout)),
+            false => {
+                self.send(&address, request.header("content-type", "application/json"), body, Some(timeout))
+            }
+        }?)
+    }
+
     /// Sends a DELETE request.
     pub fn delete(&self, path: &str) -> Result<(), CliError> {
         self.send_empty(Method::DELETE, path).map(drop)

@@ -44,7 +44,10 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "batch",
         ],
     ),
-    ("Operate a cluster", &["status", "cluster", "topic", "listeners", "backup", "sinks", "log", "journal"]),
+    (
+        "Operate a cluster",
+        &["status", "cluster", "topic", "listeners", "backup", "standby", "sinks", "log", "journal"],
+    ),
     ("Manage access", &["login", "logout", "user", "role"]),
     ("Tools", &["feel", "dmn", "load", "bench", "sim", "completions"]),
 ];

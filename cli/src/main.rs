@@ -49,6 +49,7 @@ mod set_variables;
 mod signal;
 mod sim;
 mod sinks;
+mod standby;
 mod start;
 mod status;
 mod suspend;
@@ -186,6 +187,8 @@ enum Verb {
     Listeners(listeners::Arguments),
     /// Create, verify, restore and delete backups
     Backup(backup::Arguments),
+    /// Show the lag of a standby cluster, or promote it
+    Standby(standby::Arguments),
     /// Export records to other systems and manage the history
     Sinks(sinks::Arguments),
     /// Show or change the log levels of a running broker
@@ -294,6 +297,7 @@ fn main() -> ExitCode {
         Verb::Incidents(arguments) => incidents::run(&arguments),
         Verb::Search(arguments) => search::run(&arguments),
         Verb::Processes(arguments) => processes::run(&arguments),
+        Verb::Standby(arguments) => standby::run(&arguments),
         Verb::Backup(arguments) => backup::run(&arguments),
         Verb::Sinks(arguments) => sinks::run(&arguments),
         Verb::Records(arguments) => records::run(&arguments),

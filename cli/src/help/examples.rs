@@ -103,6 +103,8 @@ pub const EXAMPLES: &[Example] = &[
     ("Restore a specific backup", "tidemill backup restore 20260131235959 --backup-store file:///mnt/backups --data-dir data"),
     ("Delete a backup", "tidemill backup delete 20260131235959"),
     ("Generate an encryption key", "tidemill backup new-key backup.key"),
+    ("Show the lag of a standby cluster", "tidemill standby status --brokers dr0,dr1,dr2"),
+    ("Show the plan of a promotion", "tidemill standby promote --brokers dr0,dr1,dr2 --dry-run"),
     ("Show the lag of each sink", "tidemill sinks"),
     ("List the sinks as JSON", "tidemill sinks list --output json"),
     ("Export all events to files", "tidemill sinks add archive --type file --path archive"),

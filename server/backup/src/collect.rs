@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use crate::manifest::{PartitionManifest, read};
-use crate::{BackupError, StoreLock};
+use crate::{BackupError, Store, StoreLock};
 
 /// The first half of a chunk's hash: enough to tell chunks apart.
 fn short(hash: &str) -> Option<u128> {
@@ -13,6 +13,14 @@ fn short(hash: &str) -> Option<u128> {
 /// Removes what is left over; the lock keeps others from relying on it meanwhile. Gives the bytes that are free again.
 pub(crate) fn collect(lock: &StoreLock) -> Result<u64, BackupError> {
     let store = lock.store();
+    let (unused, freed) = unused_chunks(store)?;
+    lock.check()?;
+    store.remove_all(unused)?;
+    Ok(freed + store.remove_half_written("chunks")?)
+}
+
+/// The names and the total size of the chunks that no manifest refers to.
+pub(crate) fn unused_chunks(store: &Store) -> Result<(Vec<String>, u64), BackupError> {
     let mut used = HashSet::new();
     for object in store.list("backups")? {
         if object.name.rsplit('/').next().is_some_and(|name| name.starts_with("partition-")) {
@@ -21,7 +29,7 @@ pub(crate) fn collect(lock: &StoreLock) -> Result<u64, BackupError> {
                 Err(error) => {
                     // Any chunk may belong to that backup.
                     tracing::warn!("unused chunks are kept until that backup is deleted: {error}");
-                    return Ok(0);
+                    return Ok((Vec::new(), 0));
                 }
             };
             used.extend(
@@ -38,7 +46,5 @@ pub(crate) fn collect(lock: &StoreLock) -> Result<u64, BackupError> {
             unused.push(object.name);
         }
     }
-    lock.check()?;
-    store.remove_all(unused)?;
-    Ok(freed + store.remove_half_written("chunks")?)
+    Ok((unused, freed))
 }

@@ -21,7 +21,7 @@ use crate::key::content_hash;
 use crate::manifest::{Chunk, Complete, FORMAT, KeptSnapshot, read};
 use crate::{BackupError, BackupId, Begun, PartitionManifest, Store};
 
-const ENTRY_HEAD_BYTES: usize = 24;
+pub(crate) const ENTRY_HEAD_BYTES: usize = 24;
 
 /// Appends what of an entry's header does not follow from the entry before.
 pub(crate) fn put_entry(header: &EntryHeader, out: &mut Vec<u8>) {
@@ -130,18 +130,23 @@ impl Target for Nowhere {
     }
 }
 
+pub(crate) fn check_chunk(store: &Store, chunk: &Chunk, bytes: &[u8]) -> Result<(), BackupError> {
+    if content_hash(store.key(), bytes) != chunk.hash || bytes.len() as u64 != chunk.bytes {
+        return Err(BackupError::damaged(&chunk.object(), "its content does not match its hash"));
+    }
+    Ok(())
+}
+
 pub(crate) fn chunk(store: &Store, chunk: &Chunk, progress: &Progress) -> Result<Vec<u8>, BackupError> {
     progress.check()?;
     let name = chunk.object();
     let bytes = store.get(&name)?.ok_or_else(|| BackupError::damaged(&name, "it is missing"))?;
-    if content_hash(store.key(), &bytes) != chunk.hash || bytes.len() as u64 != chunk.bytes {
-        return Err(BackupError::damaged(&name, "its content does not match its hash"));
-    }
+    check_chunk(store, chunk, &bytes)?;
     progress.read_bytes.fetch_add(chunk.bytes, Ordering::Relaxed);
     Ok(bytes)
 }
 
-fn of_hex(text: &str) -> Option<Vec<u8>> {
+pub(crate) fn of_hex(text: &str) -> Option<Vec<u8>> {
     let pair = |at: usize| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
     (0..text.len()).step_by(2).map(pair).collect()
 }
@@ -154,9 +159,6 @@ fn read_snapshot(
     progress: &Progress,
 ) -> Result<LogPosition, BackupError> {
     let damaged = |what: String| BackupError::damaged(name, what);
-    if snapshot.format > SNAPSHOT_FORMAT {
-        return Err(later(name));
-    }
     let meta = of_hex(&snapshot.head).and_then(|head| SnapshotMeta::take(snapshot.index, &head));
     let meta = meta.ok_or_else(|| damaged("the snapshot header is invalid".to_owned()))?;
     target.snapshot(&meta)?;
@@ -173,8 +175,13 @@ fn read_snapshot(
     }
 }
 
-fn later(name: &str) -> BackupError {
-    BackupError::Unusable(format!("{name} was written by a later version of Tidemill"))
+/// Fails if this release cannot restore a partition.
+pub(crate) fn check_formats(name: &str, manifest: &PartitionManifest) -> Result<(), BackupError> {
+    let snapshot_format = manifest.snapshot.as_ref().map_or(0, |snapshot| snapshot.format);
+    if manifest.format > FORMAT || manifest.log_format > LOG_FORMAT || snapshot_format > SNAPSHOT_FORMAT {
+        return Err(BackupError::Unusable(format!("{name} was written by a later version of Tidemill")));
+    }
+    Ok(())
 }
 
 /// Before the first entry of a log.
@@ -190,9 +197,7 @@ pub(crate) fn read_partition(
     target: &mut dyn Target,
     progress: &Progress,
 ) -> Result<LogPosition, BackupError> {
-    if manifest.format > FORMAT || manifest.log_format > LOG_FORMAT {
-        return Err(later(name));
-    }
+    check_formats(name, manifest)?;
     let cut = manifest.cut;
     let identity = Identity { cluster: manifest.cluster_id, partition: cut.partition };
     let mut at = match &manifest.snapshot {

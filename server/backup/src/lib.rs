@@ -2,7 +2,8 @@
 //!
 //! A [`Store`] is a directory or an S3 bucket, optionally encrypted with a [`Key`]. A [`Creation`] represents a backup
 //! in progress, [`upload()`] writes one partition to it, and [`LogStream`] archives the log. A [`Moment`] is the state
-//! that a restore returns to, and [`verify()`] checks a backup with a dry run of the restore.
+//! that a restore returns to, and [`verify()`] checks a backup with a dry run of the restore. The [`standby`] module
+//! keeps a local mirror of a store.
 //!
 //! `tidemill-broker` coordinates backups across the cluster. `docs/internals/backup.md` explains the design.
 //!
@@ -41,6 +42,7 @@ mod manifest;
 mod moment;
 mod overview;
 mod restore;
+pub mod standby;
 mod store;
 mod upload;
 mod verify;

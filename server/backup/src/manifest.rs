@@ -104,6 +104,9 @@ pub struct Begun {
     pub nonce: u64,
     /// When it was cut, epoch ms.
     pub began_ms: i64,
+    /// It has every command that was acknowledged before this time, epoch ms. Release 0.2 does not record this.
+    #[serde(default)]
+    pub covered_ms: Option<i64>,
     /// Names the log entries of the cluster.
     pub cluster_id: u64,
     /// The cluster's name; empty when it has none.

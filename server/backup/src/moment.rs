@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use tidemill_feel::temporal::LocalDateTime;
 use tidemill_journal::LogPosition;
-use tidemill_record::RecordView;
+use tidemill_record::{RecordType, RecordView, ValueType};
 
 use crate::archive::{Archive, Until, follow};
 use crate::content::complete_of;
@@ -42,6 +42,14 @@ pub struct Moment {
 pub(crate) struct LogTo {
     pub(crate) time_ms: i64,
     pub(crate) archive: Archive,
+    /// The records of the entries with catalog events up to that time, if they are known without reading the log.
+    pub(crate) catalog: Option<Vec<Vec<u8>>>,
+}
+
+/// Whether a record of partition 1 changes the topics or the brokers.
+pub(crate) fn is_catalog_event(record: &RecordView<'_>) -> bool {
+    record.header.record_type == RecordType::Event
+        && matches!(record.header.value_type, ValueType::Topic | ValueType::Cluster)
 }
 
 /// A time as people read it.
@@ -149,7 +157,7 @@ impl Moment {
                 moment.warnings.extend(archive.gap_after(cut).map(|gap| gap_text(cut.partition, &gap)));
             }
         }
-        moment.log = time_ms.map(|time_ms| LogTo { time_ms, archive });
+        moment.log = time_ms.map(|time_ms| LogTo { time_ms, archive, catalog: None });
         Ok(moment)
     }
 
@@ -165,7 +173,7 @@ impl Moment {
         self.log.as_ref().map(|log| log.time_ms)
     }
 
-    /// Hands over what partition 1, which has the catalog, has written between the backup and the moment.
+    /// Calls `take` with each event that changes the topics or the brokers between the backup and the moment.
     ///
     /// # Errors
     /// The store fails, or its log is damaged.
@@ -177,12 +185,18 @@ impl Moment {
     ) -> Result<(), BackupError> {
         let cut = self.begun.cuts.iter().find(|cut| cut.partition == CATALOG_PARTITION);
         let (Some(log), Some(cut)) = (&self.log, cut) else { return Ok(()) };
+        if let Some(entries) = &log.catalog {
+            let records =
+                entries.iter().flat_map(|entry| tidemill_record::records(entry).filter_map(Result::ok));
+            records.filter(is_catalog_event).for_each(|record| take(&record));
+            return Ok(());
+        }
         // Positions are of no interest here.
         let mut at =
             LogPosition { index: cut.index, chain: Some(cut.chain), term: cut.term, next_position: 1 };
         let (pieces, until) = (log.archive.pieces(CATALOG_PARTITION), Until::Time(log.time_ms));
         let mut read = |_: &_, entry: crate::content::KeptEntry<'_>| {
-            entry.records().for_each(|record| take(&record));
+            entry.records().filter(is_catalog_event).for_each(|record| take(&record));
             Ok(())
         };
         follow(store, pieces, &mut at, until, &mut read, progress).map(drop)

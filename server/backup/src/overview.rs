@@ -68,7 +68,7 @@ impl Archives {
     }
 }
 
-fn ids(store: &Store) -> Result<BTreeMap<BackupId, Vec<String>>, BackupError> {
+pub(crate) fn ids(store: &Store) -> Result<BTreeMap<BackupId, Vec<String>>, BackupError> {
     let mut found: BTreeMap<BackupId, Vec<String>> = BTreeMap::new();
     for object in store.list("backups")? {
         let mut parts = object.name.split('/').skip(1);
@@ -220,7 +220,7 @@ pub fn find(store: &Store, id: BackupId) -> Result<Option<Overview>, BackupError
 }
 
 /// Removes the objects of a backup. What marks it as complete goes first: a half removed one is never restored.
-fn remove(store: &Store, id: BackupId, objects: Vec<String>) -> Result<(), BackupError> {
+pub(crate) fn remove(store: &Store, id: BackupId, objects: Vec<String>) -> Result<(), BackupError> {
     store.remove(&id.object("complete"))?;
     store.remove_all(objects.into_iter().map(|name| id.object(&name)).collect())
 }

@@ -95,6 +95,18 @@ impl Store {
         }
     }
 
+    /// Fails unless a broker has written to this store with the same key.
+    pub(crate) fn require_prepared(&self) -> Result<(), BackupError> {
+        let message =
+            "it is empty or does not exist; check the URL, and create a backup on the primary".to_owned();
+        self.check(&self.marker()?.ok_or_else(|| BackupError::Store { store: self.name.clone(), message })?)
+    }
+
+    /// Verifies and decodes the stored form of an object.
+    pub(crate) fn unpack(&self, name: &str, bytes: &[u8]) -> Result<Vec<u8>, BackupError> {
+        unpack(name, bytes, self.key.as_ref())
+    }
+
     pub(crate) fn key(&self) -> Option<&Key> {
         self.key.as_ref()
     }
@@ -108,11 +120,13 @@ impl Store {
         }
     }
 
-    fn read(&self, name: &str) -> Result<Option<Vec<u8>>, BackupError> {
+    /// Reads an object in its stored form.
+    pub(crate) fn read(&self, name: &str) -> Result<Option<Vec<u8>>, BackupError> {
         Ok(self.objects.read(name).map_err(|error| self.failed(error))?.map(Vec::from))
     }
 
-    fn overwrite(&self, name: &str, bytes: Vec<u8>) -> Result<(), BackupError> {
+    /// Writes an object that is already in its stored form.
+    pub(crate) fn overwrite(&self, name: &str, bytes: Vec<u8>) -> Result<(), BackupError> {
         self.objects.overwrite(name, bytes.into()).map_err(|error| self.failed(error))
     }
 
@@ -122,7 +136,7 @@ impl Store {
 
     /// Reads an object and checks it; `None` when there is none.
     pub(crate) fn get(&self, name: &str) -> Result<Option<Vec<u8>>, BackupError> {
-        self.read(name)?.map(|bytes| unpack(name, &bytes, self.key.as_ref())).transpose()
+        self.read(name)?.map(|bytes| self.unpack(name, &bytes)).transpose()
     }
 
     /// Writes an object, durably and at once.
@@ -145,6 +159,11 @@ impl Store {
     /// All objects below a directory.
     pub(crate) fn list(&self, directory: &str) -> Result<Vec<Listed>, BackupError> {
         self.objects.list(directory).map_err(|error| self.failed(error))
+    }
+
+    /// The objects below a directory whose names within it sort after `start`.
+    pub(crate) fn list_after(&self, directory: &str, start: &str) -> Result<Vec<Listed>, BackupError> {
+        self.objects.list_after(directory, Some(start)).map_err(|error| self.failed(error))
     }
 
     /// Removes an object, if it is there.

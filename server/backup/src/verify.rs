@@ -55,7 +55,7 @@ pub fn verify(
     let log_to_ms = reach_ms.map(|reach_ms| reach_ms.min(next_ms)).filter(|time_ms| *time_ms > began_ms);
     let unused = match log_to_ms {
         Some(time_ms) => {
-            moment.log = Some(LogTo { time_ms, archive });
+            moment.log = Some(LogTo { time_ms, archive, catalog: None });
             None
         }
         None => Some(archive),

@@ -21,7 +21,7 @@ pub struct Site {
     pub store: Arc<Store>,
     io: Box<dyn Io>,
     journal: Journal,
-    now_ms: i64,
+    pub now_ms: i64,
 }
 
 impl Site {

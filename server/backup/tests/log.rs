@@ -121,6 +121,7 @@ pub fn describe(id: BackupId, nonce: u64, (cut, began_ms): (Cut, i64)) -> Begun 
         id,
         nonce,
         began_ms,
+        covered_ms: Some(began_ms),
         cluster_id: CLUSTER,
         cluster_name: String::new(),
         partition_count: 1,

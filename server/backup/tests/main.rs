@@ -4,3 +4,4 @@ mod archive;
 mod corruption;
 mod folders;
 mod log;
+mod standby;

@@ -16,6 +16,7 @@ mod time_zone;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
@@ -426,6 +427,14 @@ pub struct Settings {
     /// all brokers [default: false]
     #[arg(long, env = "TIDEMILL_BACKUP_LOG", num_args = 0..=1, default_missing_value = "true", help_heading = BACKUP)]
     pub backup_log: Option<bool>,
+    /// Create a backup whenever the newest one is this old. It must be the same on all brokers [default: never]
+    #[arg(long, env = "TIDEMILL_BACKUP_INTERVAL_SECONDS", value_name = "N", help_heading = BACKUP)]
+    pub backup_interval_seconds: Option<NonZeroU32>,
+    /// Run as a standby of the cluster that archives its log to this backup store. The broker serves no clients until
+    /// `tidemill standby promote`. It reads an encrypted store with --backup-key-file [default: not a standby]
+    #[arg(long, env = "TIDEMILL_STANDBY_OF", value_name = "URL", help_heading = BACKUP)]
+    #[serde(deserialize_with = "parsed", serialize_with = "shown")]
+    pub standby_of: Option<Location>,
     /// Time zone for `now()`, `today()` and timers: a region such as `Europe/Berlin`, or a UTC offset. Use the same value
     /// on all brokers, or times will depend on which broker is the leader
     /// [default: the system time zone, from TZ or /etc/localtime]
@@ -514,6 +523,10 @@ pub struct Config {
     pub backup: Option<StoreSettings>,
     /// Whether log is sent there between backups.
     pub sends_log: bool,
+    /// The time between automatic backups.
+    pub backup_interval_seconds: Option<NonZeroU32>,
+    /// The store that this broker follows until it is promoted.
+    pub standby_of: Option<StoreSettings>,
     /// Whose clocks expressions and timers go by.
     pub time_zone: TimeZone,
     /// Clients may stop the engine's clock.
@@ -720,7 +733,14 @@ impl Settings {
         let placement = placement::resolve(&self, &file)?;
         let backup_key_file = self.backup_key_file.clone().or(file.backup_key_file.clone());
         let backup_store = self.backup_store.clone().or(file.backup_store.clone());
-        let backup = backup_store.map(|location| StoreSettings { location, key_file: backup_key_file });
+        let with_key = |location| StoreSettings { location, key_file: backup_key_file.clone() };
+        let backup = backup_store.map(with_key);
+        let standby_of = self.standby_of.clone().or(file.standby_of.clone()).map(with_key);
+        let backup_interval_seconds = self.backup_interval_seconds.or(file.backup_interval_seconds);
+        if let Some(seconds) = backup_interval_seconds.filter(|_| backup.is_none()) {
+            let (value, range) = (seconds.to_string(), "unset without a --backup-store".to_owned());
+            return Err(ConfigError::OutOfRange { setting: "backup-interval-seconds", value, range });
+        }
         let sends_log = self.backup_log.or(file.backup_log).unwrap_or(false);
         if sends_log && backup.is_none() {
             let (value, range) = ("true".to_owned(), "false without a --backup-store".to_owned());
@@ -776,6 +796,8 @@ impl Settings {
             connectors,
             backup,
             sends_log,
+            backup_interval_seconds,
+            standby_of,
             time_zone: TimeZone::resolve(self.time_zone.or(file.time_zone).as_deref())?,
             sinks: file.sinks,
             global_listeners,

@@ -17,6 +17,11 @@ pub fn disk_bytes(path: &Path) -> u64 {
     rustix::fs::statvfs(path).map_or(u64::MAX / 2, |found| found.f_blocks * found.f_frsize)
 }
 
+/// Free space in the filesystem of `path`, bytes. If it cannot be determined, the disk is not assumed to be full.
+pub fn free_bytes(path: &Path) -> u64 {
+    rustix::fs::statvfs(path).map_or(u64::MAX, |found| found.f_bavail * found.f_frsize)
+}
+
 /// Tells how many bytes are free.
 type FreeBytes = Box<dyn Fn() -> u64 + Send>;
 
@@ -64,10 +69,7 @@ impl DiskSpace {
     pub fn new(path: &Path, reserved_bytes: u64) -> Self {
         let usual = (DISK_FREE_BYTES_MIN as u64).min(disk_bytes(path) / 4);
         let path = path.to_path_buf();
-        // A filesystem that cannot be asked is not known to be full; writing to it will tell.
-        let free_bytes =
-            move || rustix::fs::statvfs(&path).map_or(u64::MAX, |found| found.f_bavail * found.f_frsize);
-        Self::of(usual.max(reserved_bytes), Box::new(free_bytes))
+        Self::of(usual.max(reserved_bytes), Box::new(move || free_bytes(&path)))
     }
 
     /// Watches something that tells its free bytes; it counts as full below `free_bytes_min`.

@@ -64,6 +64,8 @@ pub(crate) fn run(plan: ThreadPlan) -> std::io::Result<()> {
 }
 
 async fn serve_all(plan: ThreadPlan) -> std::io::Result<()> {
+    // A standby has no shards. It closes the gRPC port, so that clients and load balancers try another address.
+    let listener = Some(plan.listener).filter(|_| !plan.thread.links.is_empty());
     let pump = tidemill_dispatch::start(
         plan.config,
         plan.thread.links,
@@ -72,7 +74,7 @@ async fn serve_all(plan: ThreadPlan) -> std::io::Result<()> {
         plan.clock,
     );
     let services = Services::new(plan.topology, plan.open_streams, plan.guard);
-    let listener = tokio::net::TcpListener::from_std(plan.listener)?;
+    let listener = listener.map(tokio::net::TcpListener::from_std).transpose()?;
     let mut http = Vec::new();
     for (listener, served) in plan.http {
         http.push((tokio::net::TcpListener::from_std(listener)?, served));
@@ -88,7 +90,9 @@ async fn serve_all(plan: ThreadPlan) -> std::io::Result<()> {
     if let Some(local) = plan.local {
         listeners.spawn_local(local.serve(plan.shutdown.clone()));
     }
-    listeners.spawn_local(serve_grpc(listener, plan.limit, services, plan.tls, plan.shutdown.clone()));
+    if let Some(listener) = listener {
+        listeners.spawn_local(serve_grpc(listener, plan.limit, services, plan.tls, plan.shutdown.clone()));
+    }
     let end = async {
         shutdown_requested(plan.shutdown).await;
         thread_local::with(|requests| requests.drain());

@@ -199,6 +199,11 @@ impl Objects {
 
     /// All objects below a directory, in no particular order.
     pub fn list(&self, directory: &str) -> Result<Vec<Listed>, ObjectError> {
+        self.list_after(directory, None)
+    }
+
+    /// Like [`Self::list`], for the objects whose names within the directory sort after `offset`.
+    pub fn list_after(&self, directory: &str, offset: Option<&str>) -> Result<Vec<Listed>, ObjectError> {
         let start = self.prefix.parts().count();
         let listed = |meta: ObjectMeta| {
             let parts: Vec<String> =
@@ -210,7 +215,13 @@ impl Objects {
             }
         };
         let path = self.path(directory);
-        Ok(self.wait(self.store.list(Some(&path)).map_ok(listed).try_collect::<Vec<_>>())?)
+        let objects = match offset {
+            Some(offset) => {
+                self.store.list_with_offset(Some(&path), &self.path(&format!("{directory}/{offset}")))
+            }
+            None => self.store.list(Some(&path)),
+        };
+        Ok(self.wait(objects.map_ok(listed).try_collect::<Vec<_>>())?)
     }
 
     /// Removes an object if it exists.

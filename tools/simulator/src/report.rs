@@ -109,6 +109,10 @@ counts! {
     restores_to_time,
     /// Machines that were restored a second time into a cluster that had run.
     repeated_restores,
+    /// Standby clusters that were promoted.
+    promotions,
+    /// Crashes of standby brokers during an update or a promotion.
+    standby_crashes,
     /// Empty disks that adopted the id of a restored cluster.
     adopted_ids,
     /// Damaged blocks of logs.

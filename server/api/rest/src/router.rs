@@ -37,10 +37,14 @@ pub struct Routers {
 /// If two routes overlap, or a change has no audit kind.
 pub fn routers(config: RestConfig, backends: Backends, mut routes: Routes, registry: &Registry) -> Routers {
     let RestConfig { identity, has_tls, console_hosts, trusted_proxies: proxies, .. } = &config;
-    v2::routes(&mut routes);
-    admin::routes(&mut routes);
-    console::routes(&mut routes, identity.is_some());
-    mcp::routes(&mut routes);
+    if routes.unavailable.is_some() {
+        admin::probes::routes(&mut routes);
+    } else {
+        v2::routes(&mut routes);
+        admin::routes(&mut routes);
+        console::routes(&mut routes, identity.is_some());
+        mcp::routes(&mut routes);
+    }
     let document = openapi::document(&routes.all);
     let mcp_server = config.has_mcp.then(|| mcp::server(&routes.all, &document, registry));
     let openapi = document.to_json().expect("the document is JSON").into();
@@ -62,7 +66,11 @@ pub fn routers(config: RestConfig, backends: Backends, mut routes: Routes, regis
             .or_default()
             .push(Arc::new(MatchedRoute { operation, metric_label }));
     }
-    all = all.fallback(not_found).method_not_allowed_fallback(wrong_method);
+    all = match routes.unavailable {
+        Some(reason) => all.fallback(move || async move { Problem::new(503, "UNAVAILABLE", reason) }),
+        None => all.fallback(not_found),
+    };
+    all = all.method_not_allowed_fallback(wrong_method);
 
     // The layer that is added last runs first.
     let upload_bytes =

@@ -59,6 +59,8 @@ pub struct Routes {
     pub(crate) all: Vec<Route>,
     /// The OpenAPI tag of the routes that are declared next.
     pub(crate) tag: &'static str,
+    /// The reason why the broker serves no clients.
+    pub(crate) unavailable: Option<&'static str>,
 }
 
 /// The request of a blocking route.
@@ -73,6 +75,12 @@ pub struct AdminRequest {
 }
 
 impl Routes {
+    /// A list for a broker without partitions. Only health and metrics are added to it, and all other requests get the
+    /// status 503 with this reason.
+    pub fn without_clients(reason: &'static str) -> Self {
+        Self { unavailable: Some(reason), ..Self::default() }
+    }
+
     /// Declares a route of the REST API. `route` is a method and a path, as in `GET /v2/topology`. The handler's signature
     /// determines the request and response in the OpenAPI document.
     pub(crate) fn add<H, T: 'static, A>(

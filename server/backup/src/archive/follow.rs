@@ -98,6 +98,26 @@ pub(crate) fn follow(
     }
 }
 
+/// The entries of a piece, verified against its name.
+pub(crate) fn decode<'a>(
+    piece: &Piece,
+    bytes: &'a [u8],
+) -> Result<Vec<(EntryHeader, KeptEntry<'a>)>, BackupError> {
+    let damaged = |what: &str| BackupError::damaged(&piece.object(), what);
+    let (mut chain, mut index, mut found) = (piece.before, piece.first - 1, Vec::new());
+    for entry in entries(bytes) {
+        let entry = entry.ok_or_else(|| damaged("it contains an invalid log entry"))?;
+        index += 1;
+        let header = entry.header(piece.identity, index, chain);
+        chain = header.checksum;
+        found.push((header, entry));
+    }
+    if (index, chain) != (piece.last, piece.after) {
+        return Err(damaged("its entries do not match its name"));
+    }
+    Ok(found)
+}
+
 fn read(
     store: &Store,
     piece: &Piece,
@@ -109,17 +129,7 @@ fn read(
     let name = piece.object();
     let Some(bytes) = store.get(&name)? else { return Ok(Given::Removed) };
     let damaged = |what: &str| BackupError::damaged(&name, what);
-    let (mut chain, mut index, mut found) = (piece.before, piece.first - 1, Vec::new());
-    for entry in entries(&bytes) {
-        let entry = entry.ok_or_else(|| damaged("it contains an invalid log entry"))?;
-        index += 1;
-        let header = entry.header(piece.identity, index, chain);
-        chain = header.checksum;
-        found.push((header, entry));
-    }
-    if (index, chain) != (piece.last, piece.after) {
-        return Err(damaged("its entries do not match its name"));
-    }
+    let found = decode(piece, &bytes)?;
     progress.read_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
     let mut given = Given::Nothing;
     let known = at.index;

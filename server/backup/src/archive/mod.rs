@@ -22,9 +22,10 @@ mod prune;
 mod reach;
 mod ship;
 
-pub(crate) use follow::{Until, follow};
+pub(crate) use follow::{Until, decode, follow};
+pub(crate) use new_topic::NewTopic;
 pub(crate) use piece::Piece;
-pub(crate) use prune::prune;
-pub(crate) use reach::{Archive, list_pieces};
+pub(crate) use prune::{prune, unneeded_log};
+pub(crate) use reach::{Archive, list_pieces, list_pieces_after};
 pub use reach::{Mark, keep_marks};
 pub use ship::{LogStream, Stored};

@@ -4,12 +4,18 @@ use std::collections::HashMap;
 
 use super::Piece;
 use crate::overview::complete_backups;
-use crate::{BackupError, StoreLock};
+use crate::{BackupError, Store, StoreLock};
 
 /// Removes log in front of the oldest backup of each cluster, and all of clusters without one. The lock keeps backups from
 /// being made or removed meanwhile; brokers that send log write behind all of that.
 pub(crate) fn prune(lock: &StoreLock) -> Result<(), BackupError> {
-    let store = lock.store();
+    let unneeded = unneeded_log(lock.store())?;
+    lock.check()?;
+    lock.store().remove_all(unneeded)
+}
+
+/// The objects of the archive that no backup needs.
+pub(crate) fn unneeded_log(store: &Store) -> Result<Vec<String>, BackupError> {
     let mut oldest: HashMap<u64, HashMap<u32, u64>> = HashMap::new();
     for found in complete_backups(store)? {
         let complete = match found? {
@@ -17,7 +23,7 @@ pub(crate) fn prune(lock: &StoreLock) -> Result<(), BackupError> {
             (id, Err(error)) => {
                 // Any part of the log may belong to that backup.
                 tracing::warn!("unused archived log is kept until backup {id} is deleted: {error}");
-                return Ok(());
+                return Ok(Vec::new());
             }
         };
         // Users choose the ids, so the lowest one need not be the oldest backup.
@@ -35,8 +41,5 @@ pub(crate) fn prune(lock: &StoreLock) -> Result<(), BackupError> {
         // A partition that came later is needed from its first entry on.
         cuts.is_none_or(|cuts| piece.last <= cuts.get(&piece.identity.partition).copied().unwrap_or(0))
     };
-    let unneeded: Vec<String> =
-        store.list("log")?.into_iter().map(|object| object.name).filter(|name| is_unneeded(name)).collect();
-    lock.check()?;
-    store.remove_all(unneeded)
+    Ok(store.list("log")?.into_iter().map(|object| object.name).filter(|name| is_unneeded(name)).collect())
 }

@@ -5,10 +5,13 @@ use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 use tidemill_journal::{Identity, chain_start};
+use tidemill_objects::Listed;
 
 use super::Piece;
 use super::new_topic::NewTopic;
 use super::piece::folder;
+use crate::content::ENTRY_HEAD_BYTES;
+use crate::limits::LOG_PIECE_BYTES_MAX;
 use crate::manifest::{read, write};
 use crate::{BackupError, Cut, Store};
 
@@ -55,11 +58,51 @@ pub(crate) fn list_pieces(store: &Store, identity: Identity) -> Result<Vec<Piece
     Ok(objects.iter().filter_map(|object| Piece::of_object(&object.name)).collect())
 }
 
+/// Lists the pieces of one partition that have entries after `index`. The cost does not grow with the older log.
+pub(crate) fn list_pieces_after(
+    store: &Store,
+    identity: Identity,
+    index: u64,
+) -> Result<Vec<Piece>, BackupError> {
+    const PIECE_ENTRY_COUNT_MAX: u64 = (LOG_PIECE_BYTES_MAX / ENTRY_HEAD_BYTES + 1) as u64;
+    let start = format!("{:016x}", index.saturating_sub(PIECE_ENTRY_COUNT_MAX));
+    let objects =
+        store.list_after(&format!("{}/{}", folder(identity.cluster), identity.partition), &start)?;
+    let pieces = objects.iter().filter_map(|object| Piece::of_object(&object.name));
+    Ok(pieces.filter(|piece| piece.last > index).collect())
+}
+
 impl Archive {
     pub(crate) fn read(store: &Store, cluster_id: u64) -> Result<Self, BackupError> {
+        Self::of_listing(store, cluster_id, store.list(&folder(cluster_id))?)
+    }
+
+    /// Reads the archive without its pieces, whose names start with digits.
+    pub(crate) fn read_marks(store: &Store, cluster_id: u64) -> Result<Self, BackupError> {
+        Self::of_listing(store, cluster_id, store.list_after(&folder(cluster_id), "a")?)
+    }
+
+    pub(crate) fn with_marks(self, marks: Vec<Mark>) -> Self {
+        Self { marks, ..self }
+    }
+
+    /// The latest time in any mark.
+    pub(crate) fn latest_mark_ms(&self) -> Option<i64> {
+        self.marks.iter().map(|mark| mark.covered_ms).max()
+    }
+
+    /// The mark of a partition's current leader.
+    pub(crate) fn mark(&self, partition: u32) -> Option<&Mark> {
+        let own = || self.marks.iter().filter(|mark| mark.partition == partition);
+        let newest_ms = own().map(|mark| mark.covered_ms).max()?;
+        let recent = own().filter(|mark| mark.covered_ms > newest_ms - SAME_TIME_MS);
+        recent.max_by_key(|mark| (mark.term, mark.covered_ms))
+    }
+
+    fn of_listing(store: &Store, cluster_id: u64, objects: Vec<Listed>) -> Result<Self, BackupError> {
         let (mut pieces, mut marks) = (BTreeMap::<u32, Vec<Piece>>::new(), Vec::new());
         let (mut topics, mut corrupt_marks) = (Vec::new(), Vec::new());
-        for object in store.list(&folder(cluster_id))? {
+        for object in objects {
             if let Some(piece) = Piece::of_object(&object.name) {
                 pieces.entry(piece.identity.partition).or_default().push(piece);
             } else if let Some(topic) = NewTopic::of_object(&object.name) {
@@ -88,10 +131,7 @@ impl Archive {
     /// Up to when all of a partition's log is there when it goes on without a gap up to entry `index`, whose time is
     /// `last_ms`.
     pub(crate) fn covered_ms(&self, partition: u32, index: u64, last_ms: i64) -> i64 {
-        let own = || self.marks.iter().filter(|mark| mark.partition == partition);
-        let newest_ms = own().map(|mark| mark.covered_ms).max().unwrap_or(0);
-        let lately = own().filter(|mark| mark.covered_ms > newest_ms - SAME_TIME_MS);
-        let mark = lately.max_by_key(|mark| (mark.term, mark.covered_ms));
+        let mark = self.mark(partition);
         let marked_ms = mark.filter(|mark| mark.index <= index).map_or(0, |mark| mark.covered_ms);
         // Others may have the time of the last record.
         marked_ms.max(last_ms - 1)

@@ -20,6 +20,8 @@ pub struct Stored {
     cluster_id: u64,
     /// Where the last backups have cut the log, the newest one first. What is behind each is needed.
     bases: Vec<Vec<Cut>>,
+    /// When the newest of them was taken, epoch ms.
+    pub newest_ms: Option<i64>,
     /// A backup is being made: it may become the first one.
     pub is_making: bool,
     archive: Archive,
@@ -44,8 +46,9 @@ impl Stored {
             }
         }
         bases.sort_by_key(|(began_ms, _)| std::cmp::Reverse(*began_ms));
+        let newest_ms = bases.first().map(|(began_ms, _)| *began_ms);
         let bases = bases.into_iter().map(|(_, cuts)| cuts).collect();
-        Ok(Self { cluster_id, bases, is_making, archive: Archive::read(store, cluster_id)? })
+        Ok(Self { cluster_id, bases, newest_ms, is_making, archive: Archive::read(store, cluster_id)? })
     }
 
     /// Whether there is a backup that log can be behind.

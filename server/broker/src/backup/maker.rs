@@ -11,6 +11,7 @@ use tidemill_cluster::{BrokerId, ClusterView, Topic};
 use super::BrokerPart;
 use super::cut::{Cuts, cut};
 use super::messages::{BackupRequest, BackupResponse};
+use crate::shard::CLOCK_DIFFERENCE_MS_MAX;
 use crate::start::kept_topic;
 
 /// The timeout of requests to other brokers.
@@ -75,6 +76,11 @@ impl Drop for Turn {
 impl Maker {
     pub(crate) fn new(part: Arc<BrokerPart>, view: Arc<ClusterView>, rpc: Option<Arc<PeerRpc>>) -> Arc<Self> {
         Arc::new(Self { part, view, rpc, busy: Mutex::default() })
+    }
+
+    /// Whether this broker is creating or deleting a backup.
+    pub(super) fn is_busy(&self) -> bool {
+        self.busy.lock().unwrap_or_else(PoisonError::into_inner).is_some()
     }
 
     fn turn(self: &Arc<Self>, purpose: String) -> Result<Turn, Refused> {
@@ -172,13 +178,14 @@ impl Maker {
     fn make(&self, id: BackupId, told: &SyncSender<Result<(), Refused>>) -> Result<(), BackupError> {
         let store = self.part.open_store()?;
         let creation = Creation::begin(&store, id, &self.who())?;
+        let covered_ms = self.part.clock.wall().ms() - CLOCK_DIFFERENCE_MS_MAX;
         let cuts = cut(&mut &*self).map_err(|reason| {
             BackupError::Local(format!("cannot take a consistent cut of the partitions: {reason}"))
         })?;
         let nodes: Vec<u32> =
             self.nodes().into_iter().filter(|node| cuts.iter().any(|(leader, _)| leader == node)).collect();
         let made = self.take_all(id, &creation, &cuts, &nodes).and_then(|()| {
-            let begun = self.describe(id, creation.nonce, &cuts);
+            let begun = self.describe(id, creation.nonce, &cuts, covered_ms);
             creation.describe(&begun)?;
             // Who asked may be gone.
             let _ = told.try_send(Ok(()));
@@ -247,7 +254,7 @@ impl Maker {
         Ok(())
     }
 
-    fn describe(&self, id: BackupId, nonce: u64, cuts: &Cuts) -> Begun {
+    fn describe(&self, id: BackupId, nonce: u64, cuts: &Cuts, covered_ms: i64) -> Begun {
         let identity = self.part.directory.identity();
         let placement = self.view.catalog().placement();
         // One that has come since the cut is not in the backup.
@@ -260,6 +267,7 @@ impl Maker {
             id,
             nonce,
             began_ms: self.part.clock.wall().ms(),
+            covered_ms: Some(covered_ms),
             cluster_id: identity.cluster_id,
             cluster_name: identity.cluster_name.clone(),
             partition_count: identity.partitions,

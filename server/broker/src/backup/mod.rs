@@ -6,13 +6,13 @@
 //!              ── Look ────────────────▶ until all is there: then the backup is completed (maker.rs)
 //! ```
 //!
-//! With `--backup-log` each leader also sends its log behind the last backup (archiver.rs). A restored cluster makes
-//! its first backup by itself (base.rs).
+//! With `--backup-log` each leader also sends its log behind the last backup (archiver.rs). A cluster starts backups
+//! by itself after a restore, and with `--backup-interval-seconds` (automatic.rs).
 //!
 //! `docs/internals/backup.md` says why the cut is consistent.
 
 mod archiver;
-mod base;
+mod automatic;
 mod cut;
 mod history;
 mod maker;

@@ -357,7 +357,7 @@ impl DataDirectory {
         &self.topics
     }
 
-    fn lock(path: &Path) -> Result<File, DataDirectoryError> {
+    pub(super) fn lock(path: &Path) -> Result<File, DataDirectoryError> {
         let name = path.join("lock");
         let lock = File::options().create(true).truncate(false).write(true).open(&name);
         let lock = lock.map_err(unusable("write to", &name))?;

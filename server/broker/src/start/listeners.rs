@@ -141,12 +141,13 @@ pub fn open(
     }
     let documents = backup.documents.clone();
     let maker = Maker::new(backup, view.clone(), rpc.clone());
-    if config.sends_log {
-        maker.ensure_base_backup().map_err(|error| no_thread("backup-base", &error))?;
+    if config.backup.is_some() {
+        maker.start_automatic(config).map_err(|error| no_thread("backup-auto", &error))?;
     }
     let mut routes = Routes::default();
     cluster.declare(&mut routes);
     backups::declare(&mut routes, &maker);
+    super::standby::declare_if_promoted(&mut routes, config, view, clock)?;
     loggers::declare(&mut routes);
     sinks::declare(&mut routes, &following.exporters, &following.history);
     stages::declare(&mut routes, view.clone(), registry.clone());

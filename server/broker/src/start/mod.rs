@@ -23,6 +23,7 @@ pub(crate) mod plan;
 mod restore;
 mod running;
 mod sinks;
+mod standby;
 mod states;
 mod supervisor;
 mod survivor;
@@ -114,6 +115,7 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
     // Before anything is written: a port in use must not fix the partition count of a new directory.
     listeners::check_addresses(config)?;
     config.security.check()?;
+    let Some(watchdog) = standby::run_until_promoted(config, &signals, &supervisor)? else { return Ok(()) };
     let fallback = core_count().min(tidemill_core::limits::PARTITION_COUNT_MAX) as u32;
     let directory = DataDirectory::open(&config.data_dir, &wanted(config), fallback, new_cluster_id())
         .map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
@@ -144,6 +146,7 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
         zone = %config.time_zone.zone,
         "ready"
     );
+    drop(watchdog);
     supervisor.ready(&format!("serving clients at {}", config.grpc_addr));
     let endpoints = Endpoints::new(config, running.rest_address(), running.webhook_url());
     tracing::info!("the console is at {}/", endpoints.url(endpoints.http));

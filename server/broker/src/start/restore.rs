@@ -12,22 +12,30 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
+use tidemill_backup::standby::Layout;
 use tidemill_backup::{
     BackupId, Begun, KeptTopic, Location, Moment, Progress, Store, Verified, Wanted, join_copy, restore_token,
 };
-use tidemill_cluster::{ClusterRow, Policy, ReplicaPlacement, Topic, cluster_file, topics_file};
+use tidemill_cluster::{
+    ClusterRow, PartitionMap, Policy, ReplicaPlacement, Topic, cluster_file, topics_file,
+};
 use tidemill_core::level::Level;
 use tidemill_journal::checksum;
 use tidemill_record::value::{ClusterValue, TopicValue, Value};
-use tidemill_record::{RecordType, RecordView, ValueType};
+use tidemill_record::{RecordView, ValueType};
 
 use super::Survivor;
 use super::data_directory::{DataDirectory, Identity, RESTORING, make_durable};
+use super::standby::STANDBY;
 use crate::backup::{StoreSettings, restore_history};
-use crate::config::HistoryChoice;
+use crate::config::{HistoryChoice, core_count};
 use crate::documents;
 use crate::history::store_mode;
+
+/// The maximum number of partitions that are restored at the same time.
+const THREAD_COUNT_MAX: usize = 8;
 
 /// What is to be restored, and for whom.
 #[derive(Clone, Debug)]
@@ -81,24 +89,29 @@ fn told<'a>(path: &'a Path) -> impl Fn(io::Error) -> String + 'a {
     move |error| format!("{}: {error}", path.display())
 }
 
+/// The entries of a data directory, except for a standby's mirror and the `lost+found` of a file system's root.
+fn contents(path: &Path) -> Result<Vec<PathBuf>, String> {
+    let names = fs::read_dir(path)
+        .and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>());
+    let is_data = |name: &PathBuf| !name.ends_with("lost+found") && !name.ends_with(STANDBY);
+    Ok(names.map_err(told(path))?.into_iter().filter(is_data).collect())
+}
+
+/// Fails if a directory has data that a restore would overwrite.
+pub(super) fn require_empty(path: &Path) -> Result<(), String> {
+    let Some(name) = contents(path)?.into_iter().next() else { return Ok(()) };
+    let name = name.file_name().unwrap_or_default().to_string_lossy();
+    Err(format!("the data directory {} is not empty (it contains {name})", path.display()))
+}
+
 /// Makes sure that nothing is lost: the directory is new, empty, or was left by a restore that did not finish. Gives the
 /// number by which the store knows this restore, also after an interruption.
 fn take_empty(path: &Path) -> Result<u64, String> {
     make_durable(path).map_err(told(path))?;
     let marker = path.join(RESTORING);
-    let names = fs::read_dir(path)
-        .and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>());
-    // The root of a disk of its own has one.
-    let names: Vec<PathBuf> =
-        names.map_err(told(path))?.into_iter().filter(|name| !name.ends_with("lost+found")).collect();
-    if !marker.exists()
-        && let Some(name) = names.first()
-    {
-        return Err(format!(
-            "{} is not empty (it contains {}); restore into an empty directory",
-            path.display(),
-            name.file_name().unwrap_or_default().to_string_lossy()
-        ));
+    let names = contents(path)?;
+    if !marker.exists() {
+        require_empty(path).map_err(|reason| format!("{reason}; restore into an empty directory"))?;
     }
     // A kill may have left it without its number. Then nothing else is there.
     let known = fs::read_to_string(&marker).ok().and_then(|text| text.trim().parse().ok());
@@ -195,17 +208,34 @@ impl Restore {
         Ok(copy)
     }
 
-    /// Does it.
+    /// Restores the data directory.
     ///
     /// # Errors
     /// The directory has data, the backup cannot be used, or the disk fails.
     pub fn run(&self, progress: &Progress) -> Result<Restored, String> {
+        if self.data_dir.join(STANDBY).exists() {
+            let path = self.data_dir.display();
+            return Err(format!(
+                "{path} is not empty (it belongs to a standby); restore into an empty directory"
+            ));
+        }
         let store = self.store.open().map_err(|error| error.to_string())?;
         let mut moment = Moment::find(&store, self.wanted).map_err(|error| error.to_string())?;
-        learn_changes(&store, &mut moment, progress)?;
+        self.prepare(&store, &mut moment, progress)?;
+        self.write_directory(&store, moment, progress)
+    }
+
+    /// Adds the catalog's changes since the backup to a moment, and checks that this broker can be restored to it.
+    pub(super) fn prepare(
+        &self,
+        store: &Store,
+        moment: &mut Moment,
+        progress: &Progress,
+    ) -> Result<Layout, String> {
+        learn_changes(store, moment, progress)?;
         let begun = &moment.begun;
-        let mut identity = self.identity(begun)?;
-        let has_documents = moment.has_documents(&store).map_err(|error| error.to_string())?;
+        let identity = self.identity(begun)?;
+        let has_documents = moment.has_documents(store).map_err(|error| error.to_string())?;
         let has_peers = identity.cluster_size > 1 || !begun.changes.is_empty();
         if has_documents && has_peers && self.document_store.is_none() {
             return Err(
@@ -213,30 +243,38 @@ impl Restore {
                     .to_owned(),
             );
         }
-        let path = &self.data_dir;
+        layout(&identity, begun)
+    }
+
+    /// Writes the data directory for a moment that was prepared.
+    pub(super) fn write_directory(
+        &self,
+        store: &Store,
+        moment: Moment,
+        progress: &Progress,
+    ) -> Result<Restored, String> {
+        let (path, begun) = (&self.data_dir, &moment.begun);
+        let mut identity = self.identity(begun)?;
+        let has_documents = moment.has_documents(store).map_err(|error| error.to_string())?;
         let token = take_empty(path)?;
-        let copy = self.name(&mut identity, (&store, &moment), token)?;
+        let copy = self.name(&mut identity, (store, &moment), token)?;
         if !begun.changes.is_empty() {
             cluster_file::save(path, &placement(begun)?).map_err(told(path))?;
         }
         let topics: Vec<Topic> = begun.topics.iter().map(topic).collect();
         topics_file::save(path, &topics).map_err(told(path))?;
         let directory = DataDirectory::create(path, &identity).map_err(|error| error.to_string())?;
-        let (with_data, without_data) = self.write(directory, &store, &moment, progress)?;
+        let (with_data, without_data) = self.write(directory, store, &moment, progress)?;
         // One broker restores them for the whole cluster.
         let restores_documents = has_documents && with_data.contains(&1);
         let documents =
-            restores_documents.then(|| self.write_documents(&store, &moment, progress)).transpose()?;
+            restores_documents.then(|| self.write_documents(store, &moment, progress)).transpose()?;
         store_mode(path, HistoryChoice::Full).map_err(told(path))?;
         let marker = path.join(RESTORING);
         fs::remove_file(&marker).map_err(told(&marker))?;
         File::open(path).and_then(|directory| directory.sync_all()).map_err(told(path))?;
         let (backup, time_ms) = (begun.id, moment.time_ms());
-        let broker_count = if begun.changes.is_empty() {
-            identity.cluster_size as usize
-        } else {
-            placement(begun)?.brokers().len()
-        };
+        let broker_count = layout(&identity, begun)?.brokers.len();
         let warnings = moment.warnings;
         Ok(Restored {
             identity,
@@ -267,7 +305,7 @@ impl Restore {
     fn write(
         &self,
         directory: DataDirectory,
-        store: &Arc<Store>,
+        store: &Store,
         moment: &Moment,
         progress: &Progress,
     ) -> Result<(Vec<u32>, Vec<u32>), String> {
@@ -283,15 +321,17 @@ impl Restore {
                 without_data.push(partition);
                 continue;
             }
+            with_data.push(partition);
+        }
+        in_parallel(&with_data, |partition| {
             let directory = survivor.directory();
             let (place, cluster_id) = (directory.partition_path(partition), directory.identity().cluster_id);
             moment
                 .restore_partition(store, partition, &place, cluster_id, progress)
                 .map_err(|error| error.to_string())?;
             restore_history((store, moment), partition, &self.data_dir, progress)?;
-            survivor.order_restored(partition)?;
-            with_data.push(partition);
-        }
+            survivor.order_restored(partition)
+        })?;
         Ok((with_data, without_data))
     }
 }
@@ -324,26 +364,62 @@ pub fn verify_backup(settings: StoreSettings, id: BackupId, progress: &Progress)
 /// Topics that have come since the backup, and changes of the cluster.
 fn learn_changes(store: &Store, moment: &mut Moment, progress: &Progress) -> Result<(), String> {
     let (mut topics, mut changes) = (Vec::new(), Vec::new());
-    let mut learn = |record: &RecordView<'_>| {
-        let header = &record.header;
-        match header.value_type {
-            _ if header.record_type != RecordType::Event => {}
-            ValueType::Topic => {
-                let topic = TopicValue::take(record.body).ok();
-                topics
-                    .extend(topic.and_then(|topic| Topic::of_record(&topic)).map(|topic| kept_topic(&topic)));
-            }
-            ValueType::Cluster => {
-                let row = ClusterValue::take(record.body).ok().and_then(|row| ClusterRow::of_record(&row));
-                changes.extend(row.map(|row| serde_json::to_value(row).expect("plain data")));
-            }
-            _ => {}
+    let mut learn = |record: &RecordView<'_>| match record.header.value_type {
+        ValueType::Topic => {
+            let topic = TopicValue::take(record.body).ok();
+            topics.extend(topic.and_then(|topic| Topic::of_record(&topic)).map(|topic| kept_topic(&topic)));
         }
+        ValueType::Cluster => {
+            let row = ClusterValue::take(record.body).ok().and_then(|row| ClusterRow::of_record(&row));
+            changes.extend(row.map(|row| serde_json::to_value(row).expect("plain data")));
+        }
+        _ => {}
     };
     moment.catalog_records(store, &mut learn, progress).map_err(|error| error.to_string())?;
     moment.begun.topics.extend(topics);
     moment.begun.changes.extend(changes);
     Ok(())
+}
+
+/// The brokers and partitions of the restored cluster.
+fn layout(identity: &Identity, begun: &Begun) -> Result<Layout, String> {
+    let is_original = begun.changes.is_empty();
+    let placement =
+        if is_original { ReplicaPlacement::founded_by(identity.cluster_size) } else { placement(begun)? };
+    let map = PartitionMap::with_placement(identity.distribution(), placement.clone(), identity.node_id, 1);
+    begun.topics.iter().for_each(|kept| map.add(&topic(kept)));
+    // A broker that is being removed is still needed for the partitions that have not moved yet.
+    let mut brokers: Vec<u32> = map.partitions().flat_map(|partition| map.members(partition)).collect();
+    brokers.extend(placement.brokers());
+    brokers.sort_unstable();
+    brokers.dedup();
+    Ok(Layout {
+        cluster_name: identity.cluster_name.clone(),
+        brokers,
+        replication_factor: identity.replication_factor,
+        partition_count: map.partitions().count() as u32,
+    })
+}
+
+/// Calls `work` for each partition on several threads. After a failure, no more partitions are started.
+fn in_parallel(partitions: &[u32], work: impl Fn(u32) -> Result<(), String> + Sync) -> Result<(), String> {
+    let next = AtomicUsize::new(0);
+    let run = || {
+        while let Some(partition) = partitions.get(next.fetch_add(1, Ordering::Relaxed)) {
+            work(*partition).inspect_err(|_| next.store(partitions.len(), Ordering::Relaxed))?;
+        }
+        Ok(())
+    };
+    std::thread::scope(|scope| {
+        // This thread does the work of those that cannot be started.
+        let spawn = |_| std::thread::Builder::new().name("restore".to_owned()).spawn_scoped(scope, run).ok();
+        let threads: Vec<_> =
+            (1..partitions.len().min(core_count()).min(THREAD_COUNT_MAX)).filter_map(spawn).collect();
+        run()?;
+        threads
+            .into_iter()
+            .try_for_each(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+    })
 }
 
 fn placement(begun: &Begun) -> Result<ReplicaPlacement, String> {

@@ -79,12 +79,12 @@ impl Backups {
         };
         self.last_id += 1;
         let id = BackupId::new(self.last_id).expect("above 0");
-        let before = committed(world);
+        let (before, covered_ms) = (committed(world), world.wall_ms(0));
         let creation = Creation::begin(&self.store, id, "the simulator").map_err(failed)?;
         let mut brokers = SimulatedBrokers { world, view, outcome: Ok(()) };
         let cuts = cut(&mut brokers);
         brokers.outcome?;
-        let failure = match cuts.map(|cuts| self.upload(world, id, &creation, &cuts)) {
+        let failure = match cuts.map(|cuts| self.upload(world, (id, covered_ms), &creation, &cuts)) {
             Ok(Ok(())) => None,
             // The backup stays unfinished, as after a crash of its coordinator.
             Err(reason) | Ok(Err(BackupError::Local(reason))) => Some(reason),
@@ -96,7 +96,9 @@ impl Backups {
         world.counts.backups += u64::from(is_complete);
         world.counts.failed_backups += u64::from(!is_complete);
         if is_complete {
-            self.complete.insert(id, before);
+            self.complete.insert(id);
+            self.started.insert(id, before);
+            self.has_own_backup = true;
         }
         Ok(is_complete)
     }
@@ -104,7 +106,7 @@ impl Backups {
     fn upload(
         &self,
         world: &World,
-        id: BackupId,
+        (id, covered_ms): (BackupId, i64),
         creation: &Creation,
         cuts: &Cuts,
     ) -> Result<(), BackupError> {
@@ -115,6 +117,7 @@ impl Backups {
             id,
             nonce: creation.nonce,
             began_ms: world.wall_ms(0),
+            covered_ms: Some(covered_ms),
             cluster_id: world.cluster_id,
             cluster_name: String::new(),
             partition_count: world.swarm.partition_count,

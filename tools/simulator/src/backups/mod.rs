@@ -10,8 +10,9 @@
 
 mod create;
 mod restore;
+mod standby;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,8 +35,14 @@ type Committed = Vec<u64>;
 pub struct Backups {
     store: Arc<Store>,
     last_id: u64,
-    /// The committed state at the start of each complete backup.
-    complete: BTreeMap<BackupId, Committed>,
+    /// The complete backups in the store.
+    complete: BTreeSet<BackupId>,
+    /// The committed state at the start of each backup. A standby may still have one that was deleted.
+    started: BTreeMap<BackupId, Committed>,
+    /// Whether the newest backup belongs to the current cluster.
+    has_own_backup: bool,
+    /// The standby of the current cluster; empty until it is started.
+    standby: Vec<standby::StandbyBroker>,
     /// Samples of the committed state, by cluster id and epoch ms.
     samples: BTreeMap<(u64, i64), Committed>,
     /// The committed logs of replaced clusters, by cluster id.
@@ -61,7 +68,10 @@ impl Backups {
         Ok(Self {
             store: Arc::new(store),
             last_id: 0,
-            complete: BTreeMap::new(),
+            complete: BTreeSet::new(),
+            started: BTreeMap::new(),
+            has_own_backup: false,
+            standby: Vec::new(),
             samples: BTreeMap::new(),
             replaced: BTreeMap::new(),
             origin: None,
@@ -118,6 +128,10 @@ impl Backups {
         if self.origin.as_ref().is_some_and(|origin| origin.begun.id == id) {
             return Ok(());
         }
+        // A standby that starts without it could follow an earlier cluster.
+        if self.complete.last() == Some(&id) {
+            self.has_own_backup = false;
+        }
         self.complete.remove(&id);
         world.trace.event(world.now_ns, "backup deleted", &[id.get() as i64], String::new);
         delete(&self.store, id, "the simulator").map(drop).map_err(failed)
@@ -125,6 +139,6 @@ impl Backups {
 
     fn pick(&self, world: &mut World) -> Option<BackupId> {
         let count = self.complete.len();
-        (count > 0).then(|| *self.complete.keys().nth(world.rng.below(count)).expect("below the count"))
+        (count > 0).then(|| *self.complete.iter().nth(world.rng.below(count)).expect("below the count"))
     }
 }

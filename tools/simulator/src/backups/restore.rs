@@ -1,6 +1,8 @@
 //! Restores the machines from the store, and compares the result with what was committed.
 
-use tidemill_backup::{Moment, Progress, Wanted, find};
+use std::sync::Arc;
+
+use tidemill_backup::{Moment, Progress, Store, Wanted, find};
 use tidemill_core::io::Token;
 use tidemill_core::limits::IO_DEPTH;
 use tidemill_journal::{Identity, Journal, Options};
@@ -55,7 +57,7 @@ impl Backups {
         }
         world.counts.repeated_restores += 1;
         world.trace.event(world.now_ns, "restored again", &[host as i64], String::new);
-        self.restore_host(&mut world.hosts[host], origin, world.cluster_id)?;
+        Self::restore_host(&mut world.hosts[host], (&self.store, origin), world.cluster_id)?;
         world.hosts[host].restart_ns = world.now_ns + MS_NS;
         if world.rng.permille(500) {
             let until_ns = world.now_ns + world.rng.between(100 * MS_NS, 2 * SECOND_NS);
@@ -66,6 +68,23 @@ impl Backups {
 
     fn restore(&mut self, world: &mut World, wanted: Wanted) -> Result<(), String> {
         let moment = Moment::find(&self.store, wanted).map_err(|error| format!("{wanted:?}: {error}"))?;
+        let store = Arc::clone(&self.store);
+        let sources = vec![(&*store, &moment); world.hosts.len()];
+        self.replace_cluster(world, &sources, moment.time_ms())
+            .map_err(|what| format!("{wanted:?}: {what}"))?;
+        self.origin = Some(moment);
+        Ok(())
+    }
+
+    /// Restores each machine from its source. The result must have all that was committed before `promised_ms`.
+    pub(super) fn replace_cluster(
+        &mut self,
+        world: &mut World,
+        sources: &[(&Store, &Moment)],
+        promised_ms: Option<i64>,
+    ) -> Result<(), String> {
+        let moment = sources[0].1;
+        (self.origin, self.standby, self.has_own_backup) = (None, Vec::new(), false);
         (0..world.hosts.len()).for_each(|host| world.replace_disk(host));
         world.check_history()?;
         world.history.start_over();
@@ -76,21 +95,23 @@ impl Backups {
         world.counts.restores_to_time += u64::from(moment.time_ms().is_some());
         let replaced_id = std::mem::replace(&mut world.cluster_id, CLUSTER_ID + world.counts.restores);
         self.replaced.insert(replaced_id, std::mem::replace(&mut world.oracle, Oracle::new(&world.swarm)));
-        for host in &mut world.hosts {
-            self.restore_host(host, &moment, world.cluster_id)?;
+        for (host, source) in world.hosts.iter_mut().zip(sources) {
+            Self::restore_host(host, *source, world.cluster_id)?;
             host.restart_ns = world.now_ns + world.rng.between(MS_NS, SECOND_NS);
         }
         for partition in 1..=world.swarm.partition_count {
-            self.check_and_continue(world, &moment, partition)
-                .map_err(|what| format!("{wanted:?}: {what}"))?;
+            self.check_and_continue(world, (moment, promised_ms), partition)?;
         }
         world.oracle.ledger.reserve_keys_of(&self.replaced[&replaced_id].ledger);
-        self.origin = Some(moment);
         Ok(())
     }
 
     /// Does to an empty disk what `tidemill backup restore` does.
-    fn restore_host(&self, host: &mut Host, moment: &Moment, cluster_id: u64) -> Result<(), String> {
+    fn restore_host(
+        host: &mut Host,
+        (store, moment): (&Store, &Moment),
+        cluster_id: u64,
+    ) -> Result<(), String> {
         host.site.cluster_id = cluster_id;
         let (map, broker) = (host.site.map(), host.site.number as u32);
         // A full or slow disk would only make the operator repeat the command, or wait.
@@ -105,13 +126,7 @@ impl Backups {
             let (io, identity) =
                 (Box::new(host.disk.io(IO_DEPTH)), Identity { cluster: cluster_id, partition });
             moment
-                .restore_partition_on(
-                    io,
-                    &self.store,
-                    identity,
-                    &directory_of(partition),
-                    &Progress::default(),
-                )
+                .restore_partition_on(io, store, identity, &directory_of(partition), &Progress::default())
                 .map_err(|error| format!("partition {partition} cannot be restored: {error}"))?;
             host.with_replica(partition, |replica| replica.order_restored(broker, &members))?;
         }
@@ -120,16 +135,21 @@ impl Backups {
     }
 
     /// Checks a restored partition, and gives its entries to the new oracle.
-    fn check_and_continue(&self, world: &mut World, moment: &Moment, partition: u32) -> Result<(), String> {
+    fn check_and_continue(
+        &self,
+        world: &mut World,
+        (moment, promised_ms): (&Moment, Option<i64>),
+        partition: u32,
+    ) -> Result<(), String> {
         let seed = &world.hosts[world.hosts[0].site.map().members(partition)[0] as usize];
         let log = seed.disk.inspect(|| read_log(seed, partition)).map_err(|error| error.to_string())?;
         let last = log.snapshot_index + log.entries.len() as u64;
         let source = moment.begun.cluster_id;
-        let sample = moment.time_ms().and_then(|time_ms| {
+        let sample = promised_ms.and_then(|time_ms| {
             self.samples.range((source, i64::MIN)..(source, time_ms - CLOCK_ERROR_MS)).next_back()
         });
         for required in
-            sample.map(|(_, committed)| committed).into_iter().chain([&self.complete[&moment.begun.id]])
+            sample.map(|(_, committed)| committed).into_iter().chain([&self.started[&moment.begun.id]])
         {
             let required = required[partition as usize - 1];
             if last < required {

@@ -1,4 +1,5 @@
-//! An operator makes backups and restores the cluster repeatedly, while the faults of a random run continue.
+//! An operator makes backups, and repeatedly restores the cluster or promotes its standby, while the faults of a random run
+//! continue.
 
 use tidemill_partition::Partition;
 
@@ -40,12 +41,15 @@ pub fn run(plan: &Plan, trace: Trace) -> Outcome {
 
 fn operate(world: &mut World) -> Result<(), String> {
     let mut backups = Backups::new()?;
+    // A standby needs a cluster that lives long enough for several backups, so such runs have fewer restores.
+    let weights = world.rng.pick(&[[6, 5, 3, 2, 1, 1], [12, 8, 1, 1, 3, 3]]);
     while world.now_ns < world.swarm.faults_ns {
         let pause_ns = world.rng.around(ACTION_NS);
         world.run_until(world.now_ns + pause_ns)?;
         backups.archive_logs(world)?;
+        backups.follow(world)?;
         // With these weights, a restored cluster usually runs for some seconds.
-        match world.rng.weighted(&[6, 5, 3, 2, 1]) {
+        match world.rng.weighted(&weights) {
             0 => {}
             1 => drop(backups.create(world)?),
             2 => {
@@ -54,14 +58,20 @@ fn operate(world: &mut World) -> Result<(), String> {
                 }
             }
             3 => backups.restore_one_again(world)?,
-            _ => backups.delete_any(world)?,
+            4 => backups.delete_any(world)?,
+            _ => {
+                if backups.promote(world)? {
+                    watch_seeds(world)?;
+                }
+            }
         }
     }
     world.heal();
     restore_latest_and_replace_disk(world, &mut backups)
 }
 
-/// Whatever happened before, the cluster can be backed up, archives its log, can be restored, and replaces a disk.
+/// Whatever happened before, the cluster can be backed up, archives its log, can be restored or replaced by its
+/// standby, and replaces a disk.
 fn restore_latest_and_replace_disk(world: &mut World, backups: &mut Backups) -> Result<(), String> {
     wait_until(world, "a complete cluster", |world| Ok(world.common.is_deployed && world.is_whole()))?;
     wait_until(world, "a backup", |world| {
@@ -75,7 +85,15 @@ fn restore_latest_and_replace_disk(world: &mut World, backups: &mut Backups) -> 
         backups.archive_logs(world)?;
         Ok(backups.latest_ms()? >= Some(time_ms))
     })?;
-    backups.restore_latest(world)?;
+    if world.rng.permille(500) {
+        backups.restore_latest(world)?;
+    } else {
+        wait_until(world, "the standby", |world| {
+            backups.archive_logs(world)?;
+            backups.follow(world)?;
+            Ok(backups.standby_ms()? >= Some(time_ms) && backups.promote(world)?)
+        })?;
+    }
     watch_seeds(world)?;
     wait_until(world, "a complete restored cluster", |world| Ok(world.is_whole()))?;
     let host = world.rng.below(world.hosts.len());

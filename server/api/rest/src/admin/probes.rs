@@ -22,7 +22,7 @@ struct PartitionStatus {
 }
 
 #[rustfmt::skip]
-pub(super) fn routes(routes: &mut Routes) {
+pub(crate) fn routes(routes: &mut Routes) {
     let (live, ready): (Check, Check) = (|status| status.is_live, |status| status.is_ready);
     for (route, check) in [("GET /health", live), ("GET /health/ready", ready)] {
         routes.add_undocumented(route, Public, move |state, caller| health(state, caller, check), "Get the broker's health");

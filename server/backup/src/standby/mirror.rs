@@ -1,0 +1,249 @@
+//! The durable state of a standby broker.
+//!
+//! ```text
+//! DIRECTORY/store/           a backup store with the newest backups and their log
+//!           store/mirror     the backups that are complete here, and the ends of their log; written after the objects
+//!           promotion.json   the accepted promotion; it outlives the store
+//! ```
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use serde::{Deserialize, Serialize};
+
+use super::base::{Base, best};
+use super::{Phase, Promotion, RecoveryPoint, Status};
+use crate::archive::Archive;
+use crate::manifest::{read, write};
+use crate::moment::LogTo;
+use crate::{BackupError, Key, Location, Moment, Store, keep_marks, time_text};
+
+const STORE: &str = "store";
+const STATE: &str = "mirror";
+const PROMOTION: &str = "promotion.json";
+const FORMAT: u32 = 1;
+
+/// The content of the object `mirror`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct State {
+    format: u32,
+    /// The oldest backup first.
+    pub(super) bases: Vec<Base>,
+    pub(super) primary_active_ms: Option<i64>,
+}
+
+/// The outcome of the last update.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Report {
+    pub(super) synchronized_ms: Option<i64>,
+    pub(super) is_store_reachable: bool,
+    pub(super) pending_bytes: u64,
+    pub(super) problems: Vec<String>,
+}
+
+/// The local copy of a backup store. No method waits for the source store, so a promotion works while that store hangs.
+pub struct Mirror {
+    directory: PathBuf,
+    store: Store,
+    /// The number of changes that are still allowed. It is locked during each change.
+    changes_left: Mutex<u64>,
+    state: Mutex<State>,
+    promotion: Mutex<Option<Promotion>>,
+    report: Mutex<Report>,
+    downloaded_bytes: AtomicU64,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn failed(path: &Path, error: &dyn std::fmt::Display) -> BackupError {
+    BackupError::Local(format!("{}: {error}", path.display()))
+}
+
+/// Keeps failures of the local disk from being taken for failures of the source store.
+pub(super) fn local<T>(result: Result<T, BackupError>) -> Result<T, BackupError> {
+    result.map_err(|error| BackupError::Local(format!("cannot update the local mirror: {error}")))
+}
+
+impl Mirror {
+    /// Opens the mirror in an existing directory, which the caller has locked.
+    ///
+    /// # Errors
+    /// The disk fails, the key is wrong, or the state is corrupt.
+    pub fn open(directory: &Path, key: Option<&Key>) -> Result<Self, BackupError> {
+        let directory = directory.canonicalize().map_err(|error| failed(directory, &error))?;
+        let store = Store::open(&Location::Folder(directory.join(STORE)), key)?;
+        store.remove_half_written("")?;
+        let state = read::<State>(&store, STATE)?.unwrap_or(State { format: FORMAT, ..State::default() });
+        if state.format > FORMAT {
+            return Err(failed(&directory, &"it was written by a later version of Tidemill"));
+        }
+        let promotion = Self::promotion_in(&directory)?;
+        Ok(Self {
+            directory,
+            store,
+            changes_left: Mutex::new(if promotion.is_some() { 0 } else { u64::MAX }),
+            state: Mutex::new(state),
+            promotion: Mutex::new(promotion),
+            report: Mutex::default(),
+            downloaded_bytes: AtomicU64::new(0),
+        })
+    }
+
+    /// The promotion that the mirror in a directory has accepted.
+    ///
+    /// # Errors
+    /// Its file is unreadable.
+    pub fn promotion_in(directory: &Path) -> Result<Option<Promotion>, BackupError> {
+        let path = directory.join(PROMOTION);
+        match fs::read(&path) {
+            Ok(text) => serde_json::from_slice(&text).map(Some).map_err(|error| failed(&path, &error)),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(failed(&path, &error)),
+        }
+    }
+
+    /// Removes the backups of a mirror whose promotion is finished.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn discard(directory: &Path) -> io::Result<()> {
+        match fs::remove_dir_all(directory.join(STORE)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            removed => removed,
+        }
+    }
+
+    /// The local store.
+    pub fn store(&self) -> &Store {
+        &self.store
+    }
+
+    /// Makes all changes after the next `count` fail with [`BackupError::Cancelled`]. A shutdown passes 0, and the
+    /// simulator passes other numbers to crash between any two changes.
+    pub fn stop_after(&self, count: u64) {
+        let mut left = lock(&self.changes_left);
+        *left = count.min(*left);
+    }
+
+    /// Changes the local store, unless the mirror is stopped.
+    pub(super) fn change<T>(
+        &self,
+        change: impl FnOnce(&Store) -> Result<T, BackupError>,
+    ) -> Result<T, BackupError> {
+        let mut left = lock(&self.changes_left);
+        *left = left.checked_sub(1).ok_or(BackupError::Cancelled)?;
+        local(change(&self.store))
+    }
+
+    pub(super) fn state(&self) -> State {
+        lock(&self.state).clone()
+    }
+
+    /// Makes a state durable, and then reports it.
+    pub(super) fn commit(&self, state: &State) -> Result<(), BackupError> {
+        let before = self.state();
+        if before == *state {
+            return Ok(());
+        }
+        let time_ms = |state: &State| best(&state.bases).map(|base| base.point().time_ms);
+        assert!(time_ms(&before) <= time_ms(state), "the recovery point never decreases");
+        if let Some(base) = best(&state.bases) {
+            // For `tidemill backup` commands, and for other standby brokers, that read this store.
+            self.change(|store| keep_marks(store, base.cluster_id, 0, &base.marks()))?;
+        }
+        self.change(|store| write(store, STATE, state).map(|()| lock(&self.state).clone_from(state)))
+    }
+
+    pub(super) fn report(&self) -> MutexGuard<'_, Report> {
+        lock(&self.report)
+    }
+
+    pub(super) fn count_download(&self, bytes: usize) {
+        self.downloaded_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+    }
+
+    /// The accepted promotion.
+    pub fn promotion(&self) -> Option<Promotion> {
+        lock(&self.promotion).clone()
+    }
+
+    /// The status of the broker that owns this mirror.
+    pub fn status(&self, node_id: u32, now_ms: i64) -> Status {
+        // In this order, the state is at least as new as the report claims.
+        let report = self.report().clone();
+        let (promotion, state) = (self.promotion(), self.state());
+        let base = best(&state.bases);
+        Status {
+            node_id,
+            phase: match (&promotion, base) {
+                (Some(_), _) => Phase::Restoring,
+                (None, Some(_)) => Phase::Following,
+                (None, None) => Phase::Initializing,
+            },
+            now_ms,
+            recovery_points: state.bases.iter().map(Base::point).collect(),
+            lag_ms: base.map(|base| (now_ms - base.point().time_ms).max(0)),
+            primary_active_ms: state.primary_active_ms,
+            synchronized_ms: report.synchronized_ms,
+            is_store_reachable: report.is_store_reachable,
+            restore_bytes: base.map_or(0, |base| base.backup_bytes + base.log_bytes),
+            log_bytes: base.map_or(0, |base| base.log_bytes),
+            restored_bytes: 0,
+            pending_bytes: report.pending_bytes,
+            downloaded_bytes: self.downloaded_bytes.load(Ordering::Relaxed),
+            problems: if promotion.is_some() { Vec::new() } else { report.problems },
+            promotion,
+        }
+    }
+
+    /// Prepares a restore of a recovery point from [`Mirror::store`].
+    ///
+    /// # Errors
+    /// The mirror does not have that point, or is corrupt.
+    pub fn moment(&self, point: RecoveryPoint) -> Result<Moment, BackupError> {
+        let has_point = |base: &Base| base.point().has_same_backup(&point) && point <= base.point();
+        let base = self.state().bases.into_iter().find(has_point).ok_or_else(|| {
+            let (backup, time) = (point.backup, time_text(point.time_ms));
+            BackupError::Unusable(format!(
+                "the mirror does not have backup {backup} with its log up to {time}"
+            ))
+        })?;
+        let mut moment = Moment::of_backup(&self.store, base.id)?;
+        if point.has_log() {
+            let catalog = base.catalog_until(point.time_ms);
+            let catalog =
+                catalog.ok_or_else(|| BackupError::damaged(STATE, "a catalog entry is malformed"))?;
+            let archive = Archive::read(&self.store, base.cluster_id)?.with_marks(base.marks());
+            moment.log = Some(LogTo { time_ms: point.time_ms, archive, catalog: Some(catalog) });
+        }
+        Ok(moment)
+    }
+
+    /// Durably accepts a promotion and stops all changes. The same promotion can be accepted again.
+    ///
+    /// # Errors
+    /// Another promotion was accepted, or the disk fails.
+    pub fn accept(&self, promotion: &Promotion) -> Result<(), BackupError> {
+        let mut left = lock(&self.changes_left);
+        if let Some(accepted) = self.promotion() {
+            return accepted.require_same(promotion).map_err(BackupError::Unusable);
+        }
+        let path = self.directory.join(PROMOTION);
+        let temporary = path.with_extension("new");
+        let written = File::create(&temporary).and_then(|mut file| {
+            file.write_all(&serde_json::to_vec(promotion).expect("plain data"))?;
+            file.sync_all()?;
+            fs::rename(&temporary, &path)?;
+            File::open(&self.directory)?.sync_all()
+        });
+        written.map_err(|error| failed(&path, &error))?;
+        (*left, *lock(&self.promotion)) = (0, Some(promotion.clone()));
+        Ok(())
+    }
+}

@@ -1,0 +1,340 @@
+//! Keeps a mirror up to date: copies new log, copies the newest backup, and removes the data that they replace.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use tidemill_journal::Identity;
+
+use super::base::{Base, EntryId, best};
+use super::download::Download;
+use super::log::{LogCopy, Stop};
+use super::mirror::State;
+use super::{Mirror, PRIMARY_SILENCE_MS};
+use crate::archive::{Archive, unneeded_log};
+use crate::collect::unused_chunks;
+use crate::manifest::{Complete, read};
+use crate::overview::{ids, remove};
+use crate::{BackupError, BackupId, Mark, Store, time_text};
+
+/// Brokers finish copying a new backup at different times. They keep the previous one, so that they have one in common.
+const BASE_COUNT: usize = 2;
+/// How often the backups are listed.
+const BACKUP_POLL_MS: i64 = 5000;
+/// The delay before another attempt to copy a backup that was unusable.
+const RETRY_MS: i64 = 60_000;
+/// A partition whose archive is this far behind the others is reported.
+pub(super) const STALLED_MS: i64 = 60_000;
+/// Free disk space that a promotion needs in addition to the restored data.
+const DISK_RESERVE_BYTES: u64 = 256 << 20;
+
+/// A complete backup in the source store.
+struct Offered {
+    /// The modification time of its `complete` object, which is read again only if this changes.
+    changed_ms: i64,
+    cluster_id: u64,
+    began_ms: i64,
+    /// When and why it could not be copied.
+    failure: Option<(i64, String)>,
+}
+
+/// The only writer of a mirror.
+pub struct Updater {
+    mirror: Arc<Mirror>,
+    offered: BTreeMap<BackupId, Offered>,
+    listed_ms: Option<i64>,
+    download: Option<Download>,
+    /// When the marks were last read, and the latest time in them.
+    last_marks: Option<(i64, i64)>,
+    /// The ends that the last update could not continue. One listing can miss pieces that the primary is merging, so a
+    /// gap is reported only when it is found twice.
+    gaps: Vec<EntryId>,
+    has_garbage: bool,
+}
+
+/// The inputs and results of one update.
+struct Round<'a> {
+    source: &'a Store,
+    now_ms: i64,
+    state: State,
+    problems: Vec<String>,
+    has_more_log: bool,
+}
+
+/// Whether a log that ends at `end` has everything that a mark refers to. Each term starts with an entry, so a mark of a
+/// later term belongs to another log if its index is not higher, as after a forced recovery.
+fn reaches(end: EntryId, mark: &Mark) -> bool {
+    mark.index <= end.index && mark.term <= end.term
+}
+
+impl Updater {
+    /// Continues from the mirror's durable state.
+    pub fn new(mirror: Arc<Mirror>) -> Self {
+        let (offered, gaps) = (BTreeMap::new(), Vec::new());
+        Self { mirror, offered, listed_ms: None, download: None, last_marks: None, gaps, has_garbage: true }
+    }
+
+    /// Copies a bounded amount of new data. Returns whether more is waiting. `free_bytes` is the free space of the
+    /// mirror's disk.
+    ///
+    /// # Errors
+    /// The store or the disk fails, which the mirror's status also reports, or the mirror is stopped.
+    pub fn update(&mut self, source: &Store, now_ms: i64, free_bytes: u64) -> Result<bool, BackupError> {
+        let state = self.mirror.state();
+        let mut round = Round { source, now_ms, state, problems: Vec::new(), has_more_log: false };
+        let needed_bytes = best(&round.state.bases).map_or(0, |base| base.backup_bytes + base.log_bytes);
+        let needed_bytes = needed_bytes + DISK_RESERVE_BYTES;
+        let has_space = free_bytes >= needed_bytes;
+        if !has_space {
+            round.problems.push(format!(
+                "no more log is copied, because a promotion needs {} MiB of free disk space; enlarge the disk, or \
+                 create a backup on the primary, which replaces the older log",
+                needed_bytes >> 20
+            ));
+        }
+        let has_new_base = self.run(&mut round, has_space).inspect_err(|error| self.report_failure(error))?;
+        self.describe_backups(&mut round);
+        let mut report = self.mirror.report();
+        if has_space && !round.has_more_log && !has_new_base {
+            report.synchronized_ms = Some(now_ms);
+        }
+        report.pending_bytes = self.download.as_ref().map_or(0, Download::pending_bytes);
+        (report.is_store_reachable, report.problems) = (true, round.problems);
+        Ok(round.has_more_log || has_new_base || self.download.is_some())
+    }
+
+    /// Reports an error in the mirror's status until the next update.
+    pub fn report_failure(&self, error: &BackupError) {
+        let mut report = self.mirror.report();
+        report.is_store_reachable = matches!(error, BackupError::Local(_));
+        report.problems = vec![error.to_string()];
+    }
+
+    /// Returns whether a backup was added.
+    fn run(&mut self, round: &mut Round<'_>, has_space: bool) -> Result<bool, BackupError> {
+        // A directory that is not mounted would otherwise look like the store of a primary that has stopped.
+        round.source.require_prepared()?;
+        if has_space {
+            let copied = self.copy_log(round);
+            self.mirror.commit(&round.state)?;
+            copied?;
+        }
+        self.list_backups(round)?;
+        if self.download.is_none() {
+            self.start_download(round)?;
+        }
+        self.remove_old(&mut round.state, if has_space { BASE_COUNT } else { 1 })?;
+        self.continue_download(round)
+    }
+
+    fn copy_log(&mut self, round: &mut Round<'_>) -> Result<(), BackupError> {
+        let Some(cluster) = round.state.bases.first().map(|base| base.cluster_id) else { return Ok(()) };
+        // The marks are read before the pieces are listed, so the listings have all pieces that they refer to.
+        let marks = Archive::read_marks(round.source, cluster)?;
+        round.problems.extend(marks.corrupt_marks.iter().map(ToString::to_string));
+        self.note_activity(round, marks.latest_mark_ms());
+        // A primary that has failed may have uploaded pieces after its last marks.
+        let is_silent =
+            round.state.primary_active_ms.is_none_or(|ms| round.now_ms - ms >= PRIMARY_SILENCE_MS);
+        let earlier_gaps = std::mem::take(&mut self.gaps);
+        // The log of partition 1 can add partitions.
+        let next = |bases: &[Base], after: u32| {
+            bases.iter().filter_map(|base| base.ends.range(after + 1..).next()).map(|(id, _)| *id).min()
+        };
+        let mut partition = 0;
+        while let Some(found) = next(&round.state.bases, partition) {
+            partition = found;
+            let mark = marks.mark(partition);
+            let is_whole = self.copy_partition(round, Identity { cluster, partition }, mark, is_silent)?;
+            let newest = round.state.bases.last().and_then(|base| Some((base, base.ends.get(&partition)?)));
+            let Some((base, end)) = newest.filter(|_| is_whole) else { continue };
+            let covered_ms = end.covered_ms.max(base.began_ms);
+            if mark.is_some_and(|mark| !reaches(end.entry, mark)) {
+                self.gaps.push(end.entry);
+                round.problems.extend(earlier_gaps.contains(&end.entry).then(|| {
+                    format!(
+                        "the archived log of partition {partition} has a gap after entry {}; create a backup on the \
+                         primary",
+                        end.entry.index
+                    )
+                }));
+            } else if round.state.primary_active_ms.unwrap_or(round.now_ms) - covered_ms > STALLED_MS {
+                round.problems.push(format!(
+                    "the primary has not archived the log of partition {partition} since {}; check that it runs with \
+                     --backup-log, and see `tidemill sinks` there",
+                    time_text(covered_ms)
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Marks that have changed were written after the previous read. That holds even if the primary's clock is behind.
+    fn note_activity(&mut self, round: &mut Round<'_>, marked_ms: Option<i64>) {
+        let Some(marked_ms) = marked_ms else { return };
+        let previous = self.last_marks.replace((round.now_ms, marked_ms));
+        let observed_ms =
+            previous.filter(|(_, before_ms)| *before_ms < marked_ms).map(|(read_ms, _)| read_ms);
+        round.state.primary_active_ms = round.state.primary_active_ms.max(observed_ms).max(Some(marked_ms));
+    }
+
+    /// Returns whether everything that continues the partition's log was copied.
+    fn copy_partition(
+        &self,
+        round: &mut Round<'_>,
+        identity: Identity,
+        mark: Option<&Mark>,
+        is_silent: bool,
+    ) -> Result<bool, BackupError> {
+        let (bases, partition) = (&mut round.state.bases, identity.partition);
+        let mut ends: Vec<EntryId> =
+            bases.iter().filter_map(|base| Some(base.ends.get(&partition)?.entry)).collect();
+        ends.dedup();
+        ends.retain(|end| is_silent || mark.is_none_or(|mark| !reaches(*end, mark)));
+        let (copy, mut is_whole) = (LogCopy { source: round.source, mirror: &self.mirror, identity }, true);
+        let newest = bases.last().and_then(|base| base.ends.get(&partition)).map(|end| end.entry);
+        for end in ends {
+            match copy.extend(bases, end) {
+                Ok(Stop::End) => {}
+                Ok(Stop::Unfinished) => (round.has_more_log, is_whole) = (true, false),
+                // A later backup has replaced the corrupt piece.
+                Err(BackupError::Damaged { .. }) if Some(end) != newest => {}
+                Err(error @ BackupError::Damaged { .. }) => {
+                    round.problems.push(format!("{error}; create a backup on the primary"));
+                    is_whole = false;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        for end in bases.iter_mut().filter_map(|base| base.ends.get_mut(&partition)) {
+            if let Some(mark) = mark.filter(|mark| reaches(end.entry, mark)) {
+                end.covered_ms = end.covered_ms.max(mark.covered_ms);
+            }
+        }
+        Ok(is_whole)
+    }
+
+    fn list_backups(&mut self, round: &Round<'_>) -> Result<(), BackupError> {
+        let is_recent = self.listed_ms.is_some_and(|ms| (0..BACKUP_POLL_MS).contains(&(round.now_ms - ms)));
+        if is_recent && !self.offered.is_empty() {
+            return Ok(());
+        }
+        let mut offered = BTreeMap::new();
+        for object in round.source.list("backups")? {
+            let id = object.name.strip_prefix("backups/").and_then(|name| name.strip_suffix("/complete"));
+            let (Some(id), changed_ms) = (id.and_then(|id| id.parse().ok()), object.changed_ms) else {
+                continue;
+            };
+            if let Some(known) = self.offered.remove(&id).filter(|known| known.changed_ms == changed_ms) {
+                offered.insert(id, known);
+            } else if let Ok(Some(Complete { cluster_id, began_ms, .. })) =
+                BackupError::of_object(read(round.source, &object.name))?
+            {
+                offered.insert(id, Offered { changed_ms, cluster_id, began_ms, failure: None });
+            }
+        }
+        (self.offered, self.listed_ms) = (offered, Some(round.now_ms));
+        Ok(())
+    }
+
+    /// The backups that are newer than those of the mirror.
+    fn newer(&self, state: &State) -> impl Iterator<Item = (&BackupId, &Offered)> {
+        let newest_ms = state.bases.last().map(|base| base.began_ms);
+        self.offered.iter().filter(move |(_, offered)| Some(offered.began_ms) > newest_ms)
+    }
+
+    /// Starts to copy the newest usable backup. The first backup determines the cluster that the mirror follows.
+    fn start_download(&mut self, round: &Round<'_>) -> Result<(), BackupError> {
+        let bases = &round.state.bases;
+        let newest = self.offered.values().max_by_key(|offered| offered.began_ms);
+        let cluster_id = bases.first().map(|base| base.cluster_id).or(newest.map(|it| it.cluster_id));
+        let usable = self.newer(&round.state).filter(|(_, offered)| {
+            Some(offered.cluster_id) == cluster_id
+                && offered.failure.as_ref().is_none_or(|(ms, _)| round.now_ms - ms >= RETRY_MS)
+        });
+        let Some((&id, _)) = usable.max_by_key(|(_, offered)| offered.began_ms) else { return Ok(()) };
+        let started = if bases.iter().any(|base| base.id == id) {
+            Err(BackupError::Unusable(
+                "an earlier backup had the same ID; create one with a new ID".to_owned(),
+            ))
+        } else {
+            self.has_garbage = true;
+            Download::start(round.source, &self.mirror, id)
+        };
+        self.download = self.unless_unusable(id, round.now_ms, started)?;
+        Ok(())
+    }
+
+    fn continue_download(&mut self, round: &mut Round<'_>) -> Result<bool, BackupError> {
+        let Some(download) = &mut self.download else { return Ok(false) };
+        let (id, stepped) = (download.base.id, download.step(round.source, &self.mirror));
+        let is_complete = self.unless_unusable(id, round.now_ms, stepped)?;
+        let ended = self.download.take_if(|_| is_complete != Some(false));
+        let Some(download) = ended.filter(|_| is_complete == Some(true)) else { return Ok(false) };
+        round.state.bases.push(download.base);
+        self.mirror.commit(&round.state)?;
+        tracing::info!(backup = id.get(), "copied a backup to the mirror");
+        Ok(true)
+    }
+
+    /// A backup that is corrupt, or was deleted meanwhile, must not stop the mirror.
+    fn unless_unusable<T>(
+        &mut self,
+        id: BackupId,
+        now_ms: i64,
+        result: Result<T, BackupError>,
+    ) -> Result<Option<T>, BackupError> {
+        match result {
+            Err(error @ (BackupError::Damaged { .. } | BackupError::Unusable(_))) => {
+                self.offered.entry(id).and_modify(|it| it.failure = Some((now_ms, error.to_string())));
+                self.listed_ms = None;
+                Ok(None)
+            }
+            result => result.map(Some),
+        }
+    }
+
+    /// Removes the oldest backups beyond `count`, except for the newest one and the one with the latest recovery point.
+    fn remove_old(&mut self, state: &mut State, count: usize) -> Result<(), BackupError> {
+        while state.bases.len() > count {
+            let (needed, older) =
+                (best(&state.bases).map(|base| base.id), &state.bases[..state.bases.len() - 1]);
+            let Some(at) = older.iter().position(|base| Some(base.id) != needed) else { break };
+            state.bases.remove(at);
+            self.has_garbage = true;
+        }
+        self.mirror.commit(state)?;
+        if !self.has_garbage {
+            return Ok(());
+        }
+        let used = || state.bases.iter().chain(self.download.iter().map(|download| &download.base));
+        self.mirror.change(|store| {
+            let mut unused = ids(store)?.into_iter().filter(|(id, _)| used().all(|base| base.id != *id));
+            unused.try_for_each(|(id, objects)| remove(store, id, objects))
+        })?;
+        self.mirror.change(|store| store.remove_all(unused_chunks(store)?.0))?;
+        self.mirror.change(|store| store.remove_all(unneeded_log(store)?))?;
+        self.has_garbage = false;
+        Ok(())
+    }
+
+    fn describe_backups(&self, round: &mut Round<'_>) {
+        if self.offered.is_empty() {
+            round
+                .problems
+                .push("the store has no backup; run `tidemill backup create` on the primary".to_owned());
+        }
+        let state = &round.state;
+        let Some((id, newest)) = self.newer(state).max_by_key(|(_, offered)| offered.began_ms) else {
+            return;
+        };
+        let is_foreign = state.bases.first().is_some_and(|base| base.cluster_id != newest.cluster_id);
+        if let Some((_, reason)) = &newest.failure {
+            round.problems.push(format!("cannot copy backup {id}: {reason}"));
+        } else if is_foreign && state.primary_active_ms < Some(newest.began_ms) {
+            round.problems.push(format!(
+                "backup {id} belongs to another cluster, which may have replaced the primary; to follow that cluster, \
+                 restart this broker with an empty data directory"
+            ));
+        }
+    }
+}

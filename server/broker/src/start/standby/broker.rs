@@ -1,0 +1,200 @@
+//! The work of a standby broker: it updates its mirror, validates promotions, and carries out the accepted one.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use tidemill_backup::standby::{Layout, Mirror, Promotion, RecoveryPoint, Status, Updater};
+use tidemill_backup::{BackupError, Moment, Progress, Store, time_text};
+use tidemill_core::time::Clock;
+
+use crate::backup::StoreSettings;
+use crate::config::Config;
+use crate::disk_space::free_bytes;
+use crate::start::Restore;
+use crate::start::restore::require_empty;
+
+/// The pause between two updates of a mirror that is up to date.
+const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
+/// The longest pause after a failure.
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(8);
+/// How often the broker checks that it could be promoted, so that wrong settings are noticed before a disaster.
+const CHECK_INTERVAL_NS: u64 = 30_000_000_000;
+
+pub(super) struct Standby {
+    config: Config,
+    source: StoreSettings,
+    mirror: Arc<Mirror>,
+    pub(super) clock: Clock,
+    progress: Progress,
+    /// Why the last check or restore failed.
+    failure: Mutex<Option<String>>,
+}
+
+impl Standby {
+    pub(super) fn new(config: Config, source: StoreSettings, mirror: Arc<Mirror>) -> Self {
+        let (clock, progress, failure) = (Clock::system(), Progress::default(), Mutex::default());
+        Self { config, source, mirror, clock, progress, failure }
+    }
+
+    pub(super) fn node_id(&self) -> u32 {
+        self.config.cluster.node_id.unwrap_or(0)
+    }
+
+    pub(super) fn status(&self) -> Status {
+        let mut status = self.mirror.status(self.node_id(), self.clock.wall().ms());
+        status.restored_bytes = self.progress.read_bytes.load(Ordering::Relaxed);
+        status.problems.extend(self.failure.lock().unwrap_or_else(PoisonError::into_inner).clone());
+        status
+    }
+
+    fn set_failure(&self, failure: Option<String>) {
+        *self.failure.lock().unwrap_or_else(PoisonError::into_inner) = failure;
+    }
+
+    /// Updates the mirror until a promotion is accepted.
+    pub(super) fn follow(&self) {
+        let mut updater = Updater::new(Arc::clone(&self.mirror));
+        let (mut source, mut pause, mut check_ns, mut logged) = (None, Duration::ZERO, 0, Vec::new());
+        while self.mirror.promotion().is_none() {
+            let opened = source.take().map_or_else(|| self.source.open(), Ok);
+            let updated = opened.inspect_err(|error| updater.report_failure(error)).and_then(|store| {
+                updater.update(
+                    source.insert(store),
+                    self.clock.wall().ms(),
+                    free_bytes(&self.config.data_dir),
+                )
+            });
+            pause = match updated {
+                Ok(true) => Duration::ZERO,
+                Ok(false) => UPDATE_INTERVAL,
+                Err(BackupError::Cancelled) => return,
+                Err(_) => (2 * pause).clamp(UPDATE_INTERVAL, RETRY_PAUSE_MAX),
+            };
+            let status = self.status();
+            let is_due = self.clock.monotonic_ns() >= check_ns || !status.problems.is_empty();
+            if let Some(point) = status.latest().filter(|_| is_due) {
+                check_ns = self.clock.monotonic_ns() + CHECK_INTERVAL_NS;
+                let failure = self.check(point).err();
+                if self.mirror.promotion().is_none() {
+                    self.set_failure(failure.map(|reason| format!("a promotion would fail: {reason}")));
+                }
+            }
+            for problem in status.problems.iter().filter(|problem| !logged.contains(*problem)) {
+                tracing::warn!("standby: {problem}");
+            }
+            if status.problems.is_empty() && !logged.is_empty() {
+                tracing::info!("the standby has no more problems");
+            }
+            logged = status.problems;
+            std::thread::sleep(pause);
+        }
+    }
+
+    fn restore_of(&self, point: RecoveryPoint, copy: Option<u32>) -> Restore {
+        let cluster = &self.config.cluster;
+        Restore {
+            store: self.source.clone(),
+            wanted: point.wanted(),
+            copy,
+            data_dir: self.config.data_dir.clone(),
+            node_id: self.node_id(),
+            cluster_size: cluster.cluster_size,
+            replication_factor: cluster.replication_factor,
+            cluster_name: cluster.cluster_name.clone(),
+            document_store: self.config.documents.store.clone(),
+        }
+    }
+
+    /// Finds a point in the source store. A broker needs this if its mirror is corrupt, or was created after other brokers
+    /// had accepted the promotion.
+    fn find_in_source(&self, point: RecoveryPoint) -> Result<(Arc<Store>, Moment), String> {
+        let store = self.source.open().map_err(|error| error.to_string())?;
+        let moment = Moment::find(&store, point.wanted()).map_err(|error| error.to_string())?;
+        if moment.begun.began_ms != point.backup_ms {
+            return Err(format!("backup {} in {store} is a different backup with the same ID", point.backup));
+        }
+        Ok((store, moment))
+    }
+
+    /// Checks the settings against a state, and adds the catalog's changes to it.
+    fn prepare(&self, restore: &Restore, store: &Store, moment: &mut Moment) -> Result<Layout, String> {
+        let layout = restore.prepare(store, moment, &Progress::default())?;
+        let stored = moment.begun.partition_count;
+        if let Some(given) = self.config.partitions.filter(|given| *given != stored) {
+            return Err(format!("--partitions is {given}, but the primary was created with {stored}"));
+        }
+        if !layout.brokers.contains(&restore.node_id) {
+            return Err(format!(
+                "--node-id is {}, but the cluster has the brokers {:?}",
+                restore.node_id, layout.brokers
+            ));
+        }
+        self.config.may_lose.check(layout.brokers.len() > 1).map_err(|error| error.to_string())?;
+        Ok(layout)
+    }
+
+    /// The cluster that a promotion to this point would create.
+    pub(super) fn check(&self, point: RecoveryPoint) -> Result<Layout, String> {
+        if self.mirror.promotion().is_none() {
+            require_empty(&self.config.data_dir)?;
+        }
+        let restore = self.restore_of(point, None);
+        match self.mirror.moment(point) {
+            Ok(mut moment) => self.prepare(&restore, self.mirror.store(), &mut moment),
+            Err(error) => {
+                let (store, mut moment) =
+                    self.find_in_source(point).map_err(|reason| format!("{error}; {reason}"))?;
+                self.prepare(&restore, &store, &mut moment)
+            }
+        }
+    }
+
+    /// Accepts a promotion if this broker can carry it out.
+    pub(super) fn accept(&self, promotion: &Promotion) -> Result<(), String> {
+        if let Some(accepted) = self.mirror.promotion() {
+            return accepted.require_same(promotion);
+        }
+        require_layout(promotion, &self.check(promotion.point)?)?;
+        self.set_failure(None);
+        self.mirror.accept(promotion).map_err(|error| error.to_string())
+    }
+
+    /// Writes the data directory for the accepted promotion. Other brokers may depend on it, so it never gives up.
+    pub(super) fn restore(&self) {
+        let promotion = self.mirror.promotion().expect("a promotion was accepted");
+        let point = promotion.point;
+        tracing::info!(
+            backup = point.backup.get(),
+            "promoting the standby to the state of {}",
+            time_text(point.time_ms)
+        );
+        let restore = self.restore_of(point, Some(promotion.copy));
+        let run = |store: &Store, mut moment: Moment| {
+            require_layout(&promotion, &self.prepare(&restore, store, &mut moment)?)?;
+            self.progress.read_bytes.store(0, Ordering::Relaxed);
+            restore.write_directory(store, moment, &self.progress)
+        };
+        loop {
+            let moment = self.mirror.moment(point).map_err(|error| error.to_string());
+            let Err(reason) = moment.and_then(|moment| run(self.mirror.store(), moment)) else { return };
+            tracing::warn!("cannot restore from the mirror: {reason}; trying {}", self.source.location);
+            let Err(second) = self.find_in_source(point).and_then(|(store, moment)| run(&store, moment))
+            else {
+                return;
+            };
+            let reason =
+                if second == reason { reason } else { format!("{reason}; from the store: {second}") };
+            tracing::error!("the promotion failed: {reason}; retrying");
+            self.set_failure(Some(format!("the promotion failed and is being retried: {reason}")));
+            std::thread::sleep(RETRY_PAUSE_MAX);
+        }
+    }
+}
+
+fn require_layout(promotion: &Promotion, own: &Layout) -> Result<(), String> {
+    if *own == promotion.layout {
+        return Ok(());
+    }
+    Err(format!("this broker's settings ({own}) differ from those of the promotion ({})", promotion.layout))
+}
