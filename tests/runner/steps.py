@@ -118,6 +118,8 @@ def broker_suites() -> Iterator[Step]:
     yield suite("kills", "broker/kills.py", "--kills", "14", cores=0.8)
     yield suite("cluster/quick", "cluster/run.py", "--seconds", "5", "quick", cores=1)
     yield suite("backups", "broker/backups.py", after=["install/moto"])
+    yield suite("standby/quick", "broker/standby.py", "a cluster", "each flush", needs=["strace"])
+    yield optimised(suite("standby/long", "broker/standby.py", "a single", "a bucket", after=["install/moto"]))
     yield suite("logins", "broker/logins.py", after=["install/provider"], cores=0.8)
     for io in ("auto", "portable"):
         for part in (1, 2):
