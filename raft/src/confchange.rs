@@ -50,7 +50,7 @@ pub struct Changer {
 impl Changer {
     /// Makes `change`, in whichever way it asks for.
     pub fn change(self, change: &ConfigurationChange) -> Result<Self, ChangeError> {
-        if change.transition == Transition::Forced {
+        if matches!(change.transition, Transition::Forced | Transition::Failover) {
             self.force(change.steps())
         } else if change.leaves_joint() {
             self.leave_joint()

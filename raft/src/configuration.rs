@@ -84,6 +84,8 @@ pub enum Transition {
     JointExplicit,
     /// By an operator's order: the steps name all members of the group, and no majority of the earlier ones is needed.
     Forced,
+    /// Like `Forced`, and the members that it names enter the next generation with their logs. Since release 0.3.
+    Failover,
 }
 
 /// A change of the configuration: what an entry of kind [`crate::EntryKind::Configuration`] says.
@@ -118,6 +120,16 @@ impl ConfigurationChange {
         &self.steps[..self.count as usize]
     }
 
+    /// The voters that continue, if it is a failover.
+    pub fn survivors(&self) -> Option<MemberSet> {
+        if self.transition != Transition::Failover {
+            return None;
+        }
+        let mut survivors = MemberSet::EMPTY;
+        let add = |step: &Change| matches!(*step, Change::Voter(id) if id.is_some() && survivors.insert(id));
+        self.steps().iter().all(add).then_some(survivors)
+    }
+
     /// Whether it only leaves a joint configuration.
     pub fn leaves_joint(&self) -> bool {
         self.count == 0 && self.transition == Transition::Auto
@@ -129,7 +141,7 @@ impl ConfigurationChange {
             Transition::Auto if self.count <= 1 => None,
             Transition::Auto | Transition::JointImplicit => Some(true),
             Transition::JointExplicit => Some(false),
-            Transition::Forced => None,
+            Transition::Forced | Transition::Failover => None,
         }
     }
 
@@ -157,6 +169,7 @@ impl ConfigurationChange {
             1 => Transition::JointImplicit,
             2 => Transition::JointExplicit,
             3 => Transition::Forced,
+            4 => Transition::Failover,
             _ => return None,
         };
         if steps.len() != usize::from(count) * 9 || usize::from(count) > MEMBER_COUNT_MAX {
@@ -187,7 +200,9 @@ mod tests {
         let steps =
             [Change::Voter(id(1)), Change::Learner(id(2)), Change::Remove(id(3)), Change::Update(id(4))];
         let joint = [Transition::JointImplicit, Transition::JointExplicit];
-        for transition in joint.into_iter().chain([Transition::Auto, Transition::Forced]) {
+        for transition in
+            joint.into_iter().chain([Transition::Auto, Transition::Forced, Transition::Failover])
+        {
             for count in 0..=steps.len() {
                 let change = ConfigurationChange::new(transition, &steps[..count]).unwrap();
                 let mut bytes = Vec::new();

@@ -86,7 +86,7 @@ impl Raft {
     }
 
     /// Whether a leader was heard lately. A replica that may not campaign remembers its last leader for ever.
-    pub(crate) fn has_recent_leader(&self) -> bool {
+    pub fn has_recent_leader(&self) -> bool {
         self.leader.is_some() && self.election_elapsed < self.options.election_ticks
     }
 
@@ -185,7 +185,9 @@ impl Raft {
         };
         for at in 0..self.progress.len() {
             let to = self.progress[at].id;
-            if to != self.id && self.configuration.is_voter(to) {
+            // A survivor may be a learner whose promotion is not applied here.
+            let survives = self.survivors().is_some_and(|survivors| survivors.contains(to));
+            if to != self.id && (self.configuration.is_voter(to) || survives) {
                 self.send_in_term(to, term, body);
             }
         }
@@ -252,7 +254,12 @@ impl Raft {
             _ => {}
         }
         let votes = |id| self.progress_index(id).and_then(|at| self.progress[at].vote);
-        match vote_result_jointly(&self.configuration.voters, &self.configuration.outgoing, votes) {
+        let result = if self.all_survivors(|member| member.vote == Some(true)) {
+            VoteResult::Won
+        } else {
+            vote_result_jointly(&self.configuration.voters, &self.configuration.outgoing, votes)
+        };
+        match result {
             VoteResult::Pending => {}
             VoteResult::Won if self.role == Role::PreCandidate => self.begin_election(Campaign::Election),
             // The other votes suffice, but this term is not durable here. After a crash this replica could win it again

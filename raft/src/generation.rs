@@ -4,9 +4,9 @@
 //!   term 20000000003 = generation 2, its third term
 //! ```
 //!
-//! A generation begins when an operator reduces a group to one replica, because a majority is lost for good. A replica
-//! of an earlier generation may hold committed entries that the group has given up. It is *superseded*: it sends
-//! nothing any more, and has to come back with an empty log and amnesia, as one that lost its disk.
+//! A generation begins when an operator reduces a group that has lost its majority: to one replica by a forced
+//! recovery, or to half of its voters by a failover (`failover.rs`). Any other replica of an earlier generation is
+//! *superseded*: it sends nothing any more, and has to come back with an empty log and amnesia, as one that lost its disk.
 //!
 //! Nearly all messages carry a term, and a term is durable before anything is promised in it. So the generation needs
 //! no field of its own, on disk or in messages. Elections of the old generation never reach the terms of the new one.
@@ -54,6 +54,7 @@ impl Raft {
             }
             // A replica without a log has nothing that the group could have given up.
             Ordering::Greater if self.has_nothing() => true,
+            Ordering::Greater if self.survives_into(message.term) => true,
             Ordering::Greater => {
                 self.step_aside(Alarm::Superseded { term: message.term });
                 false
@@ -69,6 +70,7 @@ impl Raft {
     pub(crate) fn step_aside(&mut self, why: Alarm) {
         self.become_follower(self.hard_state.term, NodeId::NONE);
         self.health = Health::Superseded;
+        self.cancel_failover();
         self.replies.forget_all();
         self.output.messages.clear();
         self.output.alarms.push(why);

@@ -32,7 +32,7 @@ impl Raft {
     fn check_quorum(&mut self) {
         let active = |id| Some(id == self.id || self.progress[self.progress_index(id)?].recently_active);
         let result = vote_result_jointly(&self.configuration.voters, &self.configuration.outgoing, active);
-        if result != VoteResult::Won {
+        if result != VoteResult::Won && !self.all_survivors(|it| it.id == self.id || it.recently_active) {
             self.become_follower(self.hard_state.term, NodeId::NONE);
         }
         for member in &mut self.progress {

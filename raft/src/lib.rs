@@ -44,15 +44,18 @@
 //! 4. A leader directly commits only entries of its own term. Earlier entries are committed along with them.
 //! 5. Entries with the same index and term have the same chain value, and so do all entries before them. A violation is
 //!    reported, and committed entries are discarded only if a majority has committed different ones.
-//! 6. A replica enters a later generation ([`generation_of`]) only with an empty log and amnesia.
+//! 6. A replica enters a later generation ([`generation_of`]) only with an empty log and amnesia, or with a failover
+//!    entry in its log that names it.
 //! 7. Windows, queues and the output reuse their buffers, so the steady state does not allocate memory. Configuration
 //!    changes do allocate.
 
 mod confchange;
 mod configuration;
+mod delegation;
 mod divergence;
 mod election;
 mod entry;
+mod failover;
 mod follower;
 mod generation;
 mod heartbeat;

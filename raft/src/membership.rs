@@ -34,6 +34,7 @@ impl Raft {
     /// The configuration of a snapshot.
     pub(crate) fn replace_configuration(&mut self, configuration: &Configuration) {
         assert!(self.role != Role::Leader, "a leader needs no snapshot");
+        self.cancel_failover();
         self.configuration = *configuration;
         self.progress = fresh_progress(configuration, self.log.last(), &self.fresh_inflights());
     }

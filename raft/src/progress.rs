@@ -11,8 +11,10 @@ use std::fmt;
 
 use tidemill_core::ids::Index;
 
+use crate::delegation::{Assignment, Delegation};
 use crate::ids::NodeId;
 use crate::inflights::Inflights;
+use crate::member_set::MemberSet;
 use crate::snapshot::Stream;
 
 /// How a replica gets the log.
@@ -63,6 +65,12 @@ pub struct Progress {
     pub snapshot_wanted: bool,
     /// The snapshot under way.
     pub(crate) stream: Option<Stream>,
+    /// At a leader: the snapshot that another follower sends to it.
+    pub(crate) delegation: Option<Delegation>,
+    /// At a leader: the followers that could not send it the snapshot that it needs.
+    pub(crate) failed_sources: MemberSet,
+    /// At a follower: the snapshot that the leader wants sent to it.
+    pub(crate) assignment: Option<Assignment>,
     /// Its vote in the election under way.
     pub(crate) vote: Option<bool>,
     /// Appends under way.
@@ -90,6 +98,9 @@ impl Progress {
             read_round: 0,
             snapshot_wanted: false,
             stream: None,
+            delegation: None,
+            failed_sources: MemberSet::EMPTY,
+            assignment: None,
             vote: None,
             inflights,
         }
@@ -109,6 +120,7 @@ impl Progress {
         self.read_round = 0;
         self.is_eager = true;
         self.vote = None;
+        (self.failed_sources, self.assignment) = (MemberSet::EMPTY, None);
         assert!(self.matched < self.next, "what agrees was sent");
     }
 
@@ -117,6 +129,7 @@ impl Progress {
         self.pending_snapshot = Index::ZERO;
         self.snapshot_wanted = false;
         self.stream = None;
+        self.delegation = None;
         self.state = state;
         self.inflights.clear();
     }
@@ -143,6 +156,7 @@ impl Progress {
     /// Streams appends.
     pub fn become_replicate(&mut self) {
         self.enter(ProgressState::Replicate);
+        self.failed_sources = MemberSet::EMPTY;
         self.next = self.matched.next();
     }
 

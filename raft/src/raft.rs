@@ -6,6 +6,7 @@ use tidemill_core::ids::{Index, Term};
 use crate::confchange::fresh_progress;
 use crate::configuration::Configuration;
 use crate::entry::{EntryMeta, HardState};
+use crate::failover::Failover;
 use crate::ids::NodeId;
 use crate::inflights::Inflights;
 use crate::limits::OUTPUT_MESSAGE_COUNT_MAX;
@@ -72,6 +73,9 @@ pub struct Raft {
     pub(crate) health: Health,
     /// Members that cannot take new work because their disks are full, possibly including this one.
     pub(crate) full_disks: MemberSet,
+    pub(crate) failover: Box<Failover>,
+    /// The zone of each node; empty without zones.
+    pub(crate) zones: Vec<(NodeId, u32)>,
     reported: Option<Leadership>,
     pub(crate) output: Output,
 }
@@ -116,6 +120,8 @@ impl Raft {
             incoming: None,
             health: Health::Good,
             full_disks: MemberSet::EMPTY,
+            failover: Box::default(),
+            zones: Vec::new(),
             reported: None,
             output: Output::default(),
             options,
@@ -135,6 +141,7 @@ impl Raft {
             return;
         }
         self.tick_repairs();
+        self.tick_failover();
         match self.role {
             Role::Leader => self.tick_leader(),
             _ => {
@@ -317,6 +324,10 @@ impl Raft {
             Body::SnapshotReply { index, offset, rejected, leaderless } => {
                 self.on_snapshot_reply(from, index, offset, rejected, leaderless);
             }
+            Body::DelegateSnapshot { to, first, last } => self.on_delegate_snapshot(from, to, first, last),
+            Body::DelegateReply { to, received, failed } => {
+                self.on_delegate_reply(from, to, received, failed)
+            }
             Body::TimeoutNow => self.on_timeout_now(),
             Body::TransferLeader => self.on_transfer(from),
             Body::Read { request } => self.on_read(from, request),
@@ -344,6 +355,7 @@ impl Raft {
         self.election_elapsed = 0;
         (self.leaderless_elections, self.recovery.unserved_request_count) = (0, 0);
         self.leader = leader;
+        self.cancel_failover();
         true
     }
 }

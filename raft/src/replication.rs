@@ -301,7 +301,10 @@ impl Raft {
                 self.output.snapshots.push(crate::output::SnapshotEvent::Finished { to: id });
             }
             ProgressState::Snapshot => {}
-            ProgressState::Replicate => member.inflights.free_to(index),
+            ProgressState::Replicate => {
+                member.inflights.free_to(index);
+                member.delegation.take_if(|_| index >= base);
+            }
         }
         if self.maybe_commit() {
             self.hand_over_as_nonvoter();
@@ -343,7 +346,7 @@ impl Raft {
             let member = &self.progress[self.progress_index(id)?];
             (!member.amnesiac).then_some(member.matched.get())
         };
-        committed_jointly(&self.configuration.voters, &self.configuration.outgoing, matched)
+        self.committable(committed_jointly(&self.configuration.voters, &self.configuration.outgoing, matched))
     }
 
     pub(crate) fn commit_to(&mut self, index: Index) {

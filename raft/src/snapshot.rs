@@ -4,7 +4,7 @@
 //!
 //! A replica without a leader borrows a snapshot from any other one when no replica can repair its damaged entries. It
 //! may be the only one that can be elected. A snapshot holds committed entries only, so it does not matter which
-//! replica sends it.
+//! replica sends it. For the same reason a leader can delegate the transfer to a follower (`delegation.rs`).
 
 use tidemill_core::ids::Index;
 
@@ -49,8 +49,9 @@ impl Raft {
 
     /// The member at `at` needs a snapshot. One that does not answer gets none.
     pub(crate) fn want_snapshot(&mut self, at: usize) {
-        let member = &mut self.progress[at];
-        if member.recently_active && !member.snapshot_wanted {
+        let member = &self.progress[at];
+        if member.recently_active && !member.snapshot_wanted && !self.delegate_snapshot(at) {
+            let member = &mut self.progress[at];
             member.snapshot_wanted = true;
             let to = member.id;
             self.output.snapshots.push(SnapshotEvent::Wanted { to });
@@ -71,7 +72,7 @@ impl Raft {
     pub fn send_snapshot(&mut self, to: NodeId, last_included: EntryId, total: u64) -> bool {
         assert!(total >= 1 && last_included.index >= self.log.base().index, "a snapshot that helps");
         let Some(at) = self.progress_index(to) else { return false };
-        if !self.progress[at].snapshot_wanted {
+        if !self.progress[at].snapshot_wanted || !self.accept_for_assignment(at, last_included.index) {
             return false;
         }
         let member = &mut self.progress[at];
@@ -98,6 +99,9 @@ impl Raft {
 
     pub(crate) fn give_up_snapshot(&mut self, at: usize) {
         let member = &mut self.progress[at];
+        if let Some(assignment) = &mut member.assignment {
+            assignment.has_failed = true;
+        }
         if member.state == ProgressState::Snapshot {
             member.pending_snapshot = Index::ZERO;
             member.become_probe();
@@ -112,6 +116,7 @@ impl Raft {
     fn send_pieces(&mut self, at: usize) {
         let (piece, count) = (self.options.snapshot_chunk_bytes, self.options.snapshot_chunk_count_max);
         let (to, leaderless) = (self.progress[at].id, self.role != Role::Leader);
+        let delegated = self.progress[at].assignment.is_some();
         while let Some(stream) = self.progress[at].stream.as_mut()
             && stream.sent < stream.total
             && stream.sent - stream.arrived < piece.saturating_mul(count)
@@ -119,7 +124,10 @@ impl Raft {
             let length = piece.min(stream.total - stream.sent);
             let (last_included, total, offset) = (stream.last_included, stream.total, stream.sent);
             stream.sent += length;
-            self.send(to, Body::Snapshot(SnapshotChunk { last_included, offset, length, total, leaderless }));
+            self.send(
+                to,
+                Body::Snapshot(SnapshotChunk { last_included, offset, length, total, leaderless, delegated }),
+            );
         }
     }
 
@@ -134,13 +142,16 @@ impl Raft {
         let Some(at) = self.progress_index(from).filter(|_| leaderless != (self.role == Role::Leader)) else {
             return;
         };
+        if rejected {
+            self.fail_delegation(at);
+        }
         let member = &mut self.progress[at];
         member.recently_active |= !leaderless && (!member.amnesiac || member.learner);
         let Some(stream) = member.stream.as_mut().filter(|stream| stream.last_included.index == index) else {
             return;
         };
         // A replica that has borrowed all of it needs nothing more.
-        if rejected || (leaderless && offset == stream.total) {
+        if rejected || (leaderless && member.assignment.is_none() && offset == stream.total) {
             self.give_up_snapshot(at);
             return;
         }
@@ -160,6 +171,7 @@ impl Raft {
     }
 
     pub(crate) fn tick_streams(&mut self) {
+        self.tick_delegations();
         for at in 0..self.progress.len() {
             let Some(stream) = self.progress[at].stream.as_mut() else { continue };
             stream.stalled_ticks += 1;
@@ -199,8 +211,9 @@ impl Raft {
         let sound = chunk.length >= 1
             && chunk.total >= 1
             && chunk.offset.checked_add(chunk.length).is_some_and(|end| end <= chunk.total);
-        // A leader sends a snapshot by itself if one is needed, and a candidate needs none.
-        let is_late = leaderless && (self.has_recent_leader() || self.role != Role::Follower);
+        // A borrowed snapshot is only needed without a leader, a delegated one only with it, and a candidate needs none.
+        let is_borrowed = leaderless && !chunk.delegated;
+        let is_late = leaderless && (self.has_recent_leader() == is_borrowed || self.role != Role::Follower);
         if !sound || is_late {
             return;
         }
@@ -218,21 +231,22 @@ impl Raft {
             self.commit_to(last_included.index);
         }
         if !self.lacks_entries_up_to(last_included.index) {
-            if leaderless {
+            if is_borrowed {
                 return self.answer_piece(from, chunk, chunk.total, false);
             }
+            let leader = self.leader;
             let EntryId { index, term, chain } = last_included;
             match self.is_same(index, term, Some(chain)) {
                 Some(true) => {
                     let body = Body::AppendReply(self.acknowledgement(index));
-                    self.reply(from, self.hard_state.term, body, index);
+                    self.reply(leader, self.hard_state.term, body, index);
                 }
-                Some(false) => self.on_divergence(from, index),
-                None => self.tell_commit(from),
+                Some(false) => self.on_divergence(leader, index),
+                None => self.tell_commit(leader),
             }
             return;
         }
-        if leaderless && self.live_incoming_snapshot().is_some_and(|other| other != last_included) {
+        if is_borrowed && self.live_incoming_snapshot().is_some_and(|other| other != last_included) {
             return self.answer_piece(from, chunk, 0, true);
         }
         let known =
@@ -328,6 +342,6 @@ impl Raft {
 impl Progress {
     /// Bytes of the snapshot under way to it that have arrived there.
     pub fn snapshot_bytes_received(&self) -> u64 {
-        self.stream.map_or(0, |stream| stream.arrived)
+        self.stream.map(|stream| stream.arrived).or(self.delegation.map(|it| it.received)).unwrap_or(0)
     }
 }

@@ -28,7 +28,7 @@ fn any_body(chance: &mut Chance) -> Body {
     let (yes, no) = (chance.permille(500), chance.permille(500));
     let losses = Losses { tail: yes, amnesia: no && yes, incarnation: round, last: c };
     let previous_index = Index::new(a.get());
-    match chance.below(16) {
+    match chance.below(18) {
         0 | 1 => Body::Append(Append {
             previous_index,
             previous_term: term,
@@ -55,6 +55,7 @@ fn any_body(chance: &mut Chance) -> Body {
                 length: round,
                 total: count,
                 leaderless: yes,
+                delegated: yes && no,
             })
         }
         8 => Body::SnapshotReply { index: a, offset, rejected: yes, leaderless: no },
@@ -70,6 +71,8 @@ fn any_body(chance: &mut Chance) -> Body {
             may_have_lost: yes,
             unapplied_change: (b > Index::ZERO).then_some(b),
         },
+        15 => Body::DelegateSnapshot { to: NodeId::new(count), first: a, last: b },
+        16 => Body::DelegateReply { to: NodeId::new(count), received: offset, failed: yes },
         _ if yes => Body::RepairRequest { index: a, chain, wants_snapshot: no },
         _ => Body::RepairReply { index: a, chain },
     }

@@ -177,7 +177,14 @@ fn a_snapshot_of_another_log_is_not_acknowledged() {
         let mut raft = newest(0, 1024, OLD_TERM);
         let last_included =
             EntryId { index: Index::new(at), term: Term::new(OLD_TERM), chain: Chain::new(chain) };
-        let chunk = SnapshotChunk { last_included, offset: 0, length: 10, total: 10, leaderless: false };
+        let chunk = SnapshotChunk {
+            last_included,
+            offset: 0,
+            length: 10,
+            total: 10,
+            leaderless: false,
+            delegated: false,
+        };
         let answers = hear(&mut raft, (2, NEW_TERM), Body::Snapshot(chunk), &[]);
         let expected = if acknowledges { vec![at] } else { vec![] };
         assert_eq!((acknowledged(&answers), raft.diverged_at().is_none()), (expected, acknowledges));

@@ -157,7 +157,7 @@ fn numbers_of(body: &Body) -> (u8, u16, [u64; 7]) {
                 (index(c.last_included.index), c.last_included.term.get(), c.last_included.chain.get());
             (
                 7,
-                flags(&[c.leaderless]),
+                flags(&[c.leaderless, c.delegated]),
                 [last_included.0, last_included.1, last_included.2, c.offset, c.length, c.total, 0],
             )
         }
@@ -185,6 +185,12 @@ fn numbers_of(body: &Body) -> (u8, u16, [u64; 7]) {
             (15, flags(&[wants_snapshot]), [index(at), chain.get(), 0, 0, 0, 0, 0])
         }
         Body::RepairReply { index: at, chain } => (16, 0, [index(at), chain.get(), 0, 0, 0, 0, 0]),
+        Body::DelegateSnapshot { to, first, last } => {
+            (17, 0, [to.get(), index(first), index(last), 0, 0, 0, 0])
+        }
+        Body::DelegateReply { to, received, failed } => {
+            (18, flags(&[failed]), [to.get(), received, 0, 0, 0, 0, 0])
+        }
     }
 }
 
@@ -226,7 +232,8 @@ fn bounded_numbers(kind: u8) -> u8 {
         1 => 0b10_0011,
         2 => 0b1111,
         3 => 0b101,
-        4 | 12 => 0b10,
+        4 | 12 | 18 => 0b10,
+        17 => 0b110,
         5 => 0b1111,
         8 => 0b11,
         7 => 0b11_1011,
@@ -288,6 +295,7 @@ fn body_of(kind: u8, bits: u16, numbers: &[u64; 7]) -> Result<Body, CodecError> 
             length: numbers[4],
             total: numbers[5],
             leaderless: bit(0),
+            delegated: bit(0) && bit(1),
         }),
         8 => {
             Body::SnapshotReply { index: index(0), offset: numbers[1], rejected: bit(0), leaderless: bit(1) }
@@ -309,6 +317,8 @@ fn body_of(kind: u8, bits: u16, numbers: &[u64; 7]) -> Result<Body, CodecError> 
         },
         15 => Body::RepairRequest { index: index(0), chain: chain(1), wants_snapshot: bit(0) },
         16 => Body::RepairReply { index: index(0), chain: chain(1) },
+        17 => Body::DelegateSnapshot { to: NodeId::new(numbers[0]), first: index(1), last: index(2) },
+        18 => Body::DelegateReply { to: NodeId::new(numbers[0]), received: numbers[1], failed: bit(0) },
         _ => return Err(CodecError::Kind(kind)),
     })
 }

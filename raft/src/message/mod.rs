@@ -84,8 +84,10 @@ pub struct SnapshotChunk {
     pub length: u64,
     /// The length of the whole.
     pub total: u64,
-    /// From a replica that does not lead, to one that asked for it. Terms do not matter.
+    /// From a replica that does not lead. Terms do not matter, unless it is `delegated`.
     pub leaderless: bool,
+    /// The leader of the message's term has asked that replica to send it.
+    pub delegated: bool,
 }
 
 /// The content of a message.
@@ -146,6 +148,24 @@ pub enum Body {
         rejected: bool,
         /// To a replica that does not lead.
         leaderless: bool,
+    },
+    /// The leader asks a follower to send its snapshot to another one.
+    DelegateSnapshot {
+        /// The follower that needs it.
+        to: NodeId,
+        /// The snapshot must end at this entry or a later one.
+        first: Index,
+        /// The snapshot must not end after this entry. 0 cancels the request.
+        last: Index,
+    },
+    /// The progress of that transfer.
+    DelegateReply {
+        /// The follower that needs the snapshot.
+        to: NodeId,
+        /// Bytes that it has received.
+        received: u64,
+        /// There is no suitable snapshot, or the transfer has failed.
+        failed: bool,
     },
     /// The leader asks the receiver to campaign at once.
     TimeoutNow,
@@ -209,7 +229,7 @@ impl Body {
     pub(crate) fn has_term(&self) -> bool {
         match self {
             Self::Read { .. } | Self::RepairRequest { .. } | Self::RepairReply { .. } => false,
-            Self::Snapshot(chunk) => !chunk.leaderless,
+            Self::Snapshot(chunk) => !chunk.leaderless || chunk.delegated,
             Self::SnapshotReply { leaderless, .. } => !leaderless,
             _ => true,
         }
@@ -218,7 +238,7 @@ impl Body {
     /// Whether only the leader of the message's term sends it.
     pub(crate) fn is_from_leader(&self) -> bool {
         match self {
-            Self::Append(_) | Self::Heartbeat { .. } => true,
+            Self::Append(_) | Self::Heartbeat { .. } | Self::DelegateSnapshot { .. } => true,
             Self::Snapshot(chunk) => !chunk.leaderless,
             _ => false,
         }

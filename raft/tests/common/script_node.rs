@@ -262,6 +262,7 @@ impl Node {
             length: 1,
             total: 1,
             leaderless: false,
+            delegated: false,
         };
         let term = self.raft.hard_state().term;
         let message = Message { from: self.raft.id(), to, term, body: Body::Snapshot(chunk) };

@@ -31,6 +31,7 @@ mod topics;
 pub mod topics_file;
 pub mod topology;
 mod view;
+mod zone_changes;
 
 pub use broker_id::BrokerId;
 pub use catalog::Catalog;

@@ -9,6 +9,7 @@
 //!   heartbeats                  a batch of them, or of answers, as `tidemill_raft::message::batch` writes it
 //!   question, reply             number of the question u64 │ what is asked of the broker's history, or its answer;
 //!                               an empty answer refuses
+//!   failover                    JSON, as defined in the broker's `shard/failover`
 //!   preconnect, take over       nothing
 //! ```
 //!
@@ -48,11 +49,13 @@ pub enum PeerFrameKind {
     Question = 35,
     /// The answer to such a question.
     Reply = 36,
+    /// A query or an order of a zone failover, or its response. Since release 0.3.
+    Failover = 37,
 }
 
 impl PeerFrameKind {
     /// All kinds.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::LagNotice,
         Self::Consensus,
         Self::StateDigests,
@@ -68,6 +71,7 @@ impl PeerFrameKind {
         Self::ClusterChange,
         Self::Question,
         Self::Reply,
+        Self::Failover,
     ];
 
     /// The number in the protocol.

@@ -181,6 +181,27 @@ impl ReplicaPlacement {
         })
     }
 
+    /// The zones of all current and former brokers.
+    pub fn zones(&self) -> BTreeMap<u32, &str> {
+        let all = self.rosters.iter().flat_map(|roster| roster.brokers.iter().zip(&roster.layout.zones));
+        let mut zones = BTreeMap::new();
+        zones.extend(all.map(|(broker, zone)| (*broker, zone.as_str())));
+        zones
+    }
+
+    /// The current and former brokers of a zone.
+    pub fn brokers_in_zone(&self, zone: &str) -> Vec<u32> {
+        self.zones().into_iter().filter(|(_, other)| *other == zone).map(|(broker, _)| broker).collect()
+    }
+
+    /// The last list of brokers that has a zone, and the next list unless that one is current.
+    pub(crate) fn last_roster_with(&self, zone: &str) -> Result<(&ClusterRow, Option<&ClusterRow>), String> {
+        let found =
+            self.rosters.iter().rposition(|roster| roster.layout.zones.iter().any(|other| other == zone));
+        let at = found.ok_or_else(|| format!("no broker is in the zone '{zone}'"))?;
+        Ok((&self.rosters[at], self.rosters.get(at + 1)))
+    }
+
     /// The losses that a partition with these members survives.
     pub fn tolerance(&self, members: &[u32]) -> Tolerance {
         Tolerance::of(&members.iter().map(|broker| self.zone_of(*broker)).collect::<Vec<_>>())

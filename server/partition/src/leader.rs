@@ -12,7 +12,7 @@ use tidemill_record::{ClusterIntent, JobIntent, SliceOut, ValueType};
 
 use crate::Partition;
 use crate::consensus::steps_text;
-use crate::membership::{MemberStep, ReplicaState};
+use crate::membership::{MemberStep, ReplicaState, changed};
 use crate::state_machine::lacks_room;
 
 /// Jobs yielded in one turn, before others go on.
@@ -102,7 +102,7 @@ impl Partition {
         if !self.can_append() {
             return is_behind;
         }
-        if self.membership.is_recovering() {
+        if self.is_recovering() {
             if self.membership.is_forced() {
                 self.go_on_alone(now, scratch);
             }
@@ -249,10 +249,17 @@ impl Partition {
     /// This replica does not lead, or another change is under way, or the journal has no room.
     pub fn propose_change(&mut self, changes: &[Change]) -> Result<(), ProposeError> {
         let change = ConfigurationChange::new(Transition::Auto, changes);
-        self.append_change(&change.expect("as many steps as members at most"))
+        let mut change = change.expect("as many steps as members at most");
+        // After a simple change, the previous voters may have committed entries that half of the new ones do not have,
+        // and a failover would lose them. All such entries precede the entry that ends a joint configuration.
+        let (before, after) = (self.configuration().voters, changed(*self.configuration(), &change).voters);
+        if !self.settings.consensus.zones.is_empty() && after != before && after.len().is_multiple_of(2) {
+            change.transition = Transition::JointImplicit;
+        }
+        self.append_change(&change)
     }
 
-    fn append_change(&mut self, change: &ConfigurationChange) -> Result<(), ProposeError> {
+    pub(crate) fn append_change(&mut self, change: &ConfigurationChange) -> Result<(), ProposeError> {
         let mut payload = Vec::new();
         change.encode(&mut payload);
         self.consensus.raft.check_change(change, payload.len() as u32)?;
@@ -260,6 +267,7 @@ impl Partition {
             return Err(ProposeError::WindowFull { entries: self.log.uncommitted_count(), bytes: 0 });
         };
         self.membership.push_change(meta.index.get(), *change);
+        self.membership.note_failover_entry(&mut self.consensus.raft);
         self.consensus.raft.propose_change(&meta, change).expect("it was checked just now");
         Ok(())
     }
@@ -276,6 +284,9 @@ impl Partition {
         let is_forced = self.hard_state.status().state == ReplicaState::Forced;
         if !self.is_serving() || is_forced || is_joint {
             return;
+        }
+        if let Some(survivors) = self.consensus.raft.survivors() {
+            return self.propose_failover(*survivors);
         }
         match self.membership.next_step(&self.consensus.raft) {
             MemberStep::None => {}

@@ -67,7 +67,10 @@ pub use fairness::Pause;
 pub use membership::{BOOTSTRAP_GRACE_NS, ReplicaState};
 pub use partition::{Partition, PartitionMemory, RESOURCE_EXHAUSTED, Unavailable, UnavailableCause};
 pub use record_metrics::{JOB_TYPE_SERIES_MAX, JobTypes, OTHER, RecordMetrics};
-pub use recovery::{BrokerSurvey, ReplicaSurvey, StoppedReplica, Verdict, judge};
+pub use recovery::{
+    BrokerSurvey, FailoverOrder, FailoverVerdict, ReplicaReport, ReplicaSurvey, StoppedReplica, Verdict,
+    judge, judge_failover,
+};
 pub use settings::{ConsensusSettings, PartitionSettings};
 pub use spill::ColdFileSettings;
 pub use state_machine::{EffectKind, MemoryRoom, Pressure, QueryMetrics, Refusal, aborted};

@@ -17,7 +17,7 @@ use tidemill_engine::{Command, Engine};
 use tidemill_journal::{Journal, JournalFatal};
 use tidemill_raft::message::codec::FRAME_HEADER_BYTES;
 use tidemill_raft::message::{Body, Message};
-use tidemill_raft::{Configuration, Leadership, NodeId, SuspectTail};
+use tidemill_raft::{Configuration, Leadership, NodeId, SuspectTail, generation_of};
 use tidemill_record::frame::QueryFrame;
 
 use crate::consensus::Consensus;
@@ -201,7 +201,7 @@ impl Partition {
     /// Why commands are to be refused before anything is appended, if they are.
     pub fn unavailable(&self) -> Option<Unavailable> {
         let raft = &self.consensus.raft;
-        let accepts = !self.membership.is_recovering() && self.leaving_since_ns.is_none();
+        let accepts = !self.is_recovering() && self.leaving_since_ns.is_none();
         if self.is_serving() && !raft.is_transferring() && accepts {
             return None;
         }
@@ -236,9 +236,9 @@ impl Partition {
         self.membership.is_fresh()
     }
 
-    /// Whether it was restored or forced to continue alone, and does not accept commands yet.
+    /// Whether it was restored, was forced to continue alone or is failing over, and does not accept commands yet.
     pub fn is_recovering(&self) -> bool {
-        self.membership.is_recovering()
+        self.membership.is_recovering() || self.consensus.raft.survivors().is_some()
     }
 
     /// Whether it has founded its group since the process started. Nothing was in the group's log before.
@@ -372,6 +372,12 @@ impl Partition {
             *self.membership.target() != self.settings.consensus.founders.voters;
     }
 
+    /// Sets the zone of each broker, as a number. Only clusters with the formats of release 0.3 have zones.
+    pub fn set_zones(&mut self, zones: &[(NodeId, u32)]) {
+        zones.clone_into(&mut self.settings.consensus.zones);
+        self.consensus.raft.set_zones(zones);
+    }
+
     /// Hands leadership over.
     pub fn transfer_leadership(&mut self, to: NodeId, now_ns: u64) {
         self.consensus.raft.transfer_leadership(to);
@@ -454,7 +460,10 @@ impl Partition {
         let applied = self.state.applied();
         let state = (&mut self.state.engine, applied, self.spill.file_for_checkpoint());
         let raft = &mut self.consensus.raft;
-        self.snapshots.drive(io, state, &mut self.log, raft, &self.membership, now_ns);
+        // No snapshot may replace a failover entry before the generation that it starts is durable.
+        if generation_of(self.hard_state.term()) == generation_of(raft.hard_state().term) {
+            self.snapshots.drive(io, state, &mut self.log, raft, &self.membership, now_ns);
+        }
         self.spill.drive(io, &mut self.state.engine, now_ns);
         self.log.drive_rebuild(&*io);
         self.end_if_overruled(&*io, now_ns);

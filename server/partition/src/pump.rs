@@ -76,6 +76,7 @@ impl Partition {
                 LogOperation::Store { first, last } => self.store((first, last), payload),
                 LogOperation::Repair { index, .. } => self.repair(index, payload),
             }
+            self.membership.note_failover_entry(&mut self.consensus.raft);
         }
         self.consensus.raft.output().log.clear();
     }
@@ -283,6 +284,7 @@ impl Partition {
         let keeps_log = self.consensus.raft.continues_after(entry_id(position));
         self.log.continue_snapshot(position, keeps_log);
         self.membership.adopt(configuration, index, keeps_log);
+        self.membership.note_failover_entry(&mut self.consensus.raft);
         self.snapshots.snapshots.log_restarts(self.log.journal());
         self.consistency.forget_after(0);
         tracing::info!(partition = self.id, index, bytes = meta.bytes, keeps_log, "snapshot installed");

@@ -23,6 +23,8 @@ pub struct ConsensusSettings {
     /// Whether the group has been moved, or may have been. Then its founders no longer matter, and a replica with an
     /// empty disk joins as a learner.
     pub has_moved: bool,
+    /// The zone of each broker, as a number. Empty if the cluster has no zones.
+    pub zones: Vec<(NodeId, u32)>,
     /// 0 for the replica that should lead, 1 for the next one, and so on.
     pub rank: u32,
     /// Length of a tick, nanoseconds.
@@ -62,6 +64,7 @@ impl ConsensusSettings {
             founders: Configuration::of_voters(members),
             target: members,
             has_moved: false,
+            zones: Vec::new(),
             rank: rank as u32,
             tick_ns: TICK_NS_DEFAULT,
             election_ticks: ELECTION_TICKS_DEFAULT,

@@ -13,7 +13,8 @@ use tidemill_core::wake::Waker;
 use tidemill_net::gossip::MemberState;
 use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
 
-use tidemill_record::ClusterIntent;
+use super::members::CATALOG_PARTITION;
+use crate::shard::ClusterRequest;
 
 use tidemill_cluster::{ChangeRequest, ClusterView, ViewTopology};
 
@@ -28,12 +29,12 @@ pub struct ShardControl {
     /// Partition and broker, from 1.
     pub transfers: SyncSender<(u32, u32)>,
     /// Changes of the cluster, for the catalog.
-    pub changes: SyncSender<(ClusterIntent, Vec<u8>)>,
+    pub changes: SyncSender<ClusterRequest>,
     /// Wakes the shard.
     pub waker: Waker,
 }
 
-fn respond(result: Result<Value, String>) -> HttpResult {
+pub(super) fn respond(result: Result<Value, String>) -> HttpResult {
     result.map(|value| HttpResponse::json(&value)).map_err(|text| HttpResponse::error(409, text))
 }
 
@@ -59,16 +60,12 @@ impl ClusterRoutes {
     }
 
     /// Sends a cluster change to the local shard responsible for the catalog.
-    pub(super) fn send_change(
-        &self,
-        partition: u32,
-        intent: ClusterIntent,
-        value: Vec<u8>,
-    ) -> Result<(), String> {
+    pub(super) fn send_request(&self, request: ClusterRequest) -> Result<(), String> {
         let shards = self.shards.lock().unwrap_or_else(PoisonError::into_inner);
-        let shard =
-            shards.get(self.view.map().shard_of(partition)).ok_or("this broker is not part of a cluster")?;
-        let sent = shard.changes.try_send((intent, value));
+        let shard = shards
+            .get(self.view.map().shard_of(CATALOG_PARTITION))
+            .ok_or("this broker is not part of a cluster")?;
+        let sent = shard.changes.try_send(request);
         shard.waker.wake();
         sent.map_err(|_| "too many cluster changes are in progress; try again".to_owned())
     }
@@ -228,6 +225,7 @@ impl ClusterRoutes {
     pub(crate) fn declare(self, routes: &mut Routes) {
         type Handler = fn(&ClusterRoutes, &AdminRequest) -> HttpResult;
         let cluster = Arc::new(self);
+        cluster.declare_failover(routes);
         let mut add = |route, requirement, audit: Option<_>, handler: Handler, summary| {
             let cluster = cluster.clone();
             let route =

@@ -5,11 +5,11 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tidemill_cluster::{ChangeRequest, ReplicaPlacement};
+use tidemill_cluster::{ChangeRequest, ClusterRow, ReplicaPlacement};
 use tidemill_core::time::Clock;
-use tidemill_record::ClusterIntent;
 
 use super::ClusterRoutes;
+use crate::shard::ClusterRequest;
 
 /// Timeout for the catalog to commit a change.
 const CHANGE_TIME: Duration = Duration::from_secs(10);
@@ -17,7 +17,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// A change that is not committed is sent again, because it may have been lost or have raced with another one.
 const RESEND_INTERVAL: Duration = Duration::from_millis(300);
 /// The partition that stores the catalog.
-const CATALOG_PARTITION: u32 = 1;
+pub(super) const CATALOG_PARTITION: u32 = 1;
 
 /// The placement before and after a change.
 pub(super) struct Change {
@@ -45,15 +45,27 @@ impl ClusterRoutes {
 
     /// Makes a change, and describes the moves that it causes.
     pub(super) fn change(&self, request: &ChangeRequest) -> Result<Value, String> {
-        let Change { before, after } = self.commit(request)?;
-        Ok(json!({
-            "brokers": after.brokers(), "change": after.change(), "moves": self.moves_left(&after),
-            "warnings": self.view().change_warnings(&before, &after), "dryRun": request.dry_run,
-        }))
+        Ok(self.describe_change(&self.commit(request)?, request.dry_run))
+    }
+
+    pub(super) fn describe_change(&self, Change { before, after }: &Change, dry_run: bool) -> Value {
+        json!({
+            "brokers": after.brokers(), "change": after.change(), "moves": self.moves_left(after),
+            "warnings": self.view().change_warnings(before, after), "dryRun": dry_run,
+        })
     }
 
     /// Commits a change to the catalog, unless it is a dry run.
     pub(super) fn commit(&self, request: &ChangeRequest) -> Result<Change, String> {
+        self.commit_planned(request.dry_run, |placement| self.view().plan_change(placement, request))
+    }
+
+    /// Commits the changes that `plan` returns for the current placement, until it returns none.
+    pub(super) fn commit_planned(
+        &self,
+        dry_run: bool,
+        plan: impl Fn(&ReplicaPlacement) -> Result<Option<ClusterRow>, String>,
+    ) -> Result<Change, String> {
         if self.is_alone() {
             return Err(
                 "this broker does not accept other brokers; restart it with --accept-peers".to_owned()
@@ -65,8 +77,8 @@ impl ClusterRoutes {
         let mut sent_ns: Option<u64> = None;
         loop {
             let mut after = view.catalog().placement();
-            let Some(row) = view.plan_change(&after, request)? else { return Ok(Change { before, after }) };
-            if request.dry_run {
+            let Some(row) = plan(&after)? else { return Ok(Change { before, after }) };
+            if dry_run {
                 after.preview(row, view.map().last_partition() + 1);
                 return Ok(Change { before, after });
             }
@@ -78,9 +90,7 @@ impl ClusterRoutes {
                 ));
             }
             if sent_ns.is_none_or(|sent_ns| passed(sent_ns) >= RESEND_INTERVAL) {
-                let mut value = Vec::new();
-                row.put(&mut value);
-                self.send_change(CATALOG_PARTITION, ClusterIntent::Change, value)?;
+                self.send_request(ClusterRequest::Change(row))?;
                 sent_ns = Some(clock.monotonic_ns());
             }
             std::thread::sleep(POLL_INTERVAL);
@@ -96,7 +106,7 @@ mod tests {
     use tidemill_core::wake::waker;
 
     use super::*;
-    use tidemill_cluster::{ClusterRow, ClusterView, Distribution, PartitionMap};
+    use tidemill_cluster::{ClusterView, Distribution, PartitionMap};
 
     use crate::http::ShardControl;
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod backups;
 mod cluster;
+mod failover;
 mod health;
 pub(crate) mod loggers;
 mod members;

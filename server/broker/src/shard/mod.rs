@@ -7,6 +7,7 @@
 mod cluster;
 mod coalesced_heartbeats;
 mod cut;
+mod failover;
 mod forwarded_requests;
 mod job_streams;
 mod outbound;
@@ -40,7 +41,9 @@ use crate::memory::MemoryWatch;
 pub use cluster::ShardClusterState;
 use cut::not_before;
 pub use cut::{CLOCK_DIFFERENCE_MS_MAX, CutStep, Standing};
+pub use failover::{FailoverHandle, FailoverPhase, FailoverRequest, FailoverStatus};
 pub use outbound::{Outbound, PASSED_FRAME_KIND, RequestOrigin, SEND_FRAME_KIND};
+pub use partition_moves::ClusterRequest;
 use peer_routing::ForwardError;
 pub use peer_routing::PeerRouting;
 use scratch::Scratch;

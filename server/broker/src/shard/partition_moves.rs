@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::mpsc::Receiver;
 
+use tidemill_core::level::Level;
 use tidemill_core::shard::Context;
 use tidemill_engine::Command;
 use tidemill_raft::NodeId;
@@ -11,29 +12,41 @@ use tidemill_record::value::{ClusterValue, Value};
 use tidemill_record::{ClusterIntent, Intent, ValueType};
 
 use super::BrokerShard;
+use super::failover::{Coordinator, FailoverHandle};
 use super::preferred_leaders::PreferredLeaders;
 use super::topics::CATALOG_PARTITION;
-use tidemill_cluster::joined;
 use tidemill_cluster::peer_frames::PeerFrameKind;
+use tidemill_cluster::{ClusterRow, joined};
 
-/// Time between two looks at what is to be moved, or has arrived.
-const LOOK_NS: u64 = 100_000_000;
+/// Time between two checks for moves to start or complete, and between two rounds of a failover.
+pub(super) const POLL_INTERVAL_NS: u64 = 100_000_000;
 /// Others wait so long for a partition that is on its way and has no leader: longer than elections take.
 const LEADERLESS_NS_MAX: u64 = 10_000_000_000;
-/// Wishes of operators that are taken in one turn.
-const WISH_COUNT_MAX: usize = 16;
+/// Requests of operators that are handled in one turn.
+const REQUEST_COUNT_MAX: usize = 16;
+
+/// An operator's request, for the shard that serves partition 1.
+#[derive(Debug)]
+pub enum ClusterRequest {
+    /// Submit a CHANGE command to the catalog.
+    Change(ClusterRow),
+    /// Coordinate a failover.
+    Failover(FailoverHandle),
+}
 
 /// What a shard knows of changes of the cluster.
 #[derive(Debug, Default)]
 pub struct PartitionMoves {
     /// Up to which change its replicas know who should vote.
     known_change: u64,
-    next_look_ns: u64,
+    next_poll_ns: u64,
     /// Since when partitions on their way have had no leader, where the catalog is led.
     leaderless_since_ns: BTreeMap<u32, u64>,
     preferred_leaders: PreferredLeaders,
-    /// Commands of operators' verbs: intent and value.
-    wishes: Option<Receiver<(ClusterIntent, Vec<u8>)>>,
+    /// The peers' version, the catalog's change and the feature level with which the zones needed no change.
+    zones_checked: Option<(u64, u64, Level)>,
+    pub(super) failovers: Vec<Coordinator>,
+    requests: Option<Receiver<ClusterRequest>>,
 }
 
 impl PartitionMoves {
@@ -52,10 +65,17 @@ impl PartitionMoves {
     }
 }
 
+/// Identifies each zone by its first broker.
+fn numbered_zones(zones: &BTreeMap<u32, &str>) -> Vec<(NodeId, u32)> {
+    let mut numbers = BTreeMap::new();
+    let numbered = zones.iter().map(|(broker, zone)| (*broker, *numbers.entry(zone).or_insert(*broker)));
+    numbered.map(|(broker, number)| (NodeId::new(u64::from(broker) + 1), number)).collect()
+}
+
 impl BrokerShard {
-    /// The same with a way for operators to change the cluster.
-    pub fn with_wishes(mut self, wishes: Receiver<(ClusterIntent, Vec<u8>)>) -> Self {
-        self.moves.wishes = Some(wishes);
+    /// Sets the queue of operators' requests.
+    pub fn with_requests(mut self, requests: Receiver<ClusterRequest>) -> Self {
+        self.moves.requests = Some(requests);
         self
     }
 
@@ -65,15 +85,19 @@ impl BrokerShard {
             return;
         }
         self.update_membership_targets();
-        let wishes: Vec<_> =
-            self.moves.wishes.iter().flat_map(Receiver::try_iter).take(WISH_COUNT_MAX).collect();
-        for (intent, value) in wishes {
-            self.wish(context, intent, &value);
+        let requests: Vec<_> =
+            self.moves.requests.iter().flat_map(Receiver::try_iter).take(REQUEST_COUNT_MAX).collect();
+        for request in requests {
+            match request {
+                ClusterRequest::Change(row) => self.submit_change(context, &row),
+                ClusterRequest::Failover(handle) => self.start_failover(context, handle),
+            }
         }
-        if context.now.monotonic_ns >= self.moves.next_look_ns {
-            self.moves.next_look_ns = context.now.monotonic_ns + LOOK_NS;
+        if context.now.monotonic_ns >= self.moves.next_poll_ns {
+            self.moves.next_poll_ns = context.now.monotonic_ns + POLL_INTERVAL_NS;
             self.report_completed_moves(context);
             self.record_zones(context);
+            self.drive_failovers(context);
             self.decide_move(context);
             let (local, now_ns) = (self.partitions.iter().map(|it| it.id()), context.now.monotonic_ns);
             for partition in self.moves.preferred_leaders.due(&self.view, local, now_ns) {
@@ -90,7 +114,7 @@ impl BrokerShard {
     pub(super) fn moves_deadline_ns(&self) -> Option<u64> {
         let changed =
             self.cluster.is_some() && (self.view.catalog().change() > 0 || self.view.zone().is_some());
-        changed.then_some(self.moves.next_look_ns)
+        changed.then_some(self.moves.next_poll_ns)
     }
 
     /// Tells the replicas here who should vote, when that is durable in the data directory: a start after a crash then
@@ -103,7 +127,9 @@ impl BrokerShard {
             return;
         }
         self.moves.known_change = change;
+        let zones = numbered_zones(&map.placement().zones());
         for partition in &mut self.partitions {
+            partition.set_zones(&zones);
             let members = map.members(partition.id());
             let members: Vec<NodeId> = members.iter().map(|it| NodeId::new(u64::from(*it) + 1)).collect();
             partition.set_target(&members);
@@ -126,8 +152,8 @@ impl BrokerShard {
         for (partition, change) in arrived {
             let (change, partition) = (change as i64, partition as i32);
             let value = ClusterValue { change, partition, ..ClusterValue::default() };
-            // Told again until the catalog has heard it.
-            self.wish_value(context, ClusterIntent::Arrive, &value);
+            // Repeated until the catalog has recorded it.
+            self.submit_value(context, ClusterIntent::Arrive, &value);
         }
     }
 
@@ -136,11 +162,20 @@ impl BrokerShard {
         if self.view.zone().is_none() || self.serving(CATALOG_PARTITION).is_none() {
             return;
         }
-        if let Some(row) = self.view.plan_zone_change(&self.view.catalog().placement()) {
-            let mut value = Vec::new();
-            row.put(&mut value);
-            self.wish(context, ClusterIntent::Change, &value);
+        let inputs = Some((self.view.peers_version(), self.view.catalog().change(), self.view.level().get()));
+        if self.moves.zones_checked == inputs {
+            return;
         }
+        match self.view.plan_zone_change(&self.view.catalog().placement()) {
+            Some(row) => self.submit_change(context, &row),
+            None => self.moves.zones_checked = inputs,
+        }
+    }
+
+    pub(super) fn submit_change(&mut self, context: &Context<'_>, row: &ClusterRow) {
+        let mut value = Vec::new();
+        row.put(&mut value);
+        self.submit_to_catalog(context, ClusterIntent::Change, &value);
     }
 
     /// The next move, when this is the leader of the catalog and knows all that it holds.
@@ -171,17 +206,17 @@ impl BrokerShard {
         let (change, partition) = (known as i64, partition as i32);
         let value =
             ClusterValue { change, partition, brokers: &brokers, former: &former, ..ClusterValue::default() };
-        self.wish_value(context, ClusterIntent::Move, &value);
+        self.submit_value(context, ClusterIntent::Move, &value);
     }
 
-    fn wish_value(&mut self, context: &Context<'_>, intent: ClusterIntent, value: &ClusterValue<'_>) {
+    fn submit_value(&mut self, context: &Context<'_>, intent: ClusterIntent, value: &ClusterValue<'_>) {
         let mut bytes = Vec::new();
         value.put(&mut bytes);
-        self.wish(context, intent, &bytes);
+        self.submit_to_catalog(context, intent, &bytes);
     }
 
-    /// Hands a command to the leader of the catalog, wherever that is. What is lost is wished for again.
-    fn wish(&mut self, context: &Context<'_>, intent: ClusterIntent, value: &[u8]) {
+    /// Hands a command to the leader of the catalog, wherever that is. The caller repeats it if it is lost.
+    fn submit_to_catalog(&mut self, context: &Context<'_>, intent: ClusterIntent, value: &[u8]) {
         if self.serving(CATALOG_PARTITION).is_some() {
             return self.on_cluster_command(context, intent.into(), value);
         }
@@ -213,7 +248,7 @@ impl BrokerShard {
         }
     }
 
-    /// Another broker or shard wishes for a change.
+    /// Another broker or shard requests a change.
     pub(super) fn on_cluster_change(&mut self, context: &Context<'_>, from: u32, body: &[u8]) {
         match body.split_first() {
             Some((intent, value)) if ClusterValue::take(value).is_ok() => {

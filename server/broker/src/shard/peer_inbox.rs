@@ -149,6 +149,7 @@ impl BrokerShard {
             PeerFrameKind::Preconnect => {}
             PeerFrameKind::Topics => self.on_topics(from, body),
             PeerFrameKind::ClusterChange => self.on_cluster_change(context, from, body),
+            PeerFrameKind::Failover => self.on_failover_message(context, from, partition, body),
             PeerFrameKind::Question | PeerFrameKind::Reply => {
                 let part = self.cluster.as_ref();
                 // Other shards and simulated brokers have no port.

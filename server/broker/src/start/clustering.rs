@@ -10,13 +10,12 @@ use tidemill_net::gossip::{Member, MemberState};
 use tidemill_net::limits::{BACK_OFF_NS_MAX, CONNECT_NS_MAX, SILENCE_NS_MAX};
 use tidemill_net::{Discovery, Handoff, HubSettings, ListenerSettings, ListenerThread, PeerHub, PeerTls};
 use tidemill_partition::BOOTSTRAP_GRACE_NS;
-use tidemill_record::ClusterIntent;
 
 use super::data_directory::{DataDirectory, Identity};
 use super::wiring::ShardSide;
 use crate::config::Config;
 use crate::http::ShardControl;
-use crate::shard::{PeerRouting, ShardClusterState};
+use crate::shard::{ClusterRequest, PeerRouting, ShardClusterState};
 use tidemill_cluster::peer_rpc::PeerRpc;
 use tidemill_cluster::{
     ClusterView, GossipSettings, HostNames, HubMetrics, PartitionMap, Release, cluster_id_of, members_file,
@@ -35,7 +34,7 @@ const _: () = {
 const TRANSFER_COUNT_MAX: usize = 64;
 
 /// A shard's peer routing, cluster state and queue of membership changes.
-pub type Part = (PeerRouting, ShardClusterState, Receiver<(ClusterIntent, Vec<u8>)>);
+pub type Part = (PeerRouting, ShardClusterState, Receiver<ClusterRequest>);
 
 /// What the shards and endpoints of one broker get.
 pub struct Clustering {

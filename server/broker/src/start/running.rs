@@ -243,7 +243,7 @@ fn start_shard(
     let gateway_count = side.to_gateways.len();
     let outbound = Outbound::new(side.to_gateways, side.to_shards, clustering.view.clone());
     let (outbound, part) = match clustering.take_part(number) {
-        Some((remote, part, wishes)) => (outbound.with_remote(remote), Some((part, wishes))),
+        Some((remote, part, requests)) => (outbound.with_remote(remote), Some((part, requests))),
         None => (outbound, None),
     };
     let disk_space = DiskSpace::new(plan.directory.path(), plan.reserved_bytes())
@@ -266,7 +266,7 @@ fn start_shard(
         let app = BrokerShard::new(Vec::new(), outbound, gateway_count, disk_space).awaiting(partitions);
         let app = app.with_orders(orders).with_workload(workload).with_memory(memory);
         let app = match part {
-            Some((part, wishes)) => app.with_cluster(part).with_wishes(wishes),
+            Some((part, requests)) => app.with_cluster(part).with_requests(requests),
             None => app,
         };
         Shard::new(config, io, app).run().map(drop)

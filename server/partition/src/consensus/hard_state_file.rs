@@ -340,6 +340,11 @@ impl HardStateFile {
         self.written.status
     }
 
+    /// The term that the disk has.
+    pub fn term(&self) -> Term {
+        self.written.state.term
+    }
+
     /// The state that the disk has, or will have after the writes that are requested.
     pub fn latest(&self) -> StoredState {
         let under_way = self.under_way.map(|(vote, _)| vote);

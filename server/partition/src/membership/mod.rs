@@ -97,6 +97,23 @@ impl Membership {
         }
     }
 
+    /// The applied configuration, and the one after each later change in the log.
+    pub(crate) fn configurations(&self) -> impl Iterator<Item = Configuration> {
+        let later = self.changes.iter().scan(self.configuration, |configuration, (_, change)| {
+            *configuration = changed(*configuration, change);
+            Some(*configuration)
+        });
+        std::iter::once(self.configuration).chain(later)
+    }
+
+    /// Reports the unapplied failover entry to Raft, which does not see the contents of entries.
+    pub(crate) fn note_failover_entry(&self, raft: &mut Raft) {
+        let mut changes = self.changes.iter().rev();
+        raft.set_failover_entry(
+            changes.find_map(|(index, change)| Some((Index::new(*index), change.survivors()?))),
+        );
+    }
+
     /// The entry at `index`, which came into the log last, changes the group.
     pub(crate) fn push_change(&mut self, index: u64, change: ConfigurationChange) {
         assert!(self.changes.back().is_none_or(|(last, _)| *last < index), "changes come in order");
@@ -121,12 +138,18 @@ impl Membership {
             match raft.apply_change(&change) {
                 Ok(configuration) => {
                     (self.configuration, self.configured_at, self.settled_ticks) = (configuration, index, 0);
+                    if change.survivors().is_some_and(|survivors| survivors.contains(raft.id())) {
+                        raft.complete_failover(
+                            raft.log().term(Index::new(index)).expect("the entry is in the log"),
+                        );
+                    }
                 }
                 Err(error) => {
                     let partition = self.partition;
                     tracing::warn!(partition, "ignoring the configuration change in entry {index}: {error}");
                 }
             }
+            self.note_failover_entry(raft);
             raft.applied(Index::new(index));
         }
         raft.applied(Index::new(settled));

@@ -144,6 +144,7 @@ impl Partition {
             restart_count: 0,
             lacks_streams: false,
         };
+        partition.membership.note_failover_entry(&mut partition.consensus.raft);
         partition.pump(0);
         Ok(partition)
     }
@@ -217,6 +218,10 @@ fn boot(
         incarnation: status.incarnation,
     };
     let mut raft = Raft::new(options, boot);
+    raft.set_zones(&settings.zones);
+    if let Some((term, _)) = replayed.failover.filter(|(_, survivors)| survivors.contains(settings.node)) {
+        raft.complete_failover(term);
+    }
     let configuration = &replayed.configuration;
     let votes_alone = configuration.voters.as_slice() == [settings.node] && !configuration.is_joint();
     // A seed campaigns when it knows that its group is new.

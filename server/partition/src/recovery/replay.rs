@@ -3,11 +3,13 @@
 use std::collections::VecDeque;
 
 use tidemill_core::exit::{ExitCode, Fatal};
-use tidemill_core::ids::Index;
+use tidemill_core::ids::{Index, Term};
 use tidemill_core::limits::UNCOMMITTED_ENTRY_COUNT_MAX;
 use tidemill_engine::{ApplyError, Engine};
 use tidemill_journal::{Journal, ReadError, RecoveryReport};
-use tidemill_raft::{Chain, Configuration, ConfigurationChange, Damage, EntryId, EntryKind, EntryMeta, Log};
+use tidemill_raft::{
+    Chain, Configuration, ConfigurationChange, Damage, EntryId, EntryKind, EntryMeta, Log, MemberSet,
+};
 
 use super::covered_log::CoveredLog;
 use crate::log::{entry_id, meta_of};
@@ -26,6 +28,8 @@ pub(super) struct Replayed {
     pub(super) configuration: Configuration,
     /// Changes of the configuration behind it.
     pub(super) changes: VecDeque<(u64, ConfigurationChange)>,
+    /// The term and the survivors of the last failover entry that was applied.
+    pub(super) failover: Option<(Term, MemberSet)>,
     pub(super) applied: u64,
     pub(super) entry_count: u64,
     /// Bytes of entries behind the snapshot.
@@ -113,6 +117,7 @@ pub(super) fn replay(
         log: Log::new(start.base, RECENT_ENTRY_COUNT),
         configuration: start.configuration,
         changes: VecDeque::new(),
+        failover: None,
         applied: loaded,
         entry_count: 0,
         bytes: 0,
@@ -161,6 +166,7 @@ pub(super) fn replay(
                 .ok_or_else(|| failed(format!("entry {index} contains an unknown configuration change")))?;
             if index <= committed {
                 replayed.configuration = changed(replayed.configuration, &change);
+                replayed.failover = change.survivors().map(|it| (meta.term, it)).or(replayed.failover);
             } else {
                 replayed.changes.push_back((index, change));
             }

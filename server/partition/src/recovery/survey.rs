@@ -59,7 +59,7 @@ pub struct StoppedReplica<'a> {
     pub founders: Configuration,
 }
 
-fn brokers(set: &MemberSet) -> Vec<u32> {
+pub(super) fn brokers(set: &MemberSet) -> Vec<u32> {
     set.iter().map(|id| u32::try_from(id.get() - 1).expect("brokers have small numbers")).collect()
 }
 

@@ -29,6 +29,8 @@ pub(crate) struct SnapshotDriver {
     pub(crate) snapshots: Snapshots,
     /// The piece that came with the message that is being processed.
     piece: Option<SnapshotChunk>,
+    /// The sender of that message.
+    sender: NodeId,
     /// An answer that asks for more, and waits until the disk has caught up.
     reply: Option<Message>,
     /// Consensus waits for the end of an installation.
@@ -37,7 +39,7 @@ pub(crate) struct SnapshotDriver {
 
 impl SnapshotDriver {
     pub(crate) fn new(partition: u32, snapshots: Snapshots) -> Self {
-        Self { partition, snapshots, piece: None, reply: None, is_installing: false }
+        Self { partition, snapshots, piece: None, sender: NodeId::NONE, reply: None, is_installing: false }
     }
 
     /// Takes the next steps of a snapshot of the own tables, and cuts the log behind older ones.
@@ -57,6 +59,7 @@ impl SnapshotDriver {
         let configuration = |out: &mut Vec<u8>| membership.encode_as_of(applied, out);
         let point = SnapshotPoint { log_position, committed, configuration: &configuration, rows };
         self.snapshots.request_from(log.journal().requested_snapshot());
+        self.snapshots.track_receivers(raft);
         let is_cut = self.snapshots.drive(io, engine, log.journal_mut(), point, now_ns);
         if let Some(superfluous) = self.snapshots.superfluous().filter(|_| is_cut) {
             raft.compacted(entry_id(superfluous));
@@ -73,6 +76,7 @@ impl SnapshotDriver {
 
     /// Keeps the piece of a snapshot that comes with a message.
     pub(crate) fn note_piece(&mut self, message: &Message) {
+        self.sender = message.from;
         self.piece = match message.body {
             Body::Snapshot(chunk) => Some(chunk),
             _ => None,
@@ -103,6 +107,7 @@ impl SnapshotDriver {
                 SnapshotEvent::Finished { to } => self.on_finished(raft, is_leader, to),
                 SnapshotEvent::Write { index, offset, .. } => self.write_piece(raft, index, offset, payload),
                 SnapshotEvent::Install { last_included } => {
+                    self.snapshots.status.received_from = Some(self.sender);
                     self.is_installing = self.snapshots.install(last_included.index.get());
                     if !self.is_installing {
                         raft.snapshot_refused();
@@ -202,8 +207,10 @@ impl SnapshotDriver {
             codec::encode(partition, message, &mut head);
             peers.send(message.to, id, ReplicaFrame::Consensus, &[&head, piece])
         };
-        let is_current =
-            |message: &Message| message.term == Term::ZERO || (is_leader && message.term == term);
+        let is_current = |message: &Message| {
+            let is_delegated = matches!(message.body, Body::Snapshot(chunk) if chunk.delegated);
+            message.term == Term::ZERO || ((is_leader || is_delegated) && message.term == term)
+        };
         self.snapshots.hand_over(|message, piece| !is_current(message) || send(message, piece));
         if !self.snapshots.is_backlogged()
             && let Some(reply) = self.reply.take_if(|reply| reply.term == term || reply.term == Term::ZERO)

@@ -11,8 +11,8 @@
 use std::collections::VecDeque;
 
 use tidemill_core::io::{AlignedBuffer, Completion, File, Io, OpenOptions, Operation, Outcome};
-use tidemill_raft::NodeId;
 use tidemill_raft::message::{Message, SnapshotChunk};
+use tidemill_raft::{NodeId, Raft};
 
 use super::helper::Task;
 use super::meta::SnapshotMeta;
@@ -134,6 +134,24 @@ impl Snapshots {
         let log_position = sending.map(|sending| sending.meta.log_position());
         self.stop_sending(to);
         if let Some(log_position) = log_position {
+            self.sendings.trailing.push(Trailing { to, log_position, target, until_ns: 0 });
+        }
+    }
+
+    /// Ends transfers that Raft has dropped, such as those to removed members. Keeps the log for receivers whose
+    /// snapshot comes from another follower.
+    pub(super) fn track_receivers(&mut self, raft: &Raft) {
+        let is_dropped =
+            |to: &NodeId| !raft.progress().iter().any(|it| it.id == *to && it.is_sent_snapshot());
+        if let Some(to) = self.sendings.transfers.iter().map(|sending| sending.to).find(is_dropped) {
+            self.stop_sending(to);
+        }
+        for receiver in raft.progress().iter().filter(|member| member.has_delegated_snapshot()) {
+            let (to, base, target) = (receiver.id, raft.log().base(), raft.log().last().get());
+            let (index, term, chain) = (base.index.get(), base.term.get(), Some(base.chain.get()));
+            // Compaction does not use the record position.
+            let log_position = LogPosition { index, term, chain, next_position: 0 };
+            self.sendings.trailing.retain(|trailing| trailing.to != to);
             self.sendings.trailing.push(Trailing { to, log_position, target, until_ns: 0 });
         }
     }

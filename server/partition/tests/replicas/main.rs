@@ -26,6 +26,7 @@ mod snapshots;
 mod stored_state;
 mod wiped;
 mod world;
+mod zones;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 

@@ -73,6 +73,8 @@ pub struct World {
     pub founder_count: usize,
     /// The members that the group should have, when these are no longer its founders.
     pub target: Option<Vec<NodeId>>,
+    /// The zones of the replicas.
+    pub zones: Vec<(NodeId, u32)>,
     /// Digests of the state after each entry, by the generation of the group.
     digests: BTreeMap<(u64, u64), u64>,
     is_comparing: bool,
@@ -191,6 +193,7 @@ impl World {
             retired: None,
             founder_count: count,
             target: None,
+            zones: Vec::new(),
             digests: BTreeMap::new(),
             is_comparing: true,
             scratch: vec![0; tidemill_core::limits::BATCH_BYTES_MAX],
@@ -215,6 +218,7 @@ impl World {
         replica.io = replica.disk.io(64);
         let seed = self.seed * 1000 + replica.starts * 10 + node as u64;
         let mut settings = settings(node, count, seed, self.course);
+        settings.consensus.zones.clone_from(&self.zones);
         if let Some(target) = &self.target {
             settings.consensus = settings.consensus.moved_to(target);
         }

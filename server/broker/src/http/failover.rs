@@ -1,0 +1,98 @@
+//! `/cluster/failover` and `/cluster/failback`.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use tidemill_auth::declare::*;
+use tidemill_rest::{AdminRequest, HttpResponse, Routes};
+
+use super::ClusterRoutes;
+use super::cluster::respond;
+use super::members::Change;
+use crate::shard::{ClusterRequest, FailoverHandle, FailoverPhase, FailoverRequest};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The checks of a failover normally take 150 polls.
+const POLL_COUNT_MAX: u32 = 1000;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+struct FailbackRequest {
+    zone: String,
+    #[serde(default)]
+    dry_run: bool,
+}
+
+/// The last failover that was started on this broker, except for dry runs.
+type LastFailover = Mutex<Option<FailoverHandle>>;
+
+fn body<T: DeserializeOwned>(request: &AdminRequest) -> Result<T, HttpResponse> {
+    serde_json::from_slice(&request.body).map_err(|error| HttpResponse::error(400, error))
+}
+
+impl ClusterRoutes {
+    /// Starts a failover, and responds with its plan once it has passed the checks.
+    fn fail_over(&self, request: FailoverRequest, last: &LastFailover) -> Result<Value, String> {
+        let change =
+            self.commit_planned(true, |placement| self.view().plan_failover(placement, &request.lost_zone))?;
+        let (dry_run, handle) = (request.dry_run, FailoverHandle::new(request));
+        self.send_request(ClusterRequest::Failover(handle.clone()))?;
+        if !dry_run {
+            *last.lock().unwrap_or_else(PoisonError::into_inner) = Some(handle.clone());
+        }
+        for _ in (0..POLL_COUNT_MAX).take_while(|_| handle.phase() == FailoverPhase::Checking) {
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        let status = handle.status();
+        match status.phase {
+            FailoverPhase::Checking => Err("the checks are still running; repeat the command".to_owned()),
+            FailoverPhase::Failed => Err(status.reason.unwrap_or_default()),
+            _ => {
+                let (Change { before, after }, mut response) = (change, json!(status));
+                response["brokers"] = json!(after.brokers());
+                response["moves"] = self.moves_left(&after);
+                response["warnings"] = json!(self.view().change_warnings(&before, &after));
+                Ok(response)
+            }
+        }
+    }
+
+    fn fail_back(&self, FailbackRequest { zone, dry_run }: FailbackRequest) -> Result<Value, String> {
+        let change = self.commit_planned(dry_run, |placement| self.view().plan_failback(placement, &zone))?;
+        Ok(self.describe_change(&change, dry_run))
+    }
+
+    pub(super) fn declare_failover(self: &Arc<Self>, routes: &mut Routes) {
+        let last = Arc::new(LastFailover::default());
+        let (cluster, started) = (self.clone(), last.clone());
+        routes
+            .add_blocking(
+                "POST /cluster/failover",
+                Full(SystemChange),
+                move |request| respond(cluster.fail_over(body(request)?, &started)),
+                "Continue without a lost zone",
+            )
+            .audit(AuditKind::admin(Update));
+        routes.add_blocking(
+            "GET /cluster/failover",
+            Full(SystemRead),
+            move |_| match &*last.lock().unwrap_or_else(PoisonError::into_inner) {
+                Some(handle) => respond(Ok(json!(handle.status()))),
+                None => Err(HttpResponse::error(404, "no failover was requested since this broker started")),
+            },
+            "Show the progress of the last failover on this broker",
+        );
+        let cluster = self.clone();
+        routes
+            .add_blocking(
+                "POST /cluster/failback",
+                Full(SystemChange),
+                move |request| respond(cluster.fail_back(body(request)?)),
+                "Restore a zone after a failover",
+            )
+            .audit(AuditKind::admin(Update));
+    }
+}

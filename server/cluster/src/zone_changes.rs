@@ -1,0 +1,91 @@
+//! The catalog changes of a failover and a failback.
+//!
+//! A failover removes the brokers of a zone and lowers the replication factors as far as necessary. The catalog keeps its
+//! earlier lists of brokers, so a failback finds what to restore in the last one that had the zone.
+
+use crate::{ChangeRequest, ClusterRow, ClusterView, Layout, ReplicaPlacement, Topic};
+
+impl ClusterView {
+    /// The CHANGE command that removes a zone; `None` if it is already removed.
+    ///
+    /// # Errors
+    /// The reason why the cluster cannot continue without the zone.
+    pub fn plan_failover(
+        &self,
+        placement: &ReplicaPlacement,
+        zone: &str,
+    ) -> Result<Option<ClusterRow>, String> {
+        if placement.last_roster_with(zone)?.1.is_some() {
+            return Ok(None);
+        }
+        let all = placement.brokers().iter().copied().zip(placement.layout().zones.iter().cloned());
+        let (brokers, zones): (Vec<u32>, Vec<String>) = all.filter(|(_, other)| other != zone).unzip();
+        if brokers.is_empty() {
+            return Err(format!("all brokers of the cluster are in the zone '{zone}'"));
+        }
+        let mut layout = Layout { zones, ..placement.layout().clone() };
+        layout.preferred_zones.retain(|other| other != zone);
+        for topic in self.all_topics() {
+            let factor = factor_of(&layout, &topic).min(brokers.len() as u32);
+            set_factor(&mut layout, &topic, factor);
+        }
+        Ok(Some(ClusterRow { change: placement.change(), brokers, layout, ..ClusterRow::default() }))
+    }
+
+    /// The CHANGE command that restores a zone; `None` if it is part of the cluster. Replication factors and preferred
+    /// zones that the operator has changed since the failover keep their values.
+    ///
+    /// # Errors
+    /// The cluster never had the zone, or one of its brokers is not running in it.
+    pub fn plan_failback(
+        &self,
+        placement: &ReplicaPlacement,
+        zone: &str,
+    ) -> Result<Option<ClusterRow>, String> {
+        let (before, Some(after)) = placement.last_roster_with(zone)? else { return Ok(None) };
+        let all = before.brokers.iter().zip(&before.layout.zones);
+        let add: Vec<u32> = all.filter(|(_, other)| *other == zone).map(|(broker, _)| *broker).collect();
+        for broker in &add {
+            let current =
+                self.announced_zone(*broker).or_else(|| placement.zone_of(*broker).map(str::to_owned));
+            if let Some(other) = current.filter(|other| other != zone) {
+                return Err(format!(
+                    "broker {broker} is now in the zone '{other}'; restart it with --zone {zone}"
+                ));
+            }
+        }
+        let Some(mut row) =
+            self.plan_change(placement, &ChangeRequest { add, ..ChangeRequest::default() })?
+        else {
+            return Ok(None);
+        };
+        let layout = &mut row.layout;
+        if layout.preferred_zones == after.layout.preferred_zones {
+            layout.preferred_zones.clone_from(&before.layout.preferred_zones);
+            layout.preferred_zones.retain(|zone| layout.zones.contains(zone));
+        }
+        let topics = self.all_topics();
+        for topic in &topics {
+            // A topic that was created since the failover follows the default topic, whose factor it has inherited.
+            let model = if topic.first_partition < after.first_partition { topic } else { &topics[0] };
+            if factor_of(layout, topic) == factor_of(&after.layout, model) {
+                set_factor(layout, topic, factor_of(&before.layout, model).min(row.brokers.len() as u32));
+            }
+        }
+        Ok(Some(row))
+    }
+
+    fn all_topics(&self) -> Vec<Topic> {
+        let initial = self.map().distribution();
+        let default = Topic::default_one(initial.partition_count(), initial.replication_factor());
+        std::iter::once(default).chain(self.catalog().topics()).collect()
+    }
+}
+
+fn factor_of(layout: &Layout, topic: &Topic) -> u32 {
+    layout.factor(topic.first_partition, topic.replication_factor)
+}
+
+fn set_factor(layout: &mut Layout, topic: &Topic, factor: u32) {
+    layout.set_factor((topic.first_partition, topic.end() - 1), topic.replication_factor, factor);
+}
