@@ -157,6 +157,7 @@ def broker_suites() -> Iterator[Step]:
     yield suite("features/documents", "broker/documents.py", after=["install/moto"])
     yield suite("features/camunda_surface", "broker/camunda_surface.py", after=["install/camunda-schemas"])
     yield suite("cluster/growth", "cluster/growth.py", needs=["openssl"], cores=1)
+    yield suite("cluster/failover", "cluster/regions.py", "disconnected", needs=["root", "ip"], cores=0.7)
     yield suite("features/mcp", "broker/mcp.py", after=["install/mcp-clients"], needs=["node"])
     yield suite("cluster/health", "cluster/health.py", needs=["root"])
     yield suite("cluster/slow-links", "cluster/slow_links.py", needs=["curl", "openssl", "ip", "unshare"])
@@ -183,6 +184,7 @@ def compatibility() -> Iterator[Step]:
         return Step(name, ALL, [PYTHON, SHARED / script, BINARY, *arguments], ["build"], [SHARED], cores=0.3)
 
     yield suite("compat/released", "released/check.py", cores=0.3)
+    yield suite("compat/failed-over", "released/failed_over.py", cores=0.3)
     yield shared("compat/data", "compat/check.py")
     yield shared("compat/stores", "compat/stores.py")
     for release, commit in EARLIER_RELEASES.items():
@@ -280,6 +282,7 @@ def release_checks() -> Iterator[Step]:
     # Checking the records of an optimised broker takes much longer than writing them.
     yield replace(optimised(suite("cluster/full", "cluster/run.py", "--seconds", "5", cores=1.5)), seconds_max=3600)
     yield optimised(suite("cluster/topics", "cluster/topics.py", cores=1))
+    yield optimised(suite("cluster/regions", "cluster/regions.py", needs=["root", "ip"], cores=1))
     for release, commit in EARLIER_RELEASES.items():
         install = f"install/release-{release}"
         yield Step(install, None, module("install", "release", commit), needs=["git"], cores=2, seconds_max=3600)

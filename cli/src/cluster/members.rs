@@ -1,5 +1,5 @@
-//! `tidemill cluster change|add-node|remove-node`: changes a running cluster, and waits until the partitions have
-//! moved.
+//! `tidemill cluster change|add-node|remove-node|failback`: changes a running cluster, and waits until the partitions
+//! have moved.
 
 use std::time::Duration;
 
@@ -44,6 +44,16 @@ pub struct Change {
     options: Options,
 }
 
+/// Options of `failback`.
+#[derive(Args, Debug)]
+pub struct Failback {
+    /// Name of the zone to restore
+    #[arg(long, value_name = "ZONE")]
+    zone: String,
+    #[command(flatten)]
+    options: Options,
+}
+
 #[derive(Args, Debug)]
 struct Options {
     /// Show the moves without changing anything
@@ -81,6 +91,12 @@ pub fn change(arguments: &Change) -> Result<(), CliError> {
         "preferredZones": zones, "dryRun": options.dry_run,
     });
     finish(options.connection.post_body("/cluster/change", &request)?, options)
+}
+
+/// Runs `failback`.
+pub fn fail_back(Failback { zone, options }: &Failback) -> Result<(), CliError> {
+    let request = json!({"zone": zone, "dryRun": options.dry_run});
+    finish(options.connection.post_body("/cluster/failback", &request)?, options)
 }
 
 /// Waits until the partitions of an accepted change have moved, then rebalances the leaders.

@@ -2,6 +2,7 @@
 
 mod certificates;
 mod change;
+mod failover;
 mod force;
 mod members;
 mod plan;
@@ -51,6 +52,22 @@ enum Verb {
     /// The broker's partitions move to the other brokers one at a time, whether or not it is running. Afterward it holds no
     /// data and can be shut down. The command is refused if fewer brokers would remain than the replication factor requires.
     RemoveNode(members::Arguments),
+    /// Continue without a lost zone, and keep all acknowledged commands
+    ///
+    /// Run this command against a broker in the surviving zone. The surviving replicas take over each partition, and the
+    /// lost zone's brokers are removed from the cluster. The command is refused if that zone still responds, or if a
+    /// partition could lose acknowledged commands. If it is interrupted, repeat it.
+    ///
+    /// Never fail over in both zones. If they are only disconnected, each would continue as a separate cluster.
+    Failover(failover::Arguments),
+    /// Restore a zone after a failover
+    ///
+    /// Start the zone's brokers first, either with their old disks, or with empty disks and --join. The command adds them
+    /// to the cluster and restores the replication factors and the preferred zones.
+    ///
+    /// The cluster completes the change even if brokers restart or this command is interrupted. Repeat the command to wait
+    /// for the remaining moves.
+    Failback(members::Failback),
     /// Create a CA and a certificate for each broker, for TLS between brokers
     ///
     /// Existing files are never overwritten. To renew a broker's certificate, delete it and run the command again.
@@ -88,6 +105,8 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         Verb::AddNode(arguments) => members::change_one("add-node", arguments),
         Verb::RemoveNode(arguments) => members::change_one("remove-node", arguments),
         Verb::Change(arguments) => members::change(arguments),
+        Verb::Failover(arguments) => failover::run(arguments),
+        Verb::Failback(arguments) => members::fail_back(arguments),
         Verb::Certificates(arguments) => certificates::run(arguments),
         Verb::Upgrade(arguments) => upgrade::run(arguments),
         Verb::Force(arguments) => force::run(arguments),

@@ -13,7 +13,7 @@ pub struct Arguments {
     connection: Connection,
 }
 
-fn rows(document: &Value, list: &str, columns: &[&str]) -> Vec<Vec<String>> {
+pub(super) fn rows(document: &Value, list: &str, columns: &[&str]) -> Vec<Vec<String>> {
     let items = document[list].as_array().map_or(&[][..], Vec::as_slice);
     items.iter().map(|item| columns.iter().map(|column| output::cell(&item[*column])).collect()).collect()
 }

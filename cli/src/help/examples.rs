@@ -83,6 +83,8 @@ pub const EXAMPLES: &[Example] = &[
     ("Spread the leaders evenly after a restart", "tidemill cluster rebalance"),
     ("Preview the growth of a single broker", "tidemill cluster change --add 1,2 --replication-factor 3 --dry-run"),
     ("Keep the leaders in one zone", "tidemill cluster change --prefer-zones west"),
+    ("Preview the failover after losing a zone", "tidemill cluster failover --lost-zone west --dry-run"),
+    ("Restore that zone when its brokers are back", "tidemill cluster failback --zone west"),
     ("Create certificates for three brokers", "tidemill cluster certificates peer-tls --brokers 3"),
     ("Add broker 3", "tidemill cluster add-node --node 3"),
     ("Remove broker 3", "tidemill cluster remove-node --node 3"),
