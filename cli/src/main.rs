@@ -201,7 +201,7 @@ enum Verb {
     Login(login::Arguments),
     /// Log out and delete the stored token
     Logout(login::LogoutArguments),
-    /// Manage the users in a users file
+    /// Manage users and passwords
     User(user::Arguments),
     /// Show roles and their permissions
     Role(role::Arguments),

@@ -1,14 +1,15 @@
-//! `tidemill user`: manages the users of a broker with `--auth basic`.
+//! `tidemill user`: manages the users of a cluster, through a broker or in a users file.
 
 use std::io::Read;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use serde_json::{Value, json};
-use tidemill_identity::access::{Directory, Entry, List as Membership, UserChange};
-use tidemill_identity::{AccessError, AccessFile, TenantScope};
+use serde_json::json;
+use tidemill_identity::access::{Directory, Entry, List as Membership, UserChange, UserSummary};
+use tidemill_identity::{AccessError, AccessFile};
 
 use super::{CliError, json, output};
+use crate::connection::{Connection, in_query};
 
 /// Maximum length of the input with a password. A longer one is refused as a password.
 const STDIN_BYTES_MAX: u64 = 64 * 1024;
@@ -22,32 +23,35 @@ pub struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// Add a user. Running brokers pick up the change immediately
+    /// Add a user
     Add(Add),
-    /// Change a user's password
+    /// Reset any user's password
     SetPassword(SetPassword),
-    /// Remove a user. Running brokers pick up the change immediately
+    /// Change your own password. Set the current one in TIDEMILL_PASSWORD
+    ChangePassword(ChangePassword),
+    /// Remove a user
     Remove(Remove),
     /// List users with their roles, groups and tenants
     List(List),
 }
 
 #[derive(Args, Debug)]
-struct File {
-    /// The brokers' users file. `user add` creates it if it does not exist
+struct Target {
+    /// Use this users file instead of connecting to a broker. `user add` creates it if it does not exist
     #[arg(long, env = "TIDEMILL_USERS_FILE", value_name = "FILE")]
-    users_file: PathBuf,
+    users_file: Option<PathBuf>,
+    #[command(flatten)]
+    connection: Connection,
 }
 
 #[derive(Args, Debug)]
 struct Add {
     /// Name of the user
     name: String,
-    /// Role to grant: admin, operator, worker, reader, or a role defined in the users file. Can be repeated
+    /// Role to grant: admin, operator, worker, reader, or a custom role. Can be repeated
     #[arg(long, value_name = "ROLE", required_unless_present = "group")]
     role: Vec<String>,
-    /// Group to add the user to. The user gets the roles and tenants that the users file defines for the group. Can be
-    /// repeated
+    /// Group to add the user to. The user gets the group's roles and tenants. Can be repeated
     #[arg(long, value_name = "GROUP", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     group: Vec<String>,
     /// Tenant that the user can access, or `*` for all tenants. Can be repeated [default: the tenants of the user's groups, or
@@ -59,7 +63,7 @@ struct Add {
     #[arg(long)]
     password_stdin: bool,
     #[command(flatten)]
-    file: File,
+    target: Target,
 }
 
 #[derive(Args, Debug)]
@@ -70,7 +74,16 @@ struct SetPassword {
     #[arg(long, required = true)]
     password_stdin: bool,
     #[command(flatten)]
-    file: File,
+    target: Target,
+}
+
+#[derive(Args, Debug)]
+struct ChangePassword {
+    /// Read the new password (at least 8 characters) from the first line of standard input
+    #[arg(long, required = true)]
+    password_stdin: bool,
+    #[command(flatten)]
+    connection: Connection,
 }
 
 #[derive(Args, Debug)]
@@ -78,13 +91,13 @@ struct Remove {
     /// Name of the user
     name: String,
     #[command(flatten)]
-    file: File,
+    target: Target,
 }
 
 #[derive(Args, Debug)]
 struct List {
     #[command(flatten)]
-    file: File,
+    target: Target,
 }
 
 /// Reads the first line of stdin.
@@ -96,24 +109,20 @@ fn password() -> Result<String, CliError> {
 }
 
 fn edit(
-    file: &File,
+    path: &Path,
     change: impl FnOnce(&mut AccessFile) -> Result<(), AccessError>,
 ) -> Result<(), CliError> {
-    let done = AccessFile::open(&file.users_file).and_then(|mut users| {
+    let done = AccessFile::open(path).and_then(|mut users| {
         change(&mut users)?;
         users.save()
     });
     done.map_err(|error| CliError::Other(error.to_string()))
 }
 
-/// Adds a user to a group. The group does not have to be defined, because it may only be a candidate group of user tasks.
-fn join(users: &mut AccessFile, name: &str, group: &str) -> Result<(), AccessError> {
-    if !users.has(Entry::Group(group))? {
-        let warning =
-            format!("warning: the users file does not define the group '{group}', so it grants no roles");
-        output::note(&output::escaped(&warning));
-    }
-    users.give(Entry::User(name), Membership::Groups, group).map(drop)
+/// A group does not have to be defined, because it may only be a candidate group of user tasks.
+fn warn_of_undefined_group(source: &str, group: &str) {
+    let warning = format!("warning: the {source} does not define the group '{group}', so it grants no roles");
+    output::note(&output::escaped(&warning));
 }
 
 fn confirm(name: &str, done: &str) -> Result<(), CliError> {
@@ -124,57 +133,80 @@ fn confirm(name: &str, done: &str) -> Result<(), CliError> {
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     match &arguments.verb {
-        Verb::Add(Add { name, role, group, tenant, password_stdin, file }) => {
-            let change = UserChange {
-                password: password_stdin.then(password).transpose()?,
-                roles: Some(role.clone()),
-                tenants: (!tenant.is_empty()).then(|| tenant.clone()),
-            };
-            edit(file, |users| {
-                users.add(name, &change)?;
-                group.iter().try_for_each(|group| join(users, name, group))
-            })?;
-            confirm(name, "added user")
-        }
-        Verb::SetPassword(SetPassword { name, file, .. }) => {
-            let change = UserChange { password: Some(password()?), ..UserChange::default() };
-            edit(file, |users| users.change(name, &change))?;
+        Verb::Add(arguments) => add(arguments).and_then(|()| confirm(&arguments.name, "added user")),
+        Verb::SetPassword(SetPassword { name, target, .. }) => {
+            let password = Some(password()?);
+            if let Some(path) = &target.users_file {
+                edit(path, |users| users.change(name, &UserChange { password, ..UserChange::default() }))?;
+            } else {
+                let path = format!("/users/{}/password", in_query(name));
+                target.connection.put_body(&path, &json!({ "password": password }))?;
+            }
             confirm(name, "changed the password of user")
         }
-        Verb::Remove(Remove { name, file }) => {
-            edit(file, |users| users.remove(name))?;
+        Verb::ChangePassword(ChangePassword { connection, .. }) => {
+            let (Some(name), Some(current)) = (&connection.login.user, &connection.login.password) else {
+                let message =
+                    "set your user name with --user, and your current password in TIDEMILL_PASSWORD";
+                return Err(CliError::Other(message.to_owned()));
+            };
+            let body = json!({"currentPassword": current.0, "newPassword": password()?});
+            connection.put_body("/v2/authentication/me/password", &body)?;
+            confirm(name, "changed the password of user")
+        }
+        Verb::Remove(Remove { name, target }) => {
+            match &target.users_file {
+                Some(path) => edit(path, |users| users.remove(name))?,
+                None => target.connection.delete(&format!("/v2/users/{}", in_query(name)))?,
+            }
             confirm(name, "removed user")
         }
-        Verb::List(arguments) => list(arguments),
+        Verb::List(List { target }) => list(target),
     }
 }
 
-fn list(arguments: &List) -> Result<(), CliError> {
-    let directory = Directory::read(&arguments.file.users_file);
-    let directory = directory.map_err(|error| CliError::Other(error.to_string()))?;
-    let tenants = |scope: &TenantScope| match scope {
-        TenantScope::All => vec!["*".to_owned()],
-        TenantScope::Only(ids) => ids.iter().cloned().collect(),
+fn add(Add { name, role, group, tenant, password_stdin, target }: &Add) -> Result<(), CliError> {
+    let password = password_stdin.then(password).transpose()?;
+    let tenants = (!tenant.is_empty()).then(|| tenant.clone());
+    let Some(path) = &target.users_file else {
+        let user =
+            json!({"name": name, "password": password, "roles": role, "groups": group, "tenants": tenants});
+        let response = target.connection.post_body("/users", &user)?;
+        let undefined = response["undefinedGroups"].as_array().into_iter().flatten();
+        undefined
+            .filter_map(|group| group.as_str())
+            .for_each(|group| warn_of_undefined_group("cluster", group));
+        return Ok(());
+    };
+    edit(path, |users| {
+        users.add(name, &UserChange { password, roles: Some(role.clone()), tenants })?;
+        for group in group {
+            if !users.has(Entry::Group(group))? {
+                warn_of_undefined_group("users file", group);
+            }
+            users.give(Entry::User(name), Membership::Groups, group)?;
+        }
+        Ok(())
+    })
+}
+
+fn list(target: &Target) -> Result<(), CliError> {
+    let users: Vec<UserSummary> = match &target.users_file {
+        Some(path) => Directory::read(path).map_err(|error| CliError::Other(error.to_string()))?.summaries(),
+        None => serde_json::from_value(target.connection.get_json("/users")?["users"].clone())
+            .map_err(|error| CliError::Other(format!("the response is not a list of users: {error}")))?,
     };
     if json::is_requested() {
-        let users = directory.users().map(|(user, has_password)| {
-            json!({
-                "name": user.name, "roles": user.roles, "groups": user.groups,
-                "tenants": tenants(&user.tenants), "hasPassword": has_password,
-            })
-        });
-        let users: Value = users.collect();
-        json::print_either(users.clone(), json!({ "users": users }));
+        json::print_either(json!(users), json!({ "users": users }));
         return Ok(());
     }
-    let row = |(user, has_password): (&tidemill_identity::Caller, bool)| {
+    let row = |UserSummary { name, roles, groups, tenants, has_password }| {
         let login = if has_password { "password" } else { "certificate, token" };
-        let (roles, groups) = (user.roles.join(", "), user.groups.join(", "));
-        vec![user.name.clone(), roles, groups, tenants(&user.tenants).join(", "), login.to_owned()]
+        vec![name, roles.join(", "), groups.join(", "), tenants.join(", "), login.to_owned()]
     };
     output::table(
         &["NAME", "ROLES", "GROUPS", "TENANTS", "LOGIN"],
-        &directory.users().map(row).collect::<Vec<_>>(),
+        &users.into_iter().map(row).collect::<Vec<_>>(),
     );
     Ok(())
 }

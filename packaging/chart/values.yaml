@@ -26,8 +26,8 @@ volume:
 
 service:
   type: ClusterIP
-  # A console session is valid only on the broker that created it. Set this to ClientIP to route each client to the same
-  # broker. Behind an ingress, use the ingress controller's cookie affinity instead.
+  # Set this to ClientIP to route each client to the same broker. The console needs that only for signing in while
+  # partition 1 is unavailable, or before an upgrade from release 0.2 is finished.
   sessionAffinity: None
   annotations: {}
 

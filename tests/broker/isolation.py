@@ -392,6 +392,7 @@ class World:
             r"instances/(cancellation|suspension|resumption|incident-resolution)": [{"filter": {"elementId": "none"}}],
             r"}/variables": [{"variables": {"a": 1}}],
             r"jobs/activation": [poll | {"type": "shared", "tenantIds": [tenant]} for _, tenant in owners],
+            r"me/password": [{"currentPassword": "a wrong guess", "newPassword": "never stored"}],
             r"}/failure": [{"retries": 1}],
             r"}/error": [{"errorCode": "none"}],
             r"jobs/batch-update": [{"filter": {"elementId": "none"}, "changeset": {"priority": 1}}],

@@ -8,6 +8,7 @@ import tempfile
 
 from released import RELEASES, ArchivedBroker, backup_flags, check_data, check_searches, finish_instances, unpack
 
+import identity  # isort: skip
 import newer  # isort: skip
 from checks import Suite  # isort: skip
 
@@ -44,4 +45,5 @@ for release in RELEASES:
     suite.one(f"the data directory of {release} opens", data_opens, release)
     if release != "0.1":
         suite.one(f"the backup of {release} restores", backup_restores, release)
+suite.one("the replicated users of 0.3 open", identity.check)
 sys.exit(suite.tally())

@@ -159,6 +159,7 @@ def broker_suites() -> Iterator[Step]:
     yield suite("cluster/growth", "cluster/growth.py", needs=["openssl"], cores=1)
     yield suite("cluster/failover", "cluster/regions.py", "disconnected", needs=["root", "ip"], cores=0.7)
     yield suite("features/mcp", "broker/mcp.py", after=["install/mcp-clients"], needs=["node"])
+    yield suite("cluster/identities", "cluster/identities.py")
     yield suite("cluster/health", "cluster/health.py", needs=["root"])
     yield suite("cluster/slow-links", "cluster/slow_links.py", needs=["curl", "openssl", "ip", "unshare"])
     yield suite("cluster/restored", "broker/restored_clusters.py")
@@ -281,6 +282,7 @@ def release_checks() -> Iterator[Step]:
     yield optimised(history_oracle("history-oracle-postgres-long", "--postgres", "--seeds", "0..200"))
     # Checking the records of an optimised broker takes much longer than writing them.
     yield replace(optimised(suite("cluster/full", "cluster/run.py", "--seconds", "5", cores=1.5)), seconds_max=3600)
+    yield optimised(suite("cluster/identities-long", "cluster/identities.py", "--kills", "30"))
     yield optimised(suite("cluster/topics", "cluster/topics.py", cores=1))
     yield optimised(suite("cluster/regions", "cluster/regions.py", needs=["root", "ip"], cores=1))
     for release, commit in EARLIER_RELEASES.items():
@@ -290,6 +292,8 @@ def release_checks() -> Iterator[Step]:
         yield optimised(
             suite(f"upgrade/{release}", "cluster/run.py", "upgrade", "--old", old, after=[install], cores=1)
         )
+        if release == "0.2":
+            yield optimised(suite("upgrade/identities", "cluster/identities.py", "--old", old, after=[install]))
 
 
 def all_steps() -> list[Step]:

@@ -127,9 +127,10 @@ pub const EXAMPLES: &[Example] = &[
         "tidemill user add oncall --role operator --users-file users.toml --password-stdin < password.txt"),
     ("Add a group member who authenticates with a certificate or token",
         "tidemill user add clerk1 --group accounting --users-file users.toml"),
-    ("Change a password", "tidemill user set-password oncall --users-file users.toml --password-stdin < password.txt"),
+    ("Reset a password", "tidemill user set-password oncall --users-file users.toml --password-stdin < password.txt"),
+    ("Change your own password", "tidemill user change-password --user oncall --password-stdin < password.txt"),
     ("Remove a user", "tidemill user remove oncall --users-file users.toml"),
-    ("List users", "tidemill user list --users-file users.toml"),
+    ("List the users of the cluster", "tidemill user list"),
     ("Show the built-in roles", "tidemill role list"),
 
     ("Test a condition", r#"tidemill feel eval 'total > 1000' --variables '{"total": 1250}'"#),

@@ -11,7 +11,7 @@ const REFRESH_MARGIN_S: u64 = 30;
 /// A string that is redacted in debug output.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Secret(pub(super) String);
+pub struct Secret(pub(crate) String);
 
 impl From<String> for Secret {
     fn from(text: String) -> Self {

@@ -236,6 +236,7 @@ impl Gateway {
                     .identity
                     .clone()
                     .map(|identity| Guard::new(identity, config.trusted_proxies.clone())),
+                identity: config.security.identity.clone().filter(|_| index == 0),
                 tls: config.security.tls.clone(),
                 clock: config.clock.clone(),
                 shutdown: receiver.clone(),

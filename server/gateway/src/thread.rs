@@ -9,7 +9,7 @@ use tidemill_cluster::topology::TopologySource;
 use tidemill_core::time::Clock;
 use tidemill_dispatch::{GatewayMetrics, OpenStreams, PendingRequests, RequestsConfig, thread_local};
 use tidemill_grpc::Services;
-use tidemill_identity::EndpointTls;
+use tidemill_identity::{EndpointTls, Identity};
 use tidemill_rest::HELPER_THREAD_COUNT;
 use tokio::task::{JoinSet, LocalSet};
 
@@ -41,6 +41,8 @@ pub(crate) struct ThreadPlan {
     pub(crate) open_streams: Arc<OpenStreams>,
     pub(crate) metrics: GatewayMetrics,
     pub(crate) guard: Option<Guard>,
+    /// Set for the thread that replicates users and roles.
+    pub(crate) identity: Option<Arc<Identity>>,
     pub(crate) tls: Option<Arc<EndpointTls>>,
     pub(crate) clock: Clock,
     pub(crate) shutdown: Shutdown,
@@ -86,6 +88,10 @@ async fn serve_all(plan: ThreadPlan) -> std::io::Result<()> {
     let mut listeners = JoinSet::new();
     for (listener, served) in http {
         listeners.spawn_local(serve_http(listener, served, plan.shutdown.clone()));
+    }
+    if let Some(identity) = plan.identity {
+        let shutdown = shutdown_requested(plan.shutdown.clone());
+        listeners.spawn_local(async move { identity.replicate(shutdown).await });
     }
     if let Some(local) = plan.local {
         listeners.spawn_local(local.serve(plan.shutdown.clone()));

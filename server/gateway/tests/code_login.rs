@@ -8,11 +8,14 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
-use tidemill_identity::IdentitySettings;
+use tidemill_core::time::Clock;
+use tidemill_identity::replication::Replication;
+use tidemill_identity::{Identity, IdentitySettings};
 
 use crate::common::World;
 use crate::guard::issuer::{Issuer, Signer};
-use crate::guard::{Users, start};
+use crate::guard::{Users, start, start_with};
+use crate::memory_store::MemoryStore;
 use crate::sessions::{Browser, session};
 
 type Fields = HashMap<String, String>;
@@ -230,4 +233,41 @@ async fn a_login_that_the_provider_has_ended_is_over() {
     it.come_back(&format!("state={}&code=x", asked["state"])).await;
     assert!(!it.browser.cookie.is_empty());
     assert_eq!(it.browser.get("/v2/topology").await.0, 401);
+}
+
+#[tokio::test]
+async fn two_brokers_never_use_the_same_refresh_token() {
+    let (mut it, store) = (Setting::new("shared"), Arc::new(MemoryStore::default()));
+    let copies = ["copy-0", "copy-1"].map(|name| Users::new(name, &[]));
+    let worlds = copies.each_ref().map(|copy| {
+        let settings = IdentitySettings::Oidc { provider: it.issuer.settings(), users: None };
+        let replication = Replication { store: store.clone(), local_copy: copy.0.clone() };
+        start_with(Identity::start_with(settings, Some(replication), Clock::system()).unwrap())
+    });
+    // This also waits until each broker knows the provider.
+    it.browser = Browser::new(&worlds[1]);
+    it.leave().await;
+    let mut other = std::mem::replace(&mut it.browser, Browser::new(&worlds[0]));
+    let asked = it.leave().await;
+    let (mut tokens, issued) = (it.tokens(&asked), Arc::new(Mutex::new(0)));
+    tokens["expires_in"] = json!(0);
+    let count = issued.clone();
+    it.provider(move |_, form| {
+        let mut count = count.lock().unwrap();
+        if form.get("refresh_token").is_some_and(|token| *token != count.to_string()) {
+            return (400, json!({"error": "invalid_grant"}));
+        }
+        *count += 1;
+        tokens["refresh_token"] = json!(count.to_string());
+        (200, tokens.clone())
+    });
+    it.come_back(&format!("state={}&code=x", asked["state"])).await;
+    let (port, value) =
+        (other.authority.split_once(':').unwrap().1, it.browser.cookie.split_once('=').unwrap().1);
+    other.cookie = format!("tidemill-session{port}={value}");
+    for _ in 0..5 {
+        let (first, second) = tokio::join!(it.browser.get("/v2/topology"), other.get("/v2/topology"));
+        assert_eq!((first.0, second.0), (200, 200));
+    }
+    assert!(*issued.lock().unwrap() > 5, "the tokens were refreshed");
 }

@@ -9,6 +9,8 @@ mod identity;
 mod ids;
 mod jobs;
 mod matrix;
+#[path = "../../identity/tests/memory_store.rs"]
+mod memory_store;
 mod rest;
 mod sessions;
 mod unary;

@@ -1,11 +1,13 @@
 //! Logins: verified once, then known for a while.
 
 use std::net::IpAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use thiserror::Error;
 use tidemill_core::time::Clock;
 use tokio::sync::oneshot;
@@ -13,15 +15,14 @@ use tokio::sync::oneshot;
 use crate::access::Directory;
 use crate::audit::AuditWriter;
 use crate::credentials::Login;
-use crate::files::{Stamp, watch};
+use crate::files::watch;
 use crate::guesses::{Guesser, Guesses};
-use crate::limits::{
-    VERIFIED_LOGIN_COUNT_MAX, VERIFIED_LOGIN_NS_MAX, VERIFIER_THREAD_COUNT, WAITING_LOGIN_COUNT_MAX,
-};
+use crate::limits::{VERIFIER_THREAD_COUNT, WAITING_LOGIN_COUNT_MAX};
 use crate::oidc::{CodeLogins, OidcError, OidcSettings, Provider, Rejected};
 use crate::password::is_right;
-use crate::recent::{Mark, Marker, Recent};
-use crate::{AccessError, AccessFile, Caller, Credentials, Refusal};
+use crate::recent::{Mark, Marker};
+use crate::replication::{Replication, Replicator, Sources, Store, joined};
+use crate::{AccessError, AccessFile, Caller, Credentials, PasswordProof, Refusal};
 
 /// How clients say who they are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -68,7 +69,7 @@ pub enum IdentitySettings {
     Oidc {
         /// Whose tokens.
         provider: OidcSettings,
-        /// The file. Without one, no caller has a role.
+        /// The users file.
         users: Option<PathBuf>,
     },
 }
@@ -90,16 +91,16 @@ pub enum IdentityError {
 /// Checks logins. Shared by all threads that serve clients.
 pub struct Identity {
     shared: Arc<Shared>,
+    replicator: Option<Arc<Replicator>>,
+    /// Limits unreplicated changes to one blocking thread.
+    file_edit: tokio::sync::Mutex<()>,
     work: SyncSender<Task>,
     audit_writer: OnceLock<Arc<dyn AuditWriter>>,
 }
 
 struct Shared {
-    users: Option<PathBuf>,
-    stamp: Mutex<Stamp>,
-    directory: RwLock<Arc<Directory>>,
+    sources: Arc<Sources>,
     provider: Option<Arc<Provider>>,
-    verified: Mutex<Recent<Arc<Caller>>>,
     guesses: Mutex<Guesses>,
     marker: Marker,
     clock: Clock,
@@ -125,7 +126,7 @@ impl From<Refusal> for Outcome {
     }
 }
 
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -141,32 +142,37 @@ impl Identity {
     /// # Errors
     /// The file or the provider's settings cannot be used. A provider that is not there yet is no error.
     pub fn start(settings: IdentitySettings, clock: Clock) -> Result<Self, IdentityError> {
+        Self::start_with(settings, None, clock)
+    }
+
+    /// Like [`Self::start`], for a broker that shares its users with a cluster. [`Self::replicate`] must be running.
+    ///
+    /// # Errors
+    /// As for [`Self::start`].
+    pub fn start_with(
+        settings: IdentitySettings,
+        replication: Option<Replication>,
+        clock: Clock,
+    ) -> Result<Self, IdentityError> {
         let (users, provider) = match settings {
             IdentitySettings::Basic { users } => (Some(users), None),
             IdentitySettings::Oidc { provider, users } => (users, Some(provider)),
         };
         let provider = provider.map(|settings| Provider::start(settings, clock.clone())).transpose()?;
-        // Before it is read: a change meanwhile is read again.
-        let stamp = Stamp::of(users.as_deref());
-        let directory = users.as_deref().map(Directory::read).transpose()?.unwrap_or_default();
-        if provider.is_none() && directory.users().next().is_none() {
+        let (store, local_copy) = replication.map(|it| (it.store, it.local_copy)).unzip();
+        let sources = Arc::new(Sources::open(users, local_copy, clock.clone())?);
+        if provider.is_none() && sources.logins.directory().file().users.is_empty() {
             tracing::warn!(
-                "the users file has no users, so no one can log in; add a user with `tidemill user add`"
+                "the users file has no users, so no one can log in unless the cluster already has some; add a user \
+                 with `tidemill user add`"
             );
         }
-        let shared = Arc::new(Shared {
-            users,
-            stamp: Mutex::new(stamp),
-            directory: RwLock::new(Arc::new(directory)),
-            provider,
-            verified: Mutex::new(Recent::new(VERIFIED_LOGIN_COUNT_MAX)),
-            guesses: Mutex::new(Guesses::new()),
-            marker: Marker::new(),
-            clock,
-        });
-        if shared.users.is_some() {
-            watch("identity-users", Arc::downgrade(&shared), Shared::look_at_users)?;
+        if sources.users_file().is_some() {
+            watch("identity-users", Arc::downgrade(&sources), Sources::reload_file)?;
         }
+        let replicator = store.map(|store| Arc::new(Replicator::new(store, sources.clone())));
+        let guesses = Mutex::new(Guesses::new());
+        let shared = Arc::new(Shared { sources, provider, guesses, marker: Marker::new(), clock });
         let (work, tasks) = sync_channel(WAITING_LOGIN_COUNT_MAX);
         let tasks = Arc::new(Mutex::new(tasks));
         for number in 0..VERIFIER_THREAD_COUNT {
@@ -174,7 +180,7 @@ impl Identity {
             let thread = std::thread::Builder::new().name(format!("identity-{number}"));
             thread.spawn(move || verify_all(&shared, &tasks))?;
         }
-        Ok(Self { shared, work, audit_writer: OnceLock::new() })
+        Ok(Self { shared, replicator, file_edit: Default::default(), work, audit_writer: OnceLock::new() })
     }
 
     /// From now on changes are kept there, so that they can be searched.
@@ -197,42 +203,88 @@ impl Identity {
         self.shared.provider.clone().filter(|provider| provider.has_code_logins()).map(CodeLogins)
     }
 
-    /// The users file as it is now.
+    /// The users and roles that are in effect on this broker.
     pub fn directory(&self) -> Arc<Directory> {
         self.shared.directory()
     }
 
-    /// Changes the users file. Who logs in afterwards is known by the new one. This blocks on locks and disks.
-    ///
-    /// # Errors
-    /// There is no file, it cannot be written, or it cannot say that: then nothing has changed.
-    pub fn change<T>(
-        &self,
-        change: impl FnOnce(&mut AccessFile) -> Result<T, AccessError>,
-    ) -> Result<T, AccessError> {
-        let path = self.shared.users.as_deref();
-        let path = path
-            .ok_or_else(|| AccessError::Refused("this broker was started without --users-file".to_owned()))?;
-        let mut file = AccessFile::open(path)?;
-        let done = change(&mut file)?;
-        file.save()?;
-        self.shared.look_at_users();
-        Ok(done)
+    /// Keeps this broker's users and roles in sync with the cluster's, until `shutdown` completes.
+    pub async fn replicate(&self, shutdown: impl Future<Output = ()>) {
+        if let Some(replicator) = &self.replicator {
+            replicator.run(shutdown).await;
+        }
     }
 
-    /// Who calls, when that is known already; `None` when it has to be verified.
-    pub fn look(&self, credentials: &Credentials<'_>) -> Option<Result<Arc<Caller>, Refusal>> {
-        match (credentials.authorization, credentials.certificate) {
-            (Some(header), _) => {
-                let mark = self.shared.mark(header);
-                self.shared.known(&mark).map(Ok)
-            }
-            (None, Some(name)) => {
-                let found = self.shared.directory().named(name).cloned();
-                Some(found.ok_or(Refusal::UnknownCertificate))
-            }
-            (None, None) => Some(Err(Refusal::NoCredentials)),
+    /// Waits until all committed changes are in effect on this broker, unless the cluster's store is unavailable.
+    pub async fn refresh(&self) {
+        if let Some(replicator) = &self.replicator {
+            // Boxed, because the future of every request includes this one.
+            Box::pin(replicator.refresh()).await;
         }
+    }
+
+    /// Whether users and sessions are shared with a cluster.
+    pub fn is_replicated(&self) -> bool {
+        self.replicator.as_ref().is_some_and(|it| it.store.is_enabled())
+    }
+
+    /// The cluster's store, if it responded to the last poll.
+    pub fn available_store(&self) -> Option<&dyn Store> {
+        self.replicator.as_ref().filter(|it| it.is_available()).map(|it| &*it.store)
+    }
+
+    /// Changes users and roles, with immediate effect on this broker. `edit` is called again if another broker commits a
+    /// change first. A standalone broker also updates its users file if it can.
+    ///
+    /// # Errors
+    /// The change is invalid or cannot be stored.
+    pub async fn change(
+        &self,
+        is_standalone: bool,
+        edit: impl Fn(&mut AccessFile) -> Result<(), AccessError> + Send + Sync + 'static,
+    ) -> Result<(), AccessError> {
+        match self.replicator.clone().filter(|it| it.store.is_enabled()) {
+            Some(replicator) => replicator.change(Arc::new(edit), is_standalone).await,
+            None if is_standalone => {
+                let (_exclusive, sources) = (self.file_edit.lock().await, self.shared.sources.clone());
+                joined(tokio::task::spawn_blocking(move || sources.edit_file(&edit))).await
+            }
+            None => Err(AccessError::NotReplicated),
+        }
+    }
+
+    /// Verifies a password. A wrong one counts as a failed login.
+    ///
+    /// # Errors
+    /// As for [`Self::verify`].
+    pub async fn prove_password(
+        &self,
+        name: &str,
+        password: &str,
+        address: IpAddr,
+    ) -> Result<PasswordProof, Refusal> {
+        self.refresh().await;
+        // Taken before the check, so that an old password never yields the proof of a newer one.
+        let proof = PasswordProof::current(&self.directory(), name);
+        let header = format!("Basic {}", STANDARD.encode(format!("{name}:{password}")));
+        self.verify(&Credentials { authorization: Some(header.as_bytes()), certificate: None, address })
+            .await?;
+        proof.ok_or(Refusal::WrongPassword)
+    }
+
+    /// An `Authorization` header that this process accepts while the proof is valid. It must not be sent to clients.
+    pub fn authorization_for(&self, proof: &PasswordProof) -> String {
+        proof.header(&self.shared.marker)
+    }
+
+    /// The outcome of a login if it is known without waiting. Otherwise, call [`Self::verify`].
+    pub fn look(&self, credentials: &Credentials<'_>) -> Option<Result<Arc<Caller>, Refusal>> {
+        let found = self.shared.look(credentials)?;
+        let may_be_outdated = self.replicator.as_ref().is_some_and(|replicator| match &found {
+            Ok(_) => credentials.authorization.is_none() && replicator.is_starting(),
+            Err(refusal) => *refusal != Refusal::NoCredentials,
+        });
+        (!may_be_outdated).then_some(found)
     }
 
     /// Who calls, after all that there is to check. Waits for a thread that hashes, and for new keys of the provider.
@@ -241,6 +293,11 @@ impl Identity {
     /// Why these credentials are refused.
     pub async fn verify(&self, credentials: &Credentials<'_>) -> Result<Arc<Caller>, Refusal> {
         if let Some(known) = self.look(credentials) {
+            return known;
+        }
+        // The user may have just been created or changed through another broker.
+        self.refresh().await;
+        if let Some(known) = self.shared.look(credentials) {
             return known;
         }
         let header = credentials.authorization.expect("what is not known yet has a header");
@@ -271,7 +328,7 @@ impl Identity {
 
 impl Shared {
     fn directory(&self) -> Arc<Directory> {
-        self.directory.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.sources.logins.directory()
     }
 
     fn mark(&self, header: &[u8]) -> Mark {
@@ -279,35 +336,28 @@ impl Shared {
     }
 
     fn known(&self, mark: &Mark) -> Option<Arc<Caller>> {
-        locked(&self.verified).get(mark, self.clock.monotonic_ns()).cloned()
+        self.sources.logins.get(mark, self.clock.monotonic_ns())
     }
 
-    /// Reads the users file when it has changed. What cannot be used leaves everything as it was.
-    fn look_at_users(&self) {
-        let path = self.users.as_deref().expect("only a file is watched");
-        let now = Stamp::of([path]);
-        let mut stamp = locked(&self.stamp);
-        if *stamp == now {
-            return;
+    fn look(&self, credentials: &Credentials<'_>) -> Option<Result<Arc<Caller>, Refusal>> {
+        match (credentials.authorization, credentials.certificate) {
+            (Some(header), _) => match PasswordProof::name_in(header) {
+                Some(name) => Some(self.check_proof(name, header).ok_or(Refusal::WrongPassword)),
+                None => self.known(&self.mark(header)).map(Ok),
+            },
+            (None, Some(name)) => {
+                Some(self.directory().named(name).cloned().ok_or(Refusal::UnknownCertificate))
+            }
+            (None, None) => Some(Err(Refusal::NoCredentials)),
         }
-        *stamp = now;
-        self.read_users(path);
     }
 
-    fn read_users(&self, path: &Path) {
-        match Directory::read(path) {
-            Ok(directory) => {
-                tracing::info!(users = directory.users().count(), "reloaded the users file");
-                *self.directory.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(directory);
-                // Behind that: who verifies at this moment looks which directory it was.
-                locked(&self.verified).clear();
-            }
-            Err(error) => {
-                tracing::error!(
-                    "cannot reload the users file, so the previous users remain in effect: {error}"
-                );
-            }
-        }
+    fn check_proof(&self, name: &str, header: &[u8]) -> Option<Arc<Caller>> {
+        let directory = self.directory();
+        let expected = PasswordProof::current(&directory, name)?.header(&self.marker);
+        // Comparing keyed hashes reveals nothing about the expected header through timing.
+        let is_valid = self.provider.is_none() && self.mark(expected.as_bytes()) == self.mark(header);
+        directory.named(name).filter(|_| is_valid).cloned()
     }
 
     fn verify(&self, authorization: &[u8], address: IpAddr) -> Result<Arc<Caller>, Outcome> {
@@ -338,7 +388,7 @@ impl Shared {
         match checked {
             Ok((caller, lasts_ns)) => {
                 locked(&self.guesses).right(guesser);
-                self.remember(mark, &caller, lasts_ns, &directory);
+                self.sources.logins.insert(mark, &caller, &directory, lasts_ns, self.clock.monotonic_ns());
                 Ok(caller)
             }
             Err(outcome) => {
@@ -347,16 +397,6 @@ impl Shared {
                 }
                 Err(outcome)
             }
-        }
-    }
-
-    /// What was verified by an older users file is not remembered.
-    fn remember(&self, mark: Mark, caller: &Arc<Caller>, lasts_ns: u64, by: &Arc<Directory>) {
-        let mut verified = locked(&self.verified);
-        if Arc::ptr_eq(by, &self.directory()) {
-            let now_ns = self.clock.monotonic_ns();
-            let until_ns = now_ns.saturating_add(lasts_ns.min(VERIFIED_LOGIN_NS_MAX));
-            verified.insert(mark, caller.clone(), until_ns, now_ns);
         }
     }
 

@@ -12,6 +12,7 @@
 //! ```
 //!
 //! - [`access`]: the file that stores users, groups, roles and claim mapping rules, and the commands that modify it.
+//! - [`replication`]: the cluster-wide directory, and how the edits of that file are merged into it.
 //! - [`identity`]: authentication by password, token or certificate, with a cache of verified credentials.
 //! - [`oidc`]: validation of tokens from an OpenID Connect provider.
 //! - [`tls`]: the certificates of the client endpoints, which are reloaded when their files change.
@@ -32,11 +33,14 @@ mod files;
 mod guesses;
 pub mod identity;
 pub mod limits;
+mod login_cache;
 pub mod oidc;
 mod password;
+mod password_proof;
 mod permission;
 mod recent;
 mod refusal;
+pub mod replication;
 mod role;
 mod tenants;
 pub mod tls;
@@ -46,6 +50,8 @@ pub use allowance::{Allowance, IdPatterns};
 pub use caller::{Caller, CallerKind};
 pub use credentials::Credentials;
 pub use identity::{Identity, IdentityError, IdentitySettings, LoginMethod};
+pub use password::HashedPassword;
+pub use password_proof::PasswordProof;
 pub use permission::{Permission, Permissions, Requirement};
 pub use refusal::{Refusal, RefusalKind};
 pub use role::{BuiltInRole, ROLES};

@@ -2,7 +2,7 @@
 
 /// Verified logins that are remembered; over it the ones that end first make room.
 pub const VERIFIED_LOGIN_COUNT_MAX: usize = 10_000;
-/// How long a verified login is remembered before it is verified again. A change of the users file ends it at once.
+/// How long a verified login is cached. Changes of its user take effect immediately.
 pub const VERIFIED_LOGIN_NS_MAX: u64 = 300_000_000_000;
 /// The longest `Authorization` header that is looked at.
 pub const CREDENTIAL_BYTES_MAX: usize = 16 * 1024;

@@ -8,6 +8,18 @@ use argon2::password_hash::{PasswordHasher, PasswordVerifier};
 
 use crate::limits::{PASSWORD_BYTES_MAX, PASSWORD_CHARS_MIN};
 
+/// The hash of a new password, or the reason why the password is invalid. That reason is reported when the password is
+/// set, so that creating an existing user fails with "already exists" whatever its password is.
+#[derive(Clone)]
+pub struct HashedPassword(pub(crate) Result<String, String>);
+
+impl HashedPassword {
+    /// Hashes a password, which takes tens of milliseconds.
+    pub fn new(password: &str) -> Self {
+        Self(hash(password))
+    }
+}
+
 /// A hash that was read from its text.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct PasswordHash(phc::PasswordHash);
@@ -41,7 +53,7 @@ pub(crate) fn is_right(password: &[u8], hash: Option<&PasswordHash>) -> bool {
 }
 
 /// The hash of a password, with a salt of its own.
-pub(crate) fn hash(password: &str) -> Result<String, String> {
+fn hash(password: &str) -> Result<String, String> {
     if password.chars().count() < PASSWORD_CHARS_MIN || password.len() > PASSWORD_BYTES_MAX {
         return Err(format!(
             "a password must have at least {PASSWORD_CHARS_MIN} characters and at most {PASSWORD_BYTES_MAX} bytes"

@@ -7,7 +7,7 @@ use ring::rand::SystemRandom;
 
 /// What stands for a secret or a name in tables.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) struct Mark([u8; 32]);
+pub(crate) struct Mark(pub(crate) [u8; 32]);
 
 /// Makes marks; its key never leaves the process.
 pub(crate) struct Marker(hmac::Key);
@@ -76,8 +76,8 @@ impl<V> Recent<V> {
         self.entries.remove(mark);
     }
 
-    pub(crate) fn clear(&mut self) {
-        self.entries.clear();
+    pub(crate) fn retain(&mut self, mut keep: impl FnMut(&mut V) -> bool) {
+        self.entries.retain(|_, (value, _)| keep(value));
     }
 }
 

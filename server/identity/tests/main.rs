@@ -5,5 +5,7 @@ mod common;
 #[allow(dead_code, reason = "logins of browsers, in the gateway's tests, need more of it")]
 mod issuer;
 mod logins;
+mod memory_store;
 mod oauth;
+mod replication;
 mod tokens;

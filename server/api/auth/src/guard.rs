@@ -136,7 +136,7 @@ impl Admission<'_> {
         let Admitted { identity, caller: Some(caller), permission, .. } = &**admitted else { return };
         self.principal.audit(|AuditTarget { key, name, tenant, location }| {
             // A request that was refused before it reached a topic belongs to its caller's tenant, if there is only one.
-            // Changes of the cluster and of the users file belong to no tenant.
+            // Changes of the cluster and of users belong to no tenant.
             let is_administration =
                 matches!(permission, Some(Permission::SystemChange | Permission::TopicCreate));
             let own = if tenant.is_empty() && !is_administration { caller.tenant_ids() } else { None };

@@ -68,7 +68,7 @@ impl Principal {
         self.0.as_ref()?.caller.as_deref()
     }
 
-    /// The current users file; `None` if authentication is disabled.
+    /// The current users and roles; `None` if authentication is disabled.
     pub fn directory(&self) -> Option<Arc<Directory>> {
         self.0.as_ref().map(|admitted| admitted.identity.directory())
     }

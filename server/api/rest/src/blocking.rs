@@ -18,7 +18,7 @@ pub(crate) enum Work {
     Search,
     Selection,
     Expression,
-    UsersFile,
+    Password,
     Documents,
 }
 
@@ -29,7 +29,7 @@ const LIMITS: [(usize, ErrorCode, &str); 7] = [
     (4, ErrorCode::ResourceExhausted, "Too many concurrent searches; try again later"),
     (2, ErrorCode::ResourceExhausted, "Too many batch operations are being created; try again later"),
     (2, ErrorCode::ResourceExhausted, "Too many expressions are being evaluated; try again later"),
-    (1, ErrorCode::ResourceExhausted, "Another change to the users file is in progress; try again later"),
+    (1, ErrorCode::ResourceExhausted, "Too many passwords are being changed; try again later"),
     (8, ErrorCode::ResourceExhausted, "Too many concurrent requests for documents; try again later"),
 ];
 

@@ -18,8 +18,8 @@ use crate::RecordSource;
 use crate::blocking::{Helpers, Work};
 use crate::v2::documents::DownloadBudget;
 
-/// The blocking threads that the runtime must allow.
-pub const HELPER_THREAD_COUNT: usize = Work::THREAD_COUNT + PROVIDER_CALL_COUNT_MAX;
+/// The blocking threads that the runtime must allow. One is for changes of users and roles.
+pub const HELPER_THREAD_COUNT: usize = Work::THREAD_COUNT + PROVIDER_CALL_COUNT_MAX + 1;
 
 /// Appends text to a buffer.
 pub type TextSource<T> = Arc<dyn Fn(&mut String) -> T + Send + Sync>;

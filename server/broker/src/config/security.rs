@@ -1,14 +1,19 @@
 //! Settings of who may come in: TLS for clients, logins, tokens.
 
-use std::path::PathBuf;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
+use tidemill_cluster::TopicDirectory;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::time::Clock;
+use tidemill_dispatch::IdentityStore;
 use tidemill_gateway::Security;
 use tidemill_identity::access::Directory;
 use tidemill_identity::oidc::{ConsoleClient, OidcSettings};
+use tidemill_identity::replication::Replication;
 use tidemill_identity::tls::EndpointTlsError;
 use tidemill_identity::{
     ClientCertificates, EndpointTls, EndpointTlsFiles, Identity, IdentityError, IdentitySettings, LoginMethod,
@@ -115,16 +120,55 @@ impl SecurityConfig {
         read.map(drop).map_err(|error| unusable(IdentityError::from(error).to_string()))
     }
 
-    /// Reads the files, and starts what checks logins.
+    /// Starts TLS, and authentication with the users of the cluster.
+    ///
+    /// # Errors
+    /// A file cannot be used.
+    pub fn open_replicated(
+        &self,
+        data_dir: &Path,
+        topics: &Arc<TopicDirectory>,
+        clock: &Clock,
+    ) -> Result<Security, Fatal> {
+        if self.logins.is_some() {
+            restrict_access(&data_dir.join("partitions"));
+        }
+        let store = Arc::new(IdentityStore(topics.clone()));
+        self.open_with(Some(Replication { store, local_copy: data_dir.join("identity.json") }), clock)
+    }
+
+    /// Starts TLS, and authentication with the users file only. This is for a standby, which has no partitions.
     ///
     /// # Errors
     /// A file cannot be used.
     pub fn open(&self, clock: &Clock) -> Result<Security, Fatal> {
+        self.open_with(None, clock)
+    }
+
+    fn open_with(&self, replication: Option<Replication>, clock: &Clock) -> Result<Security, Fatal> {
         let tls = self.tls.clone().map(EndpointTls::start).transpose();
         let tls = tls.map_err(|error| unusable_tls(&error))?;
-        let identity = self.logins.clone().map(|settings| Identity::start(settings, clock.clone()));
+        let identity =
+            self.logins.clone().map(|settings| Identity::start_with(settings, replication, clock.clone()));
         let identity = identity.transpose().map_err(|error| unusable(error.to_string()))?;
         Ok(Security { identity: identity.map(Into::into), tls })
+    }
+}
+
+/// Limits a directory to its owner and group, because the log of partition 1 contains password hashes.
+fn restrict_access(directory: &Path) {
+    let restricted =
+        std::fs::create_dir_all(directory).and_then(|()| directory.metadata()).and_then(|metadata| {
+            match metadata.permissions().mode() {
+                mode if mode & 0o007 == 0 => Ok(()),
+                mode => std::fs::set_permissions(directory, PermissionsExt::from_mode(mode & !0o007)),
+            }
+        });
+    if let Err(error) = restricted {
+        tracing::warn!(
+            "cannot hide the password hashes in {} from other users: {error}",
+            directory.display()
+        );
     }
 }
 

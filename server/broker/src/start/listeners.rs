@@ -111,7 +111,7 @@ pub fn open(
     setup.handed_sockets = config.handed_sockets.clone();
     setup.memory_bytes = config.memory_bytes;
     setup.zone = config.time_zone.zone;
-    setup.security = config.security.open(clock)?;
+    setup.security = config.security.open_replicated(&config.data_dir, &setup.topics, clock)?;
     if let (Some(identity), Some(audit)) = (&setup.security.identity, &following.audit) {
         identity.set_audit_writer(audit.local.clone());
     }

@@ -25,7 +25,7 @@ const PAGES: Record<string, string[]> = {
 };
 const STORED = "tidemill-letters";
 
-export const opened = signal<"finder" | "keys" | undefined>(undefined);
+export const opened = signal<"finder" | "keys" | "password" | undefined>(undefined);
 /** Whether single letters do something; speech input and some aids send them unasked. */
 export const hasLetters = signal(localStorage.getItem(STORED) !== "off");
 

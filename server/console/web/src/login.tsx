@@ -16,7 +16,7 @@ const LOOK_MS = 1_000;
 const failure = new URLSearchParams(location.search).get("login") as keyof typeof text.login.failures | null;
 if (failure) history.replaceState(null, "", location.pathname + location.hash);
 
-function Refusal({ children }: { children: ComponentChildren }) {
+export function Refusal({ children }: { children: ComponentChildren }) {
   if (!children) return null;
   return (
     <p class="trouble" role="alert">

@@ -18,6 +18,7 @@ import { Jobs } from "./pages/jobs";
 import { Overview } from "./pages/overview";
 import { Processes } from "./pages/processes";
 import { Act, Choice, Dialog, Empty, Languages, notice } from "./parts";
+import { ChangePassword } from "./password";
 import { isLoginAsked, lastName, loadSession, logOut, may, session } from "./session";
 import { isTasksOnly, setTasksOnly } from "./tasks-only";
 import { loadTexts, text } from "./text";
@@ -167,6 +168,11 @@ function Bar({ page }: { page: string }) {
       )}
       <Topic />
       <Account />
+      {session.value.login === "basic" && (
+        <button type="button" class="quiet view" onClick={() => (opened.value = "password")}>
+          {text.password.change}
+        </button>
+      )}
       <button type="button" class="quiet view" onClick={switchView}>
         {isTasksOnly() ? text.tasks.fullConsole : text.tasks.tasksOnly}
       </button>
@@ -218,6 +224,7 @@ function Console() {
       <DropZone />
       {opened.value === "finder" && <Finder onClose={() => (opened.value = undefined)} />}
       {opened.value === "keys" && <Keys />}
+      {opened.value === "password" && <ChangePassword onClose={() => (opened.value = undefined)} />}
       {isLoginAsked.value && <Login />}
     </>
   );

@@ -75,13 +75,14 @@ export async function loadSession(): Promise<void> {
 
 /** Why a login was refused; `seconds` where one has to wait before the next. */
 export interface Refused {
+  status: number;
   detail: string;
   seconds?: number;
 }
 
 async function refusedBy(response: Response): Promise<Refused> {
   const { detail = "" } = (await response.json().catch(() => ({}))) as { detail?: string };
-  return { detail, seconds: response.status === 429 ? Number(/\d+/.exec(detail)?.[0]) : undefined };
+  return { status: response.status, detail, seconds: response.status === 429 ? Number(/\d+/.exec(detail)?.[0]) : undefined };
 }
 
 /** One request for each login, since brokers count wrong ones. */
@@ -89,6 +90,17 @@ export async function logIn(login: { name: string; password: string } | { token:
   const response = await request("POST", login);
   if (!response.ok) return refusedBy(response);
   await loadSession();
+  return undefined;
+}
+
+/** The change ends all of the user's sessions, so this also starts a new one. */
+export async function changePassword(currentPassword: string, newPassword: string): Promise<Refused | undefined> {
+  const response = await request("PUT", { currentPassword, newPassword }, "v2/authentication/me/password");
+  if (!response.ok) return refusedBy(response);
+  // If this fails, the next request opens the login dialog.
+  await logIn({ name: lastName.value, password: newPassword }).catch(() => undefined);
+  // Requests that are still using the old session are repeated.
+  loginCount += 1;
   return undefined;
 }
 

@@ -120,6 +120,28 @@ export async function people() {
     assert.equal(await page().getByLabel("Remark").inputValue(), "half a sentence");
   });
 
+  await step("users change their own password and stay signed in", async () => {
+    const submit = async (current, next, repeated) => {
+      await page().getByLabel("Current password").fill(current);
+      await page().getByLabel("New password", { exact: true }).fill(next);
+      await page().getByLabel("Confirm new password").fill(repeated);
+      await button("Save password").click();
+    };
+    await button("Change password").click();
+    await submit("another secret", "a third secret", "a typing error");
+    await see("The new passwords do not match.");
+    await submit("a guess", "a third secret", "a third secret");
+    await see("The current password is incorrect.");
+    await shoot("password");
+    await accessible("the password dialog");
+    await submit("another secret", "a third secret", "a third secret");
+    await told("Password changed.");
+    await page().reload();
+    await page().getByLabel("Remark").waitFor();
+    const me = (password) => fetch(`${url}v2/authentication/me`, { headers: { authorization: `Basic ${btoa(`cleo:${password}`)}` } });
+    assert.deepEqual([(await me("another secret")).status, (await me("a third secret")).status], [401, 200]);
+  });
+
   await step("who may only look sees no button that changes something", async () => {
     await button("Sign out").click();
     await logIn("eye", "secret of eye");

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{AccessError, ClaimRule, Document, UserEntry, text_of};
@@ -25,6 +26,22 @@ pub struct Directory {
 struct User {
     password: Option<PasswordHash>,
     caller: Arc<Caller>,
+}
+
+/// A user as `tidemill user list` shows it.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct UserSummary {
+    /// The user name.
+    pub name: String,
+    /// The roles, including those of the groups.
+    pub roles: Vec<String>,
+    /// The groups.
+    pub groups: Vec<String>,
+    /// The tenants, including those of the groups; `*` for all.
+    pub tenants: Vec<String>,
+    /// Whether the user can log in with a password.
+    pub has_password: bool,
 }
 
 /// What an entry gives to a caller.
@@ -68,7 +85,7 @@ impl Directory {
         Self::of(document).map_err(|message| AccessError::Content { path: path.into(), message })
     }
 
-    pub(super) fn of(file: Document) -> Result<Self, String> {
+    pub(crate) fn of(file: Document) -> Result<Self, String> {
         let counts =
             [file.users.len(), file.groups.len(), file.roles.len(), file.claims.len(), file.tenants.len()];
         if counts.iter().any(|count| *count > ACCESS_ENTRY_COUNT_MAX) {
@@ -111,7 +128,7 @@ impl Directory {
         Ok(User { password, caller: Arc::new(caller) })
     }
 
-    /// What the file says.
+    /// The entries, in the structure of a users file.
     pub fn file(&self) -> &Document {
         &self.file
     }
@@ -142,10 +159,19 @@ impl Directory {
     }
 
     /// All users, by name.
-    pub fn users(&self) -> impl Iterator<Item = (&Caller, bool)> {
-        let sorted: BTreeMap<&str, &User> =
-            self.users.iter().map(|(name, user)| (name.as_str(), user)).collect();
-        sorted.into_values().map(|user| (&*user.caller, user.password.is_some()))
+    pub fn summaries(&self) -> Vec<UserSummary> {
+        let users = self.file.users.keys().map(|name| &self.users[name]);
+        let summary = |User { password, caller }: &User| UserSummary {
+            name: caller.name.clone(),
+            roles: caller.roles.clone(),
+            groups: caller.groups.clone(),
+            tenants: match &caller.tenants {
+                TenantScope::All => vec!["*".to_owned()],
+                TenantScope::Only(ids) => ids.iter().cloned().collect(),
+            },
+            has_password: password.is_some(),
+        };
+        users.map(summary).collect()
     }
 
     /// A user of the file.

@@ -11,9 +11,9 @@ use super::directory::{check_external_name, check_plain_name};
 use super::entry::{Entry, List};
 use super::{AccessError, Directory, Document, id_of_rule, text_of};
 use crate::limits::{ACCESS_FILE_BYTES_MAX, IDENTITY_TEXT_CHARS_MAX};
-use crate::password::hash;
 use crate::role::built_in;
 use crate::tenants::DEFAULT_TENANT;
+use crate::{HashedPassword, PasswordProof};
 
 /// Who may read a new file: it holds hashes.
 const MODE: u32 = 0o600;
@@ -29,13 +29,14 @@ pub struct UserChange {
     pub tenants: Option<Vec<String>>,
 }
 
-/// A users file to be changed.
+/// An editor for a users file, or for the cluster's directory in the same format.
 #[derive(Debug)]
 pub struct AccessFile {
+    /// Empty for the cluster's directory.
     path: PathBuf,
     document: DocumentMut,
-    /// Others who change it wait until this is gone.
-    _lock: File,
+    /// Excludes other editors of the file.
+    _lock: Option<File>,
 }
 
 impl AccessFile {
@@ -55,7 +56,22 @@ impl AccessFile {
         };
         check(&path, &text)?;
         let document = text.parse::<DocumentMut>().map_err(|error| content(&path, error.message()))?;
-        Ok(Self { path, document, _lock: folder })
+        Ok(Self { path, document, _lock: Some(folder) })
+    }
+
+    /// An editor without a file. Its result is read with [`Self::validate`].
+    pub(crate) fn in_memory(entries: &Document) -> Self {
+        let text = toml::to_string(entries).expect("entries consist of strings and lists");
+        let Ok(document) = text.parse() else { unreachable!("serialized TOML is valid") };
+        Self { path: PathBuf::new(), document, _lock: None }
+    }
+
+    /// Returns the edited directory if it is valid.
+    ///
+    /// # Errors
+    /// The first invalid entry.
+    pub fn validate(&self) -> Result<Directory, AccessError> {
+        check(&self.path, &self.document.to_string())
     }
 
     /// Adds a user.
@@ -72,22 +88,41 @@ impl AccessFile {
     /// # Errors
     /// There is none of that name, or the password or a role cannot be.
     pub fn change(&mut self, name: &str, change: &UserChange) -> Result<(), AccessError> {
-        if change.password.is_some() {
-            let refused =
-                |rule| AccessError::Refused(format!("the name of a user with a password must have {rule}"));
-            check_plain_name(name).map_err(refused)?;
+        if let Some(password) = &change.password {
+            self.set_password(name, &HashedPassword::new(password))?;
         }
-        let password = change.password.as_deref().map(hash).transpose().map_err(AccessError::Refused)?;
         let user = self.entry(Entry::User(name))?;
-        if let Some(password) = password {
-            user.insert("password", value(password));
-        }
         for (list, ids) in [(List::Roles, &change.roles), (List::Tenants, &change.tenants)] {
             if let Some(ids) = ids {
                 user.insert(list.name(), value(Array::from_iter(ids)));
             }
         }
         Ok(())
+    }
+
+    /// Sets a user's password.
+    ///
+    /// # Errors
+    /// The user does not exist, or the name or the password is invalid.
+    pub fn set_password(&mut self, name: &str, password: &HashedPassword) -> Result<(), AccessError> {
+        let refused =
+            |rule| AccessError::Refused(format!("the name of a user with a password must have {rule}"));
+        check_plain_name(name).map_err(refused)?;
+        let hash = password.0.clone().map_err(AccessError::Refused)?;
+        self.entry(Entry::User(name))?.insert("password", value(hash));
+        Ok(())
+    }
+
+    /// Replaces the password that a user has entered.
+    ///
+    /// # Errors
+    /// The user was deleted or the password was reset since then.
+    pub fn replace_password(&mut self, old: &PasswordProof, new: &HashedPassword) -> Result<(), AccessError> {
+        let stored = self.entry(Entry::User(&old.name))?.get("password").and_then(Item::as_str);
+        if stored.is_none_or(|hash| PasswordProof::new(&old.name, hash) != *old) {
+            return Err(AccessError::Invalid("the password was changed by another request".to_owned()));
+        }
+        self.set_password(&old.name, new)
     }
 
     /// Removes a user.
@@ -134,6 +169,14 @@ impl AccessFile {
             Err(AccessError::Refused(_)) => Ok(true),
             Err(error) => Err(error),
         }
+    }
+
+    /// Like [`Self::has`], but a tenant also exists if it only has members.
+    ///
+    /// # Errors
+    /// The file is invalid.
+    pub fn exists(&mut self, entry: Entry<'_>) -> Result<bool, AccessError> {
+        Ok(self.has(entry)? || matches!(entry, Entry::Tenant(id) if self.validate()?.tenants().contains(id)))
     }
 
     /// Writes a text of an entry; `None` takes it away.
@@ -347,13 +390,16 @@ fn folder(path: &Path) -> &Path {
     path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-fn check(path: &Path, text: &str) -> Result<(), AccessError> {
+fn check(path: &Path, text: &str) -> Result<Directory, AccessError> {
     if text.len() as u64 > ACCESS_FILE_BYTES_MAX {
         return Err(content(path, &format!("it would be larger than {ACCESS_FILE_BYTES_MAX} bytes")));
     }
-    Directory::of(Document::parse(path, text)?).map(drop).map_err(|message| content(path, &message))
+    Directory::of(Document::parse(path, text)?).map_err(|message| content(path, &message))
 }
 
-fn content(path: &Path, message: &str) -> AccessError {
+pub(super) fn content(path: &Path, message: &str) -> AccessError {
+    if path.as_os_str().is_empty() {
+        return AccessError::Invalid(message.to_owned());
+    }
     AccessError::Content { path: path.into(), message: message.to_owned() }
 }

@@ -28,7 +28,7 @@ mod edit;
 mod entry;
 mod visible;
 
-pub use directory::Directory;
+pub use directory::{Directory, UserSummary};
 pub use edit::{AccessFile, UserChange};
 pub use entry::{Entry, List};
 
@@ -37,12 +37,12 @@ use std::collections::BTreeMap;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::limits::ACCESS_FILE_BYTES_MAX;
 
-/// Why a users file cannot be used.
+/// Why users and roles cannot be read or changed.
 #[derive(Debug, Error)]
 pub enum AccessError {
     /// It cannot be read or written.
@@ -70,10 +70,25 @@ pub enum AccessError {
     /// What is asked of it cannot be done.
     #[error("{0}")]
     Refused(String),
+    /// The change would make the cluster's directory invalid.
+    #[error("{0}")]
+    Invalid(String),
+    /// The change had to wait for too long.
+    #[error("{0}; try again later")]
+    Busy(&'static str),
+    /// Each broker of the cluster still has its own users.
+    #[error(
+        "Each broker reads its own users file until the upgrade is finished. Run `tidemill cluster upgrade --finish`, \
+         or change the file and copy it to every broker"
+    )]
+    NotReplicated,
+    /// The cluster's store failed.
+    #[error(transparent)]
+    Store(#[from] crate::replication::StoreError),
 }
 
 /// What the file says.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Document {
     /// People and applications.
@@ -83,13 +98,14 @@ pub struct Document {
     /// Roles beside the built-in ones.
     pub roles: BTreeMap<String, RoleEntry>,
     /// What tokens with some claim may do.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub claims: Vec<ClaimRule>,
     /// Tenants that are called something.
     pub tenants: BTreeMap<String, TenantEntry>,
 }
 
 /// A person or an application.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct UserEntry {
     /// What people call it.
@@ -106,7 +122,7 @@ pub struct UserEntry {
 }
 
 /// A group, and what its members have.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct GroupEntry {
     /// What people call it.
@@ -120,7 +136,7 @@ pub struct GroupEntry {
 }
 
 /// A role that the file defines.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RoleEntry {
     /// What people call it.
@@ -131,7 +147,7 @@ pub struct RoleEntry {
 }
 
 /// What callers have whose token says this.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClaimRule {
     id: Option<String>,
@@ -152,7 +168,7 @@ pub struct ClaimRule {
 }
 
 /// What is known of a tenant.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct TenantEntry {
     /// What people call it.
@@ -193,7 +209,7 @@ impl Document {
             // A line of the file may hold a hash: only what is wrong with it is told.
             let message = error.message().lines().next().unwrap_or_default();
             let message = format!("line {}: {message}", 1 + before.matches('\n').count());
-            AccessError::Content { path: path.into(), message }
+            edit::content(path, &message)
         })
     }
 }

@@ -32,9 +32,7 @@ impl Directory {
 
         let users: BTreeMap<String, UserEntry> = (file.users.iter())
             .filter(|(name, user)| **name == caller.name || shares_tenant(&user.tenants, &user.groups))
-            .map(|(name, user)| {
-                (name.clone(), UserEntry { password: None, tenants: shared(&user.tenants), ..user.clone() })
-            })
+            .map(|(name, user)| (name.clone(), UserEntry { tenants: shared(&user.tenants), ..user.clone() }))
             .collect();
         let claims: Vec<ClaimRule> = (file.claims.iter())
             .filter(|rule| shares_tenant(&rule.tenants, &rule.groups))

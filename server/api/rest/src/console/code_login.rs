@@ -23,7 +23,7 @@ use tidemill_identity::Identity;
 use tidemill_identity::oidc::CodeSecret;
 
 use super::login::{read, refused};
-use super::sessions::{Login, Provided, Sessions};
+use super::sessions::{ProviderLogin, Sessions};
 use super::ticket::{CookieName, random};
 use crate::problem::Problem;
 
@@ -182,12 +182,11 @@ async fn log_in(
     let tokens = provider.redeem(&secret, &code, &pending.redirect()).await;
     let tokens = tokens
         .map_err(|refusal| if refusal.is_passing() { Failure::Unavailable } else { Failure::Refused })?;
-    let (login, renewed) = Login::with_tokens(tokens, pending.page);
-    Ok(sessions.start(&login, renewed))
+    Ok(sessions.start(sessions.provider_login(tokens, pending.page)).await)
 }
 
 /// Revokes a login at the provider, and returns the provider's logout URL.
-pub(super) async fn end(identity: &Identity, login: Provided) -> Option<Address> {
+pub(super) async fn end(identity: &Identity, login: ProviderLogin) -> Option<Address> {
     let provider = identity.code_logins()?;
     if let Some(refresh) = &login.refresh {
         provider.end(refresh).await;

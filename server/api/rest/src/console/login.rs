@@ -6,8 +6,6 @@ use axum::Json;
 use axum::body::Body;
 use axum::extract::Extension;
 use axum::response::{IntoResponse, Response};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use http::StatusCode;
 use http::header::{CACHE_CONTROL, HeaderMap, HeaderValue, SET_COOKIE};
 use serde::de::DeserializeOwned;
@@ -16,6 +14,7 @@ use tidemill_auth::Client;
 use tidemill_identity::{LoginMethod, Permission, Permissions, Refusal, RefusalKind};
 
 use super::code_login;
+use super::session_store::Logout;
 use super::sessions::{self, Sessions};
 use super::ticket::CookieName;
 use crate::extract::Caller;
@@ -28,17 +27,6 @@ use crate::problem::Problem;
 enum Login {
     Password { name: String, password: String },
     Token { token: String },
-}
-
-impl Login {
-    fn authorization(&self) -> String {
-        match self {
-            Self::Password { name, password } => {
-                format!("Basic {}", STANDARD.encode(format!("{name}:{password}")))
-            }
-            Self::Token { token } => format!("Bearer {}", token.trim()),
-        }
-    }
 }
 
 /// The console's user and their permissions.
@@ -86,7 +74,7 @@ pub(super) async fn read<T: DeserializeOwned>(body: Body, expected: &str) -> Res
 }
 
 /// The problem for a failed login.
-pub(super) fn refused(refusal: &Refusal) -> Problem {
+pub(crate) fn refused(refusal: &Refusal) -> Problem {
     let (status, title) = match (refusal, refusal.kind()) {
         (Refusal::TooManyGuesses { .. }, _) => (429, "Too Many Requests"),
         (_, RefusalKind::Unavailable) => (503, "UNAVAILABLE"),
@@ -102,12 +90,19 @@ pub(super) async fn log_in(
     body: Body,
 ) -> Result<Response, Problem> {
     let login: Login = read(body, "{\"name\", \"password\"} or {\"token\"}").await?;
-    let authorization = login.authorization();
-    let header = HeaderValue::from_str(&authorization)
-        .map_err(|_| Problem::new(401, "Unauthorized", "The token contains invalid characters"))?;
-    let verified = sessions.identity().verify(&client.credentials(Some(&header))).await;
-    verified.map_err(|refusal| refused(&refusal))?;
-    let value = sessions.start(&sessions::Login { authorization, provided: None }, None);
+    let identity = sessions.identity();
+    let verified = match login {
+        Login::Password { name, password } => {
+            identity.prove_password(&name, &password, client.address).await.map(sessions::Login::Password)
+        }
+        Login::Token { token } => {
+            let token = token.trim().to_owned();
+            let header = HeaderValue::from_str(&format!("Bearer {token}"))
+                .map_err(|_| Problem::new(401, "Unauthorized", "The token contains invalid characters"))?;
+            identity.verify(&client.credentials(Some(&header))).await.map(|_| sessions::Login::Token(token))
+        }
+    };
+    let value = sessions.start(verified.map_err(|refusal| refused(&refusal))?).await;
     let cookie = CookieName::Session.set(&headers, &value, sessions.is_secure(&headers));
     Ok(([(SET_COOKIE, cookie)], StatusCode::NO_CONTENT).into_response())
 }
@@ -115,11 +110,19 @@ pub(super) async fn log_in(
 /// For a login at an identity provider, returns the provider's logout URL.
 pub(super) async fn log_out(Extension(sessions): Extension<Arc<Sessions>>, headers: HeaderMap) -> Response {
     let cookie = CookieName::Session.set(&headers, "", sessions.is_secure(&headers));
-    let address = match sessions.end(&headers).and_then(|login| login.provided) {
-        Some(provided) => code_login::end(sessions.identity(), provided).await,
-        None => None,
+    let (logout, login) = sessions.end(&headers).await;
+    let address = match login {
+        Some(sessions::Login::Provider(login)) => code_login::end(sessions.identity(), login).await,
+        _ => None,
     };
-    let answer =
-        address.map_or(StatusCode::NO_CONTENT.into_response(), |address| Json(address).into_response());
-    ([(SET_COOKIE, cookie)], answer).into_response()
+    let response = match (address, logout) {
+        (_, Logout::Failed) => {
+            let detail = "Partition 1 is unavailable, so the session stays valid until it expires";
+            Problem::new(503, "UNAVAILABLE", detail).into_response()
+        }
+        (Some(address), _) => Json(address).into_response(),
+        (None, Logout::Pending) => StatusCode::ACCEPTED.into_response(),
+        (None, Logout::Complete) => StatusCode::NO_CONTENT.into_response(),
+    };
+    ([(SET_COOKIE, cookie)], response).into_response()
 }

@@ -2,6 +2,7 @@
 
 mod code_login;
 mod login;
+mod session_store;
 mod sessions;
 mod ticket;
 
@@ -12,6 +13,7 @@ use http::header::{ACCEPT_ENCODING, HeaderMap, HeaderName, IF_NONE_MATCH};
 use tidemill_auth::declare::*;
 
 use crate::{HttpResponse, Routes, admin};
+pub(crate) use login::refused;
 pub(crate) use sessions::{Sessions, resume_session};
 
 /// The files are the same for everybody. The data in the console comes from the other routes.

@@ -8,11 +8,10 @@
 //! The guard authenticates every request again. A session thus has its user's current permissions, and ends when the user is
 //! removed, the password changes or the token expires. Refreshable tokens are refreshed before they expire.
 //!
-//! The login is stored encrypted, with the key only in the cookie, so neither the broker's memory nor the cookie reveals a
-//! password or token. Sessions are local to one broker and do not survive a restart.
+//! A session is stored encrypted, with the key only in the cookie, and never contains a password. It is valid on all
+//! brokers, so its times come from the wall clock.
 
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -25,142 +24,107 @@ use serde::{Deserialize, Serialize};
 use tidemill_auth::Client;
 use tidemill_core::time::Clock;
 use tidemill_identity::oidc::Tokens;
-use tidemill_identity::{Identity, Refusal};
+use tidemill_identity::{Identity, PasswordProof, Refusal};
 
-use super::ticket::{Id, Sealed, Ticket};
+use super::session_store::{LockedSession, Logout, SessionStore};
+use super::ticket::Ticket;
 
-/// Above this, the least recently used sessions are evicted.
-const SESSION_COUNT_MAX: usize = 10_000;
+const HOUR_MS: i64 = 3_600_000;
 /// The absolute session lifetime: one working day.
-const SESSION_NS_MAX: u64 = 12 * HOUR_NS;
+pub(super) const LIFETIME_MS: i64 = 12 * HOUR_MS;
 /// The idle timeout. Open pages poll every few seconds.
-const UNUSED_NS_MAX: u64 = 2 * HOUR_NS;
-const HOUR_NS: u64 = 3_600_000_000_000;
+const IDLE_MS_MAX: i64 = 2 * HOUR_MS;
+/// The time of the last use is stored at most this often.
+const USE_RESOLUTION_MS: i64 = 300_000;
 
 /// How long before its expiry a token is refreshed; a short-lived one, at two thirds of its lifetime.
-const RENEWED_BEFORE: Duration = Duration::from_secs(30);
+const REFRESH_MARGIN: Duration = Duration::from_secs(30);
 /// Retry delay after the provider failed to respond.
-const RENEW_AGAIN_NS: u64 = 5_000_000_000;
+const REFRESH_RETRY_MS: i64 = 5_000;
+/// A refresh token may be single-use, so a broker takes a lease of this duration before it uses one.
+const REFRESH_LEASE_MS: i64 = 15_000;
+/// How often the other brokers check whether the holder of the lease has stored the new tokens.
+const REFRESH_POLL_MS: i64 = 100;
 
 /// The credentials of a session.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Login {
-    /// The `Authorization` header.
-    pub(super) authorization: String,
-    /// Set for a login at an identity provider.
-    pub(super) provided: Option<Provided>,
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Login {
+    Password(PasswordProof),
+    /// An access token that the user has entered.
+    Token(String),
+    Provider(ProviderLogin),
 }
 
 /// A login at an identity provider.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Provided {
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ProviderLogin {
+    access: String,
     /// The refresh token.
     pub(super) refresh: Option<String>,
     /// The address of the console.
     pub(super) page: String,
+    refresh_at_ms: i64,
+    /// Whether a broker holds the lease for the refresh, which ends at `refresh_at_ms`.
+    is_leased: bool,
 }
 
-impl Login {
-    /// Builds a login from tokens. Also returns the time until their refresh.
-    pub(super) fn with_tokens(tokens: Tokens, page: String) -> (Self, Option<Duration>) {
-        let renewed = tokens.lifetime - RENEWED_BEFORE.min(tokens.lifetime / 3);
-        let renewed = tokens.refresh.is_some().then_some(renewed);
-        let authorization = format!("Bearer {}", tokens.access);
-        (Self { authorization, provided: Some(Provided { refresh: tokens.refresh, page }) }, renewed)
-    }
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Session {
+    login: Login,
+    started_ms: i64,
+    used_ms: i64,
+}
 
-    fn refresh(&self) -> Option<&String> {
-        self.provided.as_ref()?.refresh.as_ref()
+impl Session {
+    pub(super) fn expiry_ms(&self) -> i64 {
+        (self.started_ms + LIFETIME_MS).min(self.used_ms + IDLE_MS_MAX)
     }
 }
 
-/// All sessions of this broker.
+/// The console's sessions.
 pub(crate) struct Sessions {
     identity: Arc<Identity>,
     clock: Clock,
     /// The broker itself terminates TLS.
     is_tls: bool,
-    open: Mutex<HashMap<Id, Session>>,
-}
-
-struct Session {
-    sealed: Sealed,
-    started_ns: u64,
-    used_ns: u64,
-    /// When the login's token has to be renewed.
-    renewed_ns: u64,
-    /// Held while its login is verified again.
-    renewal_lock: Arc<tokio::sync::Mutex<()>>,
-}
-
-impl Session {
-    fn is_over(&self, now_ns: u64) -> bool {
-        now_ns >= self.started_ns + SESSION_NS_MAX || now_ns >= self.used_ns + UNUSED_NS_MAX
-    }
-}
-
-/// An open session.
-struct Found {
-    login: Login,
-    is_due: bool,
-    renewal_lock: Arc<tokio::sync::Mutex<()>>,
-}
-
-impl Found {
-    fn header(&self) -> Option<HeaderValue> {
-        HeaderValue::from_str(&self.login.authorization).ok()
-    }
-}
-
-fn sealed(ticket: &Ticket, login: &Login, before: Option<&Sealed>) -> Sealed {
-    ticket.seal(&serde_json::to_vec(login).expect("texts are JSON"), before)
+    store: Arc<SessionStore>,
 }
 
 impl Sessions {
     pub(crate) fn new(identity: Arc<Identity>, clock: Clock, is_tls: bool) -> Self {
-        Self { identity, clock, is_tls, open: Mutex::default() }
+        Self { store: Arc::new(SessionStore::new(identity.clone(), clock.clone())), identity, clock, is_tls }
     }
 
     pub(super) fn identity(&self) -> &Identity {
         &self.identity
     }
 
-    fn open(&self) -> MutexGuard<'_, HashMap<Id, Session>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    fn now_ms(&self) -> i64 {
+        self.clock.wall().ms()
     }
 
-    /// The deadline `after` from now; never for `None`.
-    fn due_ns(&self, after: Option<Duration>) -> u64 {
-        let after_ns = after.map_or(u64::MAX, |after| u64::try_from(after.as_nanos()).unwrap_or(u64::MAX));
-        self.clock.monotonic_ns().saturating_add(after_ns)
+    /// The login for tokens that the provider has just issued.
+    pub(super) fn provider_login(&self, tokens: Tokens, page: String) -> Login {
+        let delay = tokens.lifetime - REFRESH_MARGIN.min(tokens.lifetime / 3);
+        let refresh_at_ms = self.now_ms().saturating_add(delay.as_millis().try_into().unwrap_or(i64::MAX));
+        let (access, refresh) = (tokens.access, tokens.refresh);
+        Login::Provider(ProviderLogin { access, refresh, page, refresh_at_ms, is_leased: false })
     }
 
     /// Starts a session for a verified login. Returns the cookie value.
-    pub(super) fn start(&self, login: &Login, renewed: Option<Duration>) -> String {
-        let ticket = Ticket::new();
-        let now_ns = self.clock.monotonic_ns();
-        let session = Session {
-            sealed: sealed(&ticket, login, None),
-            started_ns: now_ns,
-            used_ns: now_ns,
-            renewed_ns: self.due_ns(renewed),
-            renewal_lock: Arc::default(),
-        };
-        let mut open = self.open();
-        if open.len() >= SESSION_COUNT_MAX {
-            evict(&mut open, now_ns);
-        }
-        open.insert(ticket.id, session);
-        assert!(open.len() <= SESSION_COUNT_MAX, "sessions are bounded");
-        ticket.text()
+    pub(super) async fn start(&self, login: Login) -> String {
+        let now_ms = self.now_ms();
+        self.store.create(&Session { login, started_ms: now_ms, used_ms: now_ms }).await.text()
     }
 
     /// Ends the request's session and returns its login.
-    pub(super) fn end(&self, headers: &HeaderMap) -> Option<Login> {
-        let ticket = Ticket::of(headers)?;
-        let found = self.find(&ticket)?;
-        self.open().remove(&ticket.id);
-        Some(found.login)
+    pub(super) async fn end(&self, headers: &HeaderMap) -> (Logout, Option<Login>) {
+        let Some(ticket) = Ticket::of(headers) else { return (Logout::Complete, None) };
+        let (logout, session) = self.store.end(&ticket).await;
+        (logout, session.map(|it| it.login))
     }
 
     /// Whether cookies need the `Secure` attribute. A proxy may terminate TLS for the broker.
@@ -168,103 +132,82 @@ impl Sessions {
         self.is_tls || headers.get(ORIGIN).is_some_and(|it| it.as_bytes().starts_with(b"https:"))
     }
 
-    fn find(&self, ticket: &Ticket) -> Option<Found> {
-        let now_ns = self.clock.monotonic_ns();
-        let mut open = self.open();
-        let session = open.get_mut(&ticket.id)?;
-        if session.is_over(now_ns) {
-            open.remove(&ticket.id);
-            return None;
-        }
-        let login = serde_json::from_slice(&ticket.open(&session.sealed)?).expect("it was sealed as JSON");
-        session.used_ns = now_ns;
-        Some(Found {
-            login,
-            is_due: now_ns >= session.renewed_ns,
-            renewal_lock: session.renewal_lock.clone(),
-        })
-    }
-
     /// The `Authorization` header of the request's session, if its login is still valid.
     async fn login_of(self: &Arc<Self>, headers: &HeaderMap, client: &Client) -> Option<HeaderValue> {
-        let ticket = Ticket::of(headers)?;
-        let found = self.find(&ticket)?;
-        let header = found.header()?;
-        if !found.is_due && self.identity.look(&client.credentials(Some(&header))).is_some() {
-            return Some(header);
-        }
+        let session = self.store.lock(&Ticket::of(headers)?).await?;
         // Continues after a disconnect, because a refresh token may be single-use.
         let (sessions, client) = (self.clone(), client.clone());
-        let verified =
-            tokio::spawn(async move { sessions.verified(&ticket, &found.renewal_lock, &client).await });
-        verified.await.ok().flatten()
+        tokio::spawn(async move { sessions.resume(session, &client).await }).await.ok().flatten()
     }
 
-    /// Refreshes and verifies a session's login. After a password change, a page's concurrent requests count as one failed
-    /// login.
-    async fn verified(
-        &self,
-        ticket: &Ticket,
-        renewal_lock: &tokio::sync::Mutex<()>,
-        client: &Client,
-    ) -> Option<HeaderValue> {
-        let _turn = renewal_lock.lock().await;
-        let mut found = self.find(ticket)?;
-        if found.is_due {
-            self.renew(ticket, &mut found.login).await?;
+    async fn resume(&self, mut session: LockedSession, client: &Client) -> Option<HeaderValue> {
+        let now_ms = self.now_ms();
+        session.update(|it| now_ms - std::mem::replace(&mut it.used_ms, now_ms) >= USE_RESOLUTION_MS).await;
+        if let Some(login) = self.lease_refresh(&mut session).await {
+            self.refresh(&mut session, login).await;
         }
-        let header = found.header()?;
+        let (authorization, is_refreshable) = match session.get()?.login {
+            Login::Password(proof) => (self.identity.authorization_for(&proof), false),
+            Login::Token(token) => (format!("Bearer {token}"), false),
+            Login::Provider(login) => (format!("Bearer {}", login.access), login.refresh.is_some()),
+        };
+        let header = HeaderValue::from_str(&authorization).ok()?;
         match self.identity.verify(&client.credentials(Some(&header))).await {
             // The provider may be down temporarily and refresh it later.
-            Err(Refusal::ExpiredToken) if found.login.refresh().is_some() => {}
+            Err(Refusal::ExpiredToken) if is_refreshable => Some(header),
             Err(refusal) if !refusal.is_passing() => {
-                self.open().remove(&ticket.id);
-                return None;
+                session.discard().await;
+                None
             }
-            _ => {}
+            _ => Some(header),
         }
-        Some(header)
     }
 
-    /// Refreshes the token if the provider responds; `None` if it has ended the login.
-    async fn renew(&self, ticket: &Ticket, login: &mut Login) -> Option<()> {
-        let refresh = login.refresh().cloned();
-        let (Some(provider), Some(refresh)) = (self.identity.code_logins(), refresh) else { return Some(()) };
-        let renewed = provider.renew(&refresh).await;
-        let mut open = self.open();
-        // It may have been ended meanwhile.
-        let session = open.get_mut(&ticket.id)?;
-        match renewed {
+    /// Returns the login if this broker has to refresh its token. Waits while another broker is doing so.
+    async fn lease_refresh(&self, session: &mut LockedSession) -> Option<ProviderLogin> {
+        for _ in 0..=REFRESH_LEASE_MS / REFRESH_POLL_MS {
+            let now_ms = self.now_ms();
+            let take_lease = |session: &mut Session| match &mut session.login {
+                Login::Provider(login) if login.refresh.is_some() && now_ms >= login.refresh_at_ms => {
+                    (login.is_leased, login.refresh_at_ms) = (true, now_ms + REFRESH_LEASE_MS);
+                    true
+                }
+                _ => false,
+            };
+            let has_lease = session.update(take_lease).await;
+            let Login::Provider(login) = session.get()?.login else { return None };
+            if has_lease || !login.is_leased {
+                return has_lease.then_some(login);
+            }
+            tokio::time::sleep(Duration::from_millis(REFRESH_POLL_MS as u64)).await;
+            session.reload().await;
+        }
+        None
+    }
+
+    /// Refreshes the token and releases the lease. Ends the session if the provider has ended the login.
+    async fn refresh(&self, session: &mut LockedSession, login: ProviderLogin) {
+        let tokens = match (self.identity.code_logins(), &login.refresh) {
+            (Some(provider), Some(refresh)) => provider.renew(refresh).await,
+            _ => Err(Refusal::Busy),
+        };
+        let next = match tokens {
             Ok(mut tokens) => {
                 // Without a new refresh token, the old one stays valid.
-                tokens.refresh = tokens.refresh.or(Some(refresh));
-                let page = login.provided.take().map(|provided| provided.page);
-                let (next, renewed) = Login::with_tokens(tokens, page.unwrap_or_default());
-                session.sealed = sealed(ticket, &next, Some(&session.sealed));
-                session.renewed_ns = self.due_ns(renewed);
-                *login = next;
+                tokens.refresh = tokens.refresh.or(login.refresh);
+                self.provider_login(tokens, login.page)
             }
             Err(refusal) if refusal.is_passing() => {
-                session.renewed_ns = self.clock.monotonic_ns().saturating_add(RENEW_AGAIN_NS);
+                let refresh_at_ms = self.now_ms() + REFRESH_RETRY_MS;
+                Login::Provider(ProviderLogin { refresh_at_ms, is_leased: false, ..login })
             }
-            Err(_) => {
-                open.remove(&ticket.id);
-                return None;
-            }
-        }
-        Some(())
-    }
-}
-
-/// Evicts expired sessions, and at least an eighth of all, so that this runs rarely.
-fn evict(open: &mut HashMap<Id, Session>, now_ns: u64) {
-    open.retain(|_, session| !session.is_over(now_ns));
-    let mut used: Vec<u64> = open.values().map(|session| session.used_ns).collect();
-    let surplus = used.len().saturating_sub(SESSION_COUNT_MAX - SESSION_COUNT_MAX / 8);
-    if surplus > 0 {
-        let (_, last_to_go, _) = used.select_nth_unstable(surplus - 1);
-        let last_to_go = *last_to_go;
-        open.retain(|_, session| session.used_ns > last_to_go);
+            Err(_) => return session.discard().await,
+        };
+        let replace = |session: &mut Session| {
+            session.login = next.clone();
+            true
+        };
+        session.update(replace).await;
     }
 }
 
@@ -292,9 +235,10 @@ mod tests {
     use tidemill_identity::access::UserChange;
     use tidemill_identity::{AccessFile, IdentitySettings};
 
+    use super::super::session_store::CACHED_COUNT_MAX;
     use super::*;
 
-    const HEADER: &str = "Basic YW5uOmEgc2VjcmV0";
+    const HOUR_NS: u64 = 1_000_000 * HOUR_MS as u64;
 
     fn sessions(clock: Clock) -> Arc<Sessions> {
         let users = std::env::temp_dir().join(format!("tidemill-sessions-{}.toml", std::process::id()));
@@ -311,9 +255,10 @@ mod tests {
     }
 
     /// Starts a session and returns the headers that a browser would send.
-    fn begin(sessions: &Sessions) -> HeaderMap {
-        let login = Login { authorization: HEADER.to_owned(), provided: None };
-        let value = format!("other=1; tidemill-session={}", sessions.start(&login, None));
+    async fn begin(sessions: &Sessions) -> HeaderMap {
+        let proof = sessions.identity.prove_password("ann", "a secret", Ipv4Addr::LOCALHOST.into()).await;
+        let login = Login::Password(proof.expect("the password is correct"));
+        let value = format!("other=1; tidemill-session={}", sessions.start(login).await);
         HeaderMap::from_iter([(COOKIE, HeaderValue::from_str(&value).expect("it is plain"))])
     }
 
@@ -322,33 +267,30 @@ mod tests {
         let (clock, time) = Clock::simulated(Timestamp(0));
         let sessions = sessions(clock);
         let client = Client { address: Ipv4Addr::LOCALHOST.into(), certificate: None };
-        let first = begin(&sessions);
-        assert_eq!(sessions.login_of(&first, &client).await.expect("it is open"), HEADER);
+        let first = begin(&sessions).await;
         for _ in 0..11 {
             time.advance_ns(HOUR_NS);
             assert!(sessions.login_of(&first, &client).await.is_some(), "it is in use");
         }
-        let second = begin(&sessions);
+        let second = begin(&sessions).await;
         time.advance_ns(HOUR_NS);
         assert_eq!(sessions.login_of(&first, &client).await, None, "the day is over");
         time.advance_ns(HOUR_NS);
         assert_eq!(sessions.login_of(&second, &client).await, None, "nobody looked");
-        assert!(sessions.open().is_empty(), "nothing is left of them");
     }
 
-    #[test]
-    fn sessions_are_bounded_and_the_unused_ones_go_first() {
+    #[tokio::test]
+    async fn sessions_are_bounded_and_the_unused_ones_go_first() {
         let (clock, time) = Clock::simulated(Timestamp(0));
         let sessions = sessions(clock);
-        let unused = Ticket::of(&begin(&sessions)).expect("a ticket");
+        let unused = Ticket::of(&begin(&sessions).await).expect("a ticket");
         time.advance_ns(1);
-        let used = Ticket::of(&begin(&sessions)).expect("a ticket");
-        for _ in 0..SESSION_COUNT_MAX {
+        let used = Ticket::of(&begin(&sessions).await).expect("a ticket");
+        for _ in 0..CACHED_COUNT_MAX {
             time.advance_ns(1);
-            begin(&sessions);
-            assert!(sessions.find(&used).is_some(), "it is in use");
+            begin(&sessions).await;
+            assert!(sessions.store.lock(&used).await.is_some(), "it is in use");
         }
-        assert!(sessions.open().len() <= SESSION_COUNT_MAX);
-        assert!(sessions.find(&unused).is_none(), "it made room");
+        assert!(sessions.store.lock(&unused).await.is_none(), "it made room");
     }
 }

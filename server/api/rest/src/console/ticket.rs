@@ -6,13 +6,11 @@ use cookie::time::Duration;
 use cookie::{Cookie, SameSite};
 use http::header::{COOKIE, HOST, HeaderMap, HeaderValue};
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use ring::digest::{SHA256, digest};
 use ring::rand::{SecureRandom, SystemRandom};
 
 const ID_BYTES: usize = 16;
 const KEY_BYTES: usize = 32;
-
-/// A session id.
-pub(super) type Id = [u8; ID_BYTES];
 
 /// Cryptographically random bytes.
 pub(super) fn random<const COUNT: usize>() -> [u8; COUNT] {
@@ -21,37 +19,25 @@ pub(super) fn random<const COUNT: usize>() -> [u8; COUNT] {
     bytes
 }
 
-/// The content of a session cookie: an id and a key.
-#[derive(Clone, Copy)]
+/// The content of a session cookie: the key that decrypts the session.
+#[derive(Clone)]
 pub(super) struct Ticket {
-    pub(super) id: Id,
+    /// A digest of the key, under which the session is stored.
+    pub(super) id: String,
     key: [u8; KEY_BYTES],
-}
-
-/// Data encrypted with a ticket's key.
-pub(super) struct Sealed {
-    /// Counts the ticket's encryptions, so that no nonce repeats.
-    number: u32,
-    bytes: Vec<u8>,
-}
-
-impl Sealed {
-    fn nonce(number: u32) -> Nonce {
-        let mut nonce = [0; NONCE_LEN];
-        nonce[..4].copy_from_slice(&number.to_le_bytes());
-        Nonce::assume_unique_for_key(nonce)
-    }
 }
 
 impl Ticket {
     pub(super) fn new() -> Self {
-        Self { id: random(), key: random() }
+        Self::with_key(random())
+    }
+
+    fn with_key(key: [u8; KEY_BYTES]) -> Self {
+        Self { id: URL_SAFE_NO_PAD.encode(&digest(&SHA256, &key).as_ref()[..ID_BYTES]), key }
     }
 
     fn parse(text: &str) -> Option<Self> {
-        let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
-        let (id, key) = bytes.split_first_chunk()?;
-        Some(Self { id: *id, key: key.try_into().ok()? })
+        URL_SAFE_NO_PAD.decode(text).ok()?.try_into().ok().map(Self::with_key)
     }
 
     /// The ticket in a request.
@@ -60,28 +46,30 @@ impl Ticket {
     }
 
     pub(super) fn text(&self) -> String {
-        URL_SAFE_NO_PAD.encode([self.id.as_slice(), &self.key].concat())
+        URL_SAFE_NO_PAD.encode(self.key)
     }
 
     fn cipher(&self) -> LessSafeKey {
         LessSafeKey::new(UnboundKey::new(&AES_256_GCM, &self.key).expect("the key has the cipher's length"))
     }
 
-    /// Encrypts data that replaces `before`.
-    pub(super) fn seal(&self, text: &[u8], before: Option<&Sealed>) -> Sealed {
-        let number = before.map_or(0, |before| before.number.checked_add(1).expect("a session is short"));
-        let mut bytes = text.to_vec();
-        let done =
-            self.cipher().seal_in_place_append_tag(Sealed::nonce(number), Aad::from(&self.id), &mut bytes);
+    /// Encrypts data. The nonce is random, because several brokers use the key.
+    pub(super) fn seal(&self, text: &[u8]) -> String {
+        let (nonce, mut bytes) = (random::<NONCE_LEN>(), text.to_vec());
+        let done = self.cipher().seal_in_place_append_tag(
+            Nonce::assume_unique_for_key(nonce),
+            Aad::empty(),
+            &mut bytes,
+        );
         done.expect("a login is short enough");
-        Sealed { number, bytes }
+        URL_SAFE_NO_PAD.encode([nonce.as_slice(), &bytes].concat())
     }
 
-    pub(super) fn open(&self, sealed: &Sealed) -> Option<Vec<u8>> {
-        let mut opened = sealed.bytes.clone();
-        let nonce = Sealed::nonce(sealed.number);
-        let text = self.cipher().open_in_place(nonce, Aad::from(&self.id), &mut opened).ok()?;
-        Some(text.to_vec())
+    pub(super) fn open(&self, sealed: &str) -> Option<Vec<u8>> {
+        let mut bytes = URL_SAFE_NO_PAD.decode(sealed).ok()?;
+        let (nonce, encrypted) = bytes.split_first_chunk_mut()?;
+        let nonce = Nonce::assume_unique_for_key(*nonce);
+        Some(self.cipher().open_in_place(nonce, Aad::empty(), encrypted).ok()?.to_vec())
     }
 }
 
@@ -142,13 +130,14 @@ mod tests {
     #[test]
     fn neither_the_cookie_nor_the_memory_reveals_the_login() {
         let ticket = Ticket::new();
-        let sealed = ticket.seal(TEXT, None);
-        assert!(!sealed.bytes.windows(8).any(|part| TEXT.windows(8).any(|of_text| of_text == part)));
+        let sealed = ticket.seal(TEXT);
+        let bytes = URL_SAFE_NO_PAD.decode(&sealed).unwrap();
+        assert!(!bytes.windows(8).any(|part| TEXT.windows(8).any(|of_text| of_text == part)));
         assert_eq!(ticket.open(&sealed).as_deref(), Some(TEXT));
-        let next = ticket.seal(TEXT, Some(&sealed));
-        assert_ne!(next.bytes, sealed.bytes, "each text has its nonce");
+        let next = ticket.seal(TEXT);
+        assert_ne!(next, sealed, "each text has its nonce");
         assert_eq!(ticket.open(&next).as_deref(), Some(TEXT));
-        let other = Ticket { id: ticket.id, key: random() };
+        let other = Ticket::new();
         assert_eq!(other.open(&sealed), None);
         for text in ["", "x", &ticket.text()[1..], "....", &"A".repeat(500)] {
             assert!(Ticket::parse(text).is_none(), "{text}");

@@ -79,6 +79,17 @@ export const german = ({ number, count }: Words): Text => ({
     command: "tidemill start --history full",
     still: "Sie können weiterhin Dateien bereitstellen, Nachrichten senden und den Cluster ansehen.",
   },
+  password: {
+    change: "Passwort ändern",
+    current: "Aktuelles Passwort",
+    next: "Neues Passwort",
+    repeated: "Neues Passwort bestätigen",
+    hint: (length: number) => `Verwenden Sie mindestens ${length} Zeichen. In allen anderen Browsern werden Sie abgemeldet.`,
+    save: "Passwort speichern",
+    mismatch: "Die neuen Passwörter stimmen nicht überein.",
+    wrong: "Das aktuelle Passwort ist falsch.",
+    changed: "Passwort geändert.",
+  },
   login: {
     title: "Bei Tidemill anmelden",
     name: "Benutzername",

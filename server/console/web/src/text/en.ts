@@ -78,6 +78,17 @@ export const english = ({ number, count }: Words) => ({
     command: "tidemill start --history full",
     still: "You can still deploy files, publish messages and view the cluster.",
   },
+  password: {
+    change: "Change password",
+    current: "Current password",
+    next: "New password",
+    repeated: "Confirm new password",
+    hint: (length: number) => `Use at least ${length} characters. You will be signed out in all other browsers.`,
+    save: "Save password",
+    mismatch: "The new passwords do not match.",
+    wrong: "The current password is incorrect.",
+    changed: "Password changed.",
+  },
   login: {
     title: "Sign in to Tidemill",
     name: "Username",

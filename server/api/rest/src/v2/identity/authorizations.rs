@@ -226,7 +226,16 @@ fn add(file: &mut AccessFile, authorization: &Authorization) -> Result<(), Acces
     file.set_permissions(&authorization.role, &permissions)
 }
 
-fn remove(file: &mut AccessFile, authorization: &Authorization) -> Result<(), AccessError> {
+fn find(directory: &Directory, principal: &Principal, key: &str) -> Result<Authorization, AccessError> {
+    let found = all(directory, principal).into_iter().find(|authorization| authorization.key() == key);
+    found.ok_or_else(|| {
+        AccessError::Unknown(format!("No authorization with key '{}' was found", excerpt(key)))
+    })
+}
+
+/// A caller who may remove authorizations can see all of them.
+fn remove(file: &mut AccessFile, key: &str) -> Result<(), AccessError> {
+    let authorization = find(&file.validate()?, &Principal::unrestricted(), key)?;
     let mut permissions = file.permissions(&authorization.role)?;
     let removed: Vec<String> = authorization.in_file().collect();
     permissions.retain(|permission| !removed.contains(permission));
@@ -239,17 +248,8 @@ impl Users {
         Ok(all(&*self.directory()?, &self.principal).iter().map(Authorization::json).collect())
     }
 
-    fn authorization(&self, key: &str) -> ApiResult<Authorization> {
-        let found = all(&*self.directory()?, &self.principal)
-            .into_iter()
-            .find(|authorization| authorization.key() == key);
-        found.ok_or_else(|| {
-            Problem::new(404, "NOT_FOUND", format!("No authorization with key '{}' was found", excerpt(key)))
-        })
-    }
-
     pub(super) fn authorization_json(&self, key: &str) -> ApiResult<Value> {
-        Ok(self.authorization(key)?.json())
+        Ok(find(&*self.directory()?, &self.principal, key)?.json())
     }
 
     /// Grants permissions to a role and returns the key.
@@ -265,12 +265,12 @@ impl Users {
 
     /// Replaces an authorization.
     pub(super) async fn reauthorize(&self, key: &str, request: AuthorizationRequest) -> ApiResult<()> {
-        let (old, new) = (self.authorization(key)?, Authorization::try_from(request)?);
+        let (old, new) = (key.to_owned(), Authorization::try_from(request)?);
         self.change(move |file| remove(file, &old).and_then(|()| add(file, &new))).await
     }
 
     pub(super) async fn revoke(&self, key: &str) -> ApiResult<()> {
-        let old = self.authorization(key)?;
+        let old = key.to_owned();
         self.change(move |file| remove(file, &old)).await
     }
 }

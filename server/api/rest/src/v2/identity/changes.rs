@@ -1,4 +1,4 @@
-//! Changes the users file over REST, with the same code as `tidemill user`.
+//! Changes users and roles over REST, with the same code as `tidemill user`.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -7,8 +7,9 @@ use axum::extract::FromRequestParts;
 use http::request::Parts;
 use serde_json::{Map, Value};
 use tidemill_auth::Principal;
-use tidemill_identity::access::{Directory, Entry, List, UserChange};
-use tidemill_identity::{AccessError, AccessFile, Identity, LoginMethod};
+use tidemill_identity::access::{Directory, Entry, List};
+use tidemill_identity::replication::StoreError;
+use tidemill_identity::{AccessError, AccessFile, HashedPassword, Identity, LoginMethod};
 
 use super::kinds::{Kind, Members, Text, singular};
 use crate::blocking::Work;
@@ -18,7 +19,7 @@ use crate::problem::{ApiResult, Problem};
 use crate::state::RestState;
 use crate::validation::Checks;
 
-/// The users file, as one caller may see and change it.
+/// The cluster's users and roles, as one caller may see and change them.
 pub(super) struct Users {
     state: Arc<RestState>,
     pub(super) principal: Principal,
@@ -28,6 +29,10 @@ impl FromRequestParts<Arc<RestState>> for Users {
     type Rejection = Infallible;
 
     async fn from_request_parts(parts: &mut Parts, state: &Arc<RestState>) -> Result<Self, Infallible> {
+        // Clients read their own writes through any broker.
+        if let Some(identity) = &state.config.identity {
+            identity.refresh().await;
+        }
         Caller::from_request_parts(parts, state)
             .await
             .map(|Caller(principal)| Self { state: state.clone(), principal })
@@ -45,8 +50,13 @@ impl From<AccessError> for Problem {
         let (status, title) = match &error {
             AccessError::Unknown(_) => (404, "NOT_FOUND"),
             AccessError::Exists(_) => (409, "ALREADY_EXISTS"),
-            AccessError::Refused(_) => (400, "INVALID_ARGUMENT"),
-            AccessError::Content { .. } => (409, "INVALID_STATE"),
+            AccessError::Refused(_) | AccessError::Store(StoreError::Rejected(_)) => {
+                (400, "INVALID_ARGUMENT")
+            }
+            AccessError::Content { .. } | AccessError::Invalid(_) => (409, "INVALID_STATE"),
+            AccessError::NotReplicated => (501, "NOT_IMPLEMENTED"),
+            AccessError::Store(StoreError::OutcomeUnknown(_)) => (504, "DEADLINE_EXCEEDED"),
+            AccessError::Store(_) | AccessError::Busy(_) => (503, "UNAVAILABLE"),
             AccessError::File { .. } => (500, "INTERNAL"),
         };
         let text = error.to_string();
@@ -59,7 +69,7 @@ impl From<AccessError> for Problem {
 }
 
 impl Users {
-    fn identity(&self) -> ApiResult<&Arc<Identity>> {
+    pub(super) fn identity(&self) -> ApiResult<&Arc<Identity>> {
         self.state.config.identity.as_ref().ok_or_else(|| {
             let detail =
                 "This broker has no users because authentication is disabled; start it with --auth and --users-file";
@@ -67,36 +77,36 @@ impl Users {
         })
     }
 
-    /// The part of the users file that the caller may see.
+    /// The users and roles that the caller may see.
     pub(super) fn directory(&self) -> ApiResult<Arc<Directory>> {
         let directory = self.identity()?.directory();
         let visible = self.principal.caller().and_then(|caller| directory.visible_to(caller));
         Ok(visible.map_or(directory, Arc::new))
     }
 
-    /// Changes the users file. Later logins use the new version.
-    pub(super) async fn change<T: Send + 'static>(
+    /// Changes users and roles. `edit` is repeated if it conflicts with a change through another broker.
+    pub(super) async fn change(
         &self,
-        change: impl FnOnce(&mut AccessFile) -> Result<T, AccessError> + Send + 'static,
-    ) -> ApiResult<T> {
-        let identity = self.identity()?.clone();
-        let broker_count = self.state.config.topology.topology().cluster_size;
-        if broker_count > 1 {
-            let detail = format!(
-                "This cluster has {broker_count} brokers, and each reads its own users file; change the file with \
-                 `tidemill user` or an editor, and copy it to every broker"
-            );
-            return Err(Problem::new(501, "NOT_IMPLEMENTED", detail));
-        }
-        Ok(self.state.helpers.run(Work::UsersFile, move || identity.change(change)).await??)
+        edit: impl Fn(&mut AccessFile) -> Result<(), AccessError> + Send + Sync + 'static,
+    ) -> ApiResult<()> {
+        let is_standalone = self.state.config.topology.topology().cluster_size <= 1;
+        Ok(self.identity()?.change(is_standalone, edit).await?)
+    }
+
+    /// Hashes a new password on a helper thread.
+    pub(super) async fn hash(&self, password: String) -> ApiResult<HashedPassword> {
+        self.identity()?;
+        Ok(self.state.helpers.run(Work::Password, move || HashedPassword::new(&password)).await?)
+    }
+
+    pub(super) async fn hash_optional(&self, password: Option<String>) -> ApiResult<Option<HashedPassword>> {
+        let Some(password) = password else { return Ok(None) };
+        self.hash(password).await.map(Some)
     }
 
     /// Finds an entity by id.
     pub(super) fn find(&self, kind: &Kind, id: &str) -> ApiResult<Value> {
-        kind.find(&*self.directory()?, id).ok_or_else(|| {
-            let id: String = id.chars().take(100).collect();
-            Problem::new(404, "NOT_FOUND", format!("No {} named '{id}' was found", singular(kind.name)))
-        })
+        Ok(kind.find(&*self.directory()?, id).ok_or_else(|| not_found(kind, id))?)
     }
 
     /// Creates an entity.
@@ -120,10 +130,10 @@ impl Users {
                           name at the provider: PUT /v2/roles/{roleId}/users/{username}";
             return Err(Problem::new(409, "INVALID_STATE", detail));
         }
-        let new = id.clone();
+        let (new, password) = (id.clone(), self.hash_optional(password).await?);
         self.change(move |file| {
             file.create(kind.entry(&new))?;
-            write(file, kind.entry(&new), &texts, password)
+            write(file, kind.entry(&new), &texts, password.as_ref())
         })
         .await?;
         self.find(kind, &id)
@@ -140,23 +150,22 @@ impl Users {
         let mut checks = Checks::default();
         let texts = texts(kind, given, &mut checks)?;
         checks.finish()?;
-        self.find(kind, &id)?;
-        let changed = id.clone();
+        let (changed, password) = (id.clone(), self.hash_optional(password).await?);
         self.change(move |file| {
             let entry = kind.entry(&changed);
+            require(file, kind, &changed)?;
             // A tenant exists as soon as it has a member.
             if matches!(entry, Entry::Tenant(_)) && !file.has(entry)? {
                 file.create(entry)?;
             }
-            write(file, entry, &texts, password)
+            write(file, entry, &texts, password.as_ref())
         })
         .await?;
         self.find(kind, &id)
     }
 
     pub(super) async fn delete(&self, kind: &'static Kind, id: String) -> ApiResult<()> {
-        self.find(kind, &id)?;
-        self.change(move |file| file.delete(kind.entry(&id))).await
+        self.change(move |file| require(file, kind, &id).and_then(|()| file.delete(kind.entry(&id)))).await
     }
 
     /// Assigns or unassigns a group, role or tenant.
@@ -166,13 +175,13 @@ impl Users {
         (owner, member): (String, String),
         is_given: bool,
     ) -> ApiResult<()> {
-        self.find(members.owners, &owner)?;
         // A provider has users that the file does not know.
         let may_be_new = is_given
             && self.identity()?.method() == LoginMethod::Oidc
             && matches!(members.kind.entry(&member), Entry::User(_));
         let list = members.list;
         self.change(move |file| {
+            require(file, members.owners, &owner)?;
             let entry = members.kind.entry(&member);
             if may_be_new && !file.has(entry)? {
                 file.create(entry)?;
@@ -197,6 +206,15 @@ impl Users {
         })
         .await
     }
+}
+
+fn not_found(kind: &Kind, id: &str) -> AccessError {
+    AccessError::Unknown(format!("No {} named '{id:.100}' was found", singular(kind.name)))
+}
+
+/// Checks that an entity exists in the version that is being changed. This broker's own directory may be older.
+fn require(file: &mut AccessFile, kind: &Kind, id: &str) -> Result<(), AccessError> {
+    if file.exists(kind.entry(id))? { Ok(()) } else { Err(not_found(kind, id)) }
 }
 
 /// Removes a string from a request. An empty one counts as missing.
@@ -232,10 +250,10 @@ fn write(
     file: &mut AccessFile,
     entry: Entry<'_>,
     texts: &[(&'static Text, Option<String>)],
-    password: Option<String>,
+    password: Option<&HashedPassword>,
 ) -> Result<(), AccessError> {
-    if password.is_some() {
-        file.change(entry.name(), &UserChange { password, ..UserChange::default() })?;
+    if let Some(password) = password {
+        file.set_password(entry.name(), password)?;
     }
     texts.iter().try_for_each(|(text, value)| file.set(entry, text.in_file, value.as_deref()))
 }

@@ -1,5 +1,6 @@
-//! Users, groups, roles, tenants, mapping rules and authorizations. They are stored in the users file.
+//! Users, groups, roles, tenants, mapping rules and authorizations.
 
+mod accounts;
 mod authorizations;
 mod changes;
 mod kinds;
@@ -28,6 +29,7 @@ pub(super) fn routes(routes: &mut Routes) {
     KINDS.into_iter().for_each(|kind| kind_routes(routes, kind));
     ALL_MEMBERS.iter().for_each(|members| member_routes(routes, members));
     authorization_routes(routes);
+    accounts::routes(routes);
     let roles = async |users: Users, Path(id): Path<String>, body| {
         search(ALL_ROLES.entity, body, users.directory().map(|directory| roles_of_group(&directory, &id)))
     };

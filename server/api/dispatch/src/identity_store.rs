@@ -1,0 +1,133 @@
+//! Stores identity data in partition 1.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tidemill_auth::Principal;
+use tidemill_cluster::TopicDirectory;
+use tidemill_core::ids::PartitionId;
+use tidemill_core::level::Level;
+use tidemill_identity::replication::{Page, Store, StoreError, StoreFuture, StoredSession, Write};
+use tidemill_record::frame::{QueryFrame, encoded};
+use tidemill_record::value::{IdentityRowValue, IdentityValue};
+use tidemill_record::{IdentityIntent, ListBuffer, ValueType};
+use tokio::time::timeout;
+
+use crate::commands::{Command, Header, Lane, Scratch};
+use crate::route::{CATALOG_PARTITION, Route};
+use crate::{ApiError, ErrorCode, QueryResponse, RequestContext, call, query};
+
+/// Logins wait for reads, so an unreachable leader must be noticed soon.
+const READ_TIMEOUT: Duration = Duration::from_secs(3);
+const WRITE_TIMEOUT_MS: u64 = 10_000;
+
+/// The cluster's identity store. Its futures must run on a gateway thread.
+#[derive(Debug)]
+pub struct IdentityStore(pub Arc<TopicDirectory>);
+
+/// An intent and an encoded `IdentityValue`.
+struct IdentityCommand(IdentityIntent, Vec<u8>);
+
+impl std::fmt::Debug for IdentityCommand {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_tuple("IdentityCommand").field(&self.0).finish_non_exhaustive()
+    }
+}
+
+impl Command for IdentityCommand {
+    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
+        scratch.value.extend_from_slice(&self.1);
+        // It must be possible to lock out a client that overloads the broker.
+        let (value_type, route, lane) = (ValueType::Identity, Route::Catalog, Lane::Reserved);
+        Ok(Header { value_type, intent: self.0.into(), key: -1, operation_reference: -1, route, lane })
+    }
+
+    fn timeout_ms(&self) -> Option<u64> {
+        Some(WRITE_TIMEOUT_MS)
+    }
+}
+
+fn unavailable(reason: impl ToString) -> StoreError {
+    StoreError::Unavailable(reason.to_string())
+}
+
+fn send(intent: IdentityIntent, value: &IdentityValue<'_>) -> StoreFuture<'static, ()> {
+    let command = IdentityCommand(intent, encoded(value));
+    Box::pin(async move {
+        call(command, &RequestContext::unrestricted()).await.map(drop).map_err(|error| match error.code {
+            ErrorCode::FailedPrecondition => StoreError::Conflict,
+            ErrorCode::InvalidArgument => StoreError::Rejected(error.message),
+            ErrorCode::Unavailable | ErrorCode::ResourceExhausted => unavailable(error),
+            _ => StoreError::OutcomeUnknown(error.message),
+        })
+    })
+}
+
+async fn read(frame: QueryFrame<'_>) -> Result<QueryResponse, StoreError> {
+    let partition = PartitionId::new(CATALOG_PARTITION).expect("it is a valid id");
+    let response = timeout(READ_TIMEOUT, query(&Principal::unrestricted(), partition, frame)).await;
+    response.map_err(|_| unavailable("its leader does not respond"))?.map_err(unavailable)
+}
+
+/// The parser's message is omitted, because it could quote a password hash.
+fn parse<T: serde::de::DeserializeOwned>(response: &QueryResponse) -> Result<T, StoreError> {
+    serde_json::from_str(&response.json).map_err(|_| unavailable("its response is malformed"))
+}
+
+impl Store for IdentityStore {
+    fn is_enabled(&self) -> bool {
+        self.0.level() >= Level::RELEASE_0_3
+    }
+
+    fn read(&self, from: i64) -> StoreFuture<'_, Page> {
+        Box::pin(async move {
+            let response = read(QueryFrame { question: "identity", from, ..QueryFrame::default() }).await?;
+            Ok(Page { next: Some(response.next).filter(|next| *next >= 0), ..parse(&response)? })
+        })
+    }
+
+    fn write(&self, write: Write) -> StoreFuture<'_, ()> {
+        let mut rows = ListBuffer::default();
+        write.rows.iter().for_each(|(name, content)| rows.push(&IdentityRowValue { name, content }));
+        let value = IdentityValue {
+            revision: write.expected_revision,
+            expected_digest: &write.expected_digest,
+            digest: &write.digest,
+            rows: rows.as_list(),
+            ..IdentityValue::default()
+        };
+        send(IdentityIntent::Change, &value)
+    }
+
+    fn read_session<'a>(&'a self, id: &'a str) -> StoreFuture<'a, Option<StoredSession>> {
+        Box::pin(async move {
+            let mut texts = ListBuffer::default();
+            texts.push(&id);
+            let frame = QueryFrame { question: "session", texts: texts.as_list(), ..QueryFrame::default() };
+            let response = read(frame).await?;
+            response.found.then(|| parse(&response)).transpose()
+        })
+    }
+
+    fn write_session(
+        &self,
+        id: &str,
+        session: StoredSession,
+        now_ms: i64,
+        expiry_ms: i64,
+    ) -> StoreFuture<'_, ()> {
+        let value = IdentityValue {
+            revision: session.revision,
+            session_id: id,
+            session: &session.content,
+            expires_at: expiry_ms,
+            sent_at: now_ms,
+            ..IdentityValue::default()
+        };
+        send(IdentityIntent::StoreSession, &value)
+    }
+
+    fn end_session(&self, id: &str) -> StoreFuture<'_, ()> {
+        send(IdentityIntent::EndSession, &IdentityValue { session_id: id, ..IdentityValue::default() })
+    }
+}

@@ -1,1 +1,0 @@
-import{a,b}from"./part-chunk-VF5B7YGZ.js";import"./part-chunk-2NHR5BKD.js";import"./part-chunk-HFZODZVN.js";import"./part-chunk-222Y7PIP.js";import"./part-chunk-O6MLCI7Y.js";import"./part-chunk-VE7CHJ6J.js";import"./part-chunk-ZQBXVCWM.js";export{b as Decisions,a as Evaluations};

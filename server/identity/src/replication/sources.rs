@@ -1,0 +1,223 @@
+//! The inputs of a broker's directory: the cluster's rows, and the edits of the users file that they do not include yet.
+//!
+//! Apart from the accessors, the methods block on the disk or take time proportional to the size of the directory.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+
+use tidemill_core::time::Clock;
+
+use super::rows::{Entries, Rows, Snapshot, document_of, entries_of};
+use super::{local_copy, merge};
+use crate::access::{AccessError, AccessFile, Directory};
+use crate::files::Stamp;
+use crate::identity::locked;
+use crate::login_cache::LoginCache;
+
+/// How long the users file must stay unchanged before its edits are committed. A file that is rewritten in place is empty
+/// or incomplete for a moment, which must not delete the cluster's users.
+const FILE_SETTLE_NS: u64 = 1_000_000_000;
+
+/// The inputs at one time.
+#[derive(Clone)]
+pub(super) struct Inputs {
+    pub(super) snapshot: Arc<Snapshot>,
+    /// The last valid contents of the users file.
+    pub(super) file: Arc<Entries>,
+    /// The version of the file that was merged last, or else the version at startup.
+    base: Arc<Entries>,
+    /// Whether `base` was merged.
+    is_adopted: bool,
+    /// When the file's edits may be committed; `None` if there is nothing to commit.
+    pub(super) import_at_ns: Option<u64>,
+    /// `None` if the file became invalid before it had settled.
+    file_settles_at_ns: Option<u64>,
+    /// Whether the local copy is up to date.
+    pub(super) is_saved: bool,
+}
+
+impl Inputs {
+    fn has_edits(&self) -> bool {
+        !self.is_adopted || self.base != self.file
+    }
+
+    /// The cluster's rows with the edits of the file, and notes about the edits that have no effect.
+    pub(super) fn merged(&self) -> Result<(Rows, Vec<String>), String> {
+        let (mut rows, mut ignored) = (self.snapshot.parse()?, Vec::new());
+        if !self.is_adopted {
+            merge::adopt(&mut rows, &self.base, &mut ignored);
+        }
+        merge::apply_edits(&mut rows, &self.base, &self.file, &mut ignored);
+        merge::unassign_missing_roles(&mut rows, &mut ignored);
+        Ok((rows, ignored))
+    }
+
+    /// Whether the file describes the directory completely.
+    pub(super) fn is_mirrored(&self) -> bool {
+        self.merged().is_ok_and(|(rows, _)| {
+            rows.iter()
+                .all(|(name, row)| row.current == row.imported && row.current.as_ref() == self.file.get(name))
+        })
+    }
+}
+
+pub(crate) struct Sources {
+    users_file: Option<PathBuf>,
+    local_copy: Option<PathBuf>,
+    /// Identifies the version of the file that was read last. The lock also serializes all updates of `inputs`.
+    stamp: Mutex<Stamp>,
+    inputs: Mutex<Inputs>,
+    pub(crate) logins: LoginCache,
+    pub(super) clock: Clock,
+}
+
+fn read_entries(path: &Path) -> Result<Arc<Entries>, AccessError> {
+    Ok(Arc::new(entries_of(Directory::read(path)?.file())))
+}
+
+impl Sources {
+    pub(crate) fn open(
+        users_file: Option<PathBuf>,
+        local_copy: Option<PathBuf>,
+        clock: Clock,
+    ) -> Result<Self, AccessError> {
+        // Taken first, so that a concurrent change is read again.
+        let stamp = Mutex::new(Stamp::of(users_file.as_deref()));
+        let file = users_file.as_deref().map(read_entries).transpose()?;
+        let copy = local_copy.as_deref().and_then(|path| {
+            let log = |error: &_| {
+                tracing::error!("cannot read {}: {error}; rebuilding it from partition 1", path.display());
+            };
+            local_copy::read(path).inspect_err(log).ok()
+        });
+        let (snapshot, base) = copy.unwrap_or_default();
+        let base = base.map(Arc::new);
+        // Starting without a file is not an edit.
+        let file = file.or_else(|| base.clone()).unwrap_or_default();
+        let inputs = Inputs {
+            snapshot: Arc::new(snapshot),
+            is_adopted: base.is_some(),
+            base: base.unwrap_or_else(|| file.clone()),
+            file,
+            import_at_ns: None,
+            file_settles_at_ns: Some(0),
+            is_saved: true,
+        };
+        let logins = LoginCache::new();
+        let sources =
+            Self { users_file, local_copy, stamp, inputs: Mutex::new(inputs.clone()), logins, clock };
+        sources.publish(inputs);
+        Ok(sources)
+    }
+
+    pub(super) fn inputs(&self) -> Inputs {
+        locked(&self.inputs).clone()
+    }
+
+    pub(crate) fn users_file(&self) -> Option<&Path> {
+        self.users_file.as_deref()
+    }
+
+    /// Puts new inputs into effect.
+    fn publish(&self, mut inputs: Inputs) {
+        let build = |rows: Rows| Directory::of(document_of(&rows)?);
+        let mut directory = inputs.merged().and_then(|(rows, _)| build(rows));
+        let has_edits = inputs.has_edits();
+        inputs.import_at_ns = inputs.file_settles_at_ns.filter(|_| has_edits && directory.is_ok());
+        if has_edits && let Err(error) = &directory {
+            tracing::error!(
+                "ignoring the edits of the users file, which conflict with the cluster's users: {error}"
+            );
+            directory = inputs.snapshot.parse().and_then(build);
+        }
+        match directory {
+            Ok(directory) => self.logins.replace_directory(directory),
+            Err(error) => {
+                tracing::error!(
+                    "cannot use the cluster's users, so the previous ones remain in effect: {error}"
+                );
+            }
+        }
+        *locked(&self.inputs) = inputs;
+    }
+
+    /// Reads the users file if it has changed. An invalid file changes nothing.
+    pub(crate) fn reload_file(&self) {
+        let Some(path) = self.users_file() else { return };
+        let mut stamp = locked(&self.stamp);
+        let now = Stamp::of([path]);
+        if *stamp == now {
+            return;
+        }
+        *stamp = now;
+        match read_entries(path) {
+            Ok(file) => {
+                let file_settles_at_ns = Some(self.clock.monotonic_ns() + FILE_SETTLE_NS);
+                self.publish(Inputs { file, file_settles_at_ns, ..self.inputs() });
+                tracing::info!(users = self.logins.directory().file().users.len(), "reloaded the users file");
+            }
+            Err(error) => {
+                tracing::error!(
+                    "cannot reload the users file, so the previous users remain in effect: {error}"
+                );
+                // The last valid version may be an incomplete one from the same rewrite, so it is not committed.
+                let mut inputs = locked(&self.inputs);
+                if inputs.file_settles_at_ns > Some(self.clock.monotonic_ns()) {
+                    (inputs.file_settles_at_ns, inputs.import_at_ns) = (None, None);
+                }
+            }
+        }
+    }
+
+    /// Changes the users file and puts it into effect.
+    pub(crate) fn edit_file(
+        &self,
+        edit: &dyn Fn(&mut AccessFile) -> Result<(), AccessError>,
+    ) -> Result<(), AccessError> {
+        let missing = || AccessError::Refused("this broker was started without --users-file".to_owned());
+        let mut file = AccessFile::open(self.users_file().ok_or_else(missing)?)?;
+        edit(&mut file)?;
+        file.save()?;
+        self.reload_file();
+        // The file was replaced atomically, so it need not settle.
+        self.update(|inputs| {
+            (inputs.file_settles_at_ns, inputs.import_at_ns) = (Some(0), inputs.import_at_ns.map(|_| 0));
+        });
+        Ok(())
+    }
+
+    /// Changes fields of the inputs that do not affect the directory.
+    pub(super) fn update(&self, change: impl FnOnce(&mut Inputs)) {
+        let _updating = locked(&self.stamp);
+        change(&mut locked(&self.inputs));
+    }
+
+    /// Puts a snapshot into effect. `merged` is a version of the file whose edits it includes.
+    pub(super) fn install(&self, snapshot: Snapshot, merged: Option<Arc<Entries>>) {
+        let updating = locked(&self.stamp);
+        let mut inputs = self.inputs();
+        if snapshot.revision < inputs.snapshot.revision {
+            tracing::warn!("partition 1 has lost recent changes of users and roles; using its older version");
+            // The lost changes may include the import of the file.
+            inputs.is_adopted = false;
+        }
+        if let Some(file) = merged {
+            (inputs.base, inputs.is_adopted) = (file, true);
+        }
+        self.publish(Inputs { snapshot: Arc::new(snapshot), ..inputs });
+        drop(updating);
+        self.save();
+    }
+
+    /// Writes the local copy. Calls must not overlap.
+    pub(super) fn save(&self) {
+        let (Some(path), inputs) = (&self.local_copy, self.inputs()) else { return };
+        let saved = local_copy::write(path, &inputs.snapshot, inputs.is_adopted.then_some(&*inputs.base));
+        if inputs.is_saved
+            && let Err(error) = &saved
+        {
+            tracing::error!("cannot write {}: {error}; retrying in the background", path.display());
+        }
+        self.update(|inputs| inputs.is_saved = saved.is_ok());
+    }
+}
