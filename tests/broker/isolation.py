@@ -99,7 +99,7 @@ UNOWNED = "backupRuntime backups clients console documents global global-task-li
 # Reading routes whose responses have no names or values of users, so that not even the administrator gets a marker.
 WITHOUT_DATA = re.compile(
     r"/|/console/.*|(/actuator)?/health.*|/operations|/stages|/sinks|/backups|/query/(digest|inputs/.*)"
-    r"|/v2/documents/.*/links"
+    r"|/v2/documents/.*/links|/cluster/failover"
     r"|/actuator/(cluster|partitions|loggers|backup|clock).*|/v2/jobs/statistics/(global|time-series)"
     r"|/v2/cluster-variables/global/.*"
     r"|/v2/(status|license|openapi.json|topology|authentication/.*|system/configuration|secrets/list)"
