@@ -1,6 +1,8 @@
 //! A simulated client: its calls in flight, the jobs it holds, and its next action.
 
-use std::collections::VecDeque;
+mod buffered_messages;
+
+use std::collections::{BTreeSet, VecDeque};
 
 use tidemill_core::ids::PartitionId;
 use tidemill_dispatch::commands;
@@ -10,6 +12,7 @@ use super::history::ClientRequest;
 use super::host::POISON;
 use super::ledger::{JobState, Ledger};
 use super::models::{ERROR_CODE, JOB_TYPES, Model, RISKY};
+use super::oracle::Oracle;
 use super::rng::Rng;
 use super::swarm::{MS_NS, Swarm};
 
@@ -31,6 +34,8 @@ pub struct Client {
     pub number: usize,
     /// The machine whose gateway it calls.
     pub host: usize,
+    /// The first partition of the topic of its latest call.
+    pub topic: u32,
     /// The call in flight.
     pub call: Option<(CallId, ClientRequest)>,
     /// Time of the call, ns.
@@ -51,8 +56,12 @@ const JOBS_HELD_COUNT_MAX: usize = 20;
 pub struct Common {
     /// Number of the next operation.
     pub next_operation: i64,
-    /// Whether the process models are deployed.
+    /// Whether the process models are deployed to the default topic.
     pub is_deployed: bool,
+    /// The first partitions of the topics to which they are deployed.
+    pub deployed_topics: BTreeSet<u32>,
+    /// The messages that never expire, whatever the outcome of their publication.
+    pub buffered_messages: Vec<buffered_messages::Sent>,
     /// The faults are over, and all open instances must be completed.
     pub draining: bool,
     /// Number of deployments, which makes each one a new version.
@@ -62,7 +71,16 @@ pub struct Common {
 impl Client {
     /// A client of a machine's gateway.
     pub fn new(number: usize, host: usize) -> Self {
-        Self { number, host, call: None, asked_ns: 0, stream: None, next_ns: 0, jobs_held: VecDeque::new() }
+        Self {
+            number,
+            host,
+            topic: 1,
+            call: None,
+            asked_ns: 0,
+            stream: None,
+            next_ns: 0,
+            jobs_held: VecDeque::new(),
+        }
     }
 
     fn worker(&self) -> String {
@@ -74,14 +92,17 @@ impl Client {
         &mut self,
         swarm: &Swarm,
         common: &mut Common,
-        ledger: &Ledger,
+        oracle: &Oracle,
         rng: &mut Rng,
     ) -> Option<(ClientCall, ClientRequest)> {
-        if !common.is_deployed {
-            return Some(deploy(common, &Model::ALL));
+        let (ledger, topics) = (&oracle.ledger, &oracle.catalog.topics);
+        self.topic = if topics.len() > 1 { topics[rng.below(topics.len())].first_partition } else { 1 };
+        if !common.is_deployed || !(common.draining || common.deployed_topics.contains(&self.topic)) {
+            let receivers = if swarm.mix.buffered_messages > 0 { &Model::RECEIVERS[..] } else { &[] };
+            return Some(deploy(common, &[&Model::ALL, receivers].concat()));
         }
         if common.draining {
-            return self.finish_something(swarm, common, ledger, rng);
+            return self.finish_something(swarm, common, oracle, rng);
         }
         if !self.jobs_held.is_empty() && (self.jobs_held.len() >= JOBS_HELD_COUNT_MAX || rng.permille(700)) {
             return self.work(swarm, rng);
@@ -97,22 +118,24 @@ impl Client {
             mix.query,
             mix.repair,
             mix.deploy,
+            mix.buffered_messages,
         ];
         match rng.weighted(&weights) {
             0 => Some(self.create(swarm, common, rng)),
             1 => Some(self.create_with_result(swarm, common, rng)),
             2 => Some(self.ask_for_jobs(swarm, rng, false)),
             3 => self.open_stream(swarm, rng),
-            4 => self.publish(common, ledger, rng),
+            4 => self.publish(common, oracle, rng),
             5 => self.cancel(ledger, rng),
-            6 => Some(self.query(swarm, ledger, rng)),
+            6 => Some(self.query(oracle, rng)),
             7 => self.repair(ledger, rng),
-            _ => Some(deploy(common, &[rng.pick(&Model::ALL)])),
+            8 => Some(deploy(common, &[rng.pick(&Model::ALL)])),
+            _ => self.use_buffered_messages(common, oracle, rng),
         }
     }
 
     fn create(&self, swarm: &Swarm, common: &mut Common, rng: &mut Rng) -> (ClientCall, ClientRequest) {
-        let (model, variables, operation) = instance(swarm, common, rng);
+        let (model, variables, operation) = instance(swarm, self.topic, common, rng);
         let request = commands::CreateProcessInstance {
             bpmn_process_id: model.id().to_owned(),
             version: -1,
@@ -128,7 +151,7 @@ impl Client {
         common: &mut Common,
         rng: &mut Rng,
     ) -> (ClientCall, ClientRequest) {
-        let (model, variables, operation) = instance(swarm, common, rng);
+        let (model, variables, operation) = instance(swarm, self.topic, common, rng);
         let await_result = commands::AwaitResult {
             request_timeout: swarm.request_timeout_ms as i64,
             fetch_variables: vec!["op".to_owned()],
@@ -205,11 +228,11 @@ impl Client {
     fn publish(
         &self,
         common: &mut Common,
-        ledger: &Ledger,
+        oracle: &Oracle,
         rng: &mut Rng,
     ) -> Option<(ClientCall, ClientRequest)> {
         let order = if rng.permille(800) {
-            let waiting = waiting_for_messages(ledger);
+            let waiting = waiting_for_messages(oracle, self.topic);
             (!waiting.is_empty()).then(|| waiting[rng.below(waiting.len())])
         } else {
             // The message may arrive before its instance exists.
@@ -217,7 +240,7 @@ impl Client {
             Some((common.next_operation + rng.below(5) as i64, model))
         };
         let (order, model) = order?;
-        Some(publish(common, order, model, rng.pick(&[0, 0, 1_000, 30_000])))
+        Some(publish(common, order_key(self.topic, order), model, rng.pick(&[0, 0, 1_000, 30_000])))
     }
 
     fn cancel(&self, ledger: &Ledger, rng: &mut Rng) -> Option<(ClientCall, ClientRequest)> {
@@ -227,8 +250,8 @@ impl Client {
         Some((ClientCall::from(request), ClientRequest::Cancel { instance }))
     }
 
-    fn query(&self, swarm: &Swarm, ledger: &Ledger, rng: &mut Rng) -> (ClientCall, ClientRequest) {
-        let partition = rng.between(1, u64::from(swarm.partition_count) + 1) as i64;
+    fn query(&self, oracle: &Oracle, rng: &mut Rng) -> (ClientCall, ClientRequest) {
+        let (ledger, partition) = (&oracle.ledger, i64::from(rng.pick(&oracle.catalog.partitions())));
         if rng.permille(200) {
             let question = rng.pick(&["incidents", "digest"]);
             return (ClientCall::Query(question, -1, partition_id(partition)), ClientRequest::Look);
@@ -273,11 +296,18 @@ impl Client {
         &mut self,
         swarm: &Swarm,
         common: &mut Common,
-        ledger: &Ledger,
+        oracle: &Oracle,
         rng: &mut Rng,
     ) -> Option<(ClientCall, ClientRequest)> {
+        let ledger = &oracle.ledger;
         if let Some(held) = self.jobs_held.pop_front() {
             return Some(complete(held.key, rng));
+        }
+        if swarm.mix.buffered_messages > 0
+            && rng.permille(500)
+            && let Some(call) = self.finish_buffered_messages(common, oracle, rng)
+        {
+            return Some(call);
         }
         if ledger.active.is_empty() {
             return None;
@@ -285,12 +315,12 @@ impl Client {
         match rng.below(4) {
             0 => self.repair(ledger, rng),
             1 => {
-                let waiting = waiting_for_messages(ledger);
+                let waiting = waiting_for_messages(oracle, self.topic);
                 if waiting.is_empty() {
                     return None;
                 }
                 let (order, model) = waiting[rng.below(waiting.len())];
-                Some(publish(common, order, model, 1_000))
+                Some(publish(common, order_key(self.topic, order), model, 1_000))
             }
             _ => Some(self.ask_for_jobs(swarm, rng, true)),
         }
@@ -310,13 +340,18 @@ fn pick(mut keys: impl Iterator<Item = i64>, count: usize, rng: &mut Rng) -> Opt
     if count == 0 { None } else { keys.nth(rng.below(count)) }
 }
 
-fn instance(swarm: &Swarm, common: &mut Common, rng: &mut Rng) -> (Model, String, i64) {
+/// The correlation key of the instance that an operation creates in a topic.
+fn order_key(topic: u32, operation: i64) -> String {
+    if topic == 1 { format!("order-{operation}") } else { format!("order-{topic}-{operation}") }
+}
+
+fn instance(swarm: &Swarm, topic: u32, common: &mut Common, rng: &mut Rng) -> (Model, String, i64) {
     let operation = common.next_operation;
     common.next_operation += 1;
-    let model = rng.pick(&Model::ALL);
+    let (model, order) = (rng.pick(&Model::ALL), order_key(topic, operation));
     let mut variables = format!(
-        "{{\"op\":{operation},\"order\":\"order-{operation}\",\"duration\":\"PT{}S\",\"limit\":\"PT{}S\"",
-        rng.below(12),
+        "{{\"op\":{operation},\"order\":\"{order}\",\"duration\":\"PT{}S\",\"limit\":\"PT{}S\"",
+        rng.below(if swarm.has_changes { 4 } else { 12 }),
         rng.between(1, 40)
     );
     if rng.permille(800) {
@@ -344,23 +379,31 @@ fn complete(job: i64, rng: &mut Rng) -> (ClientCall, ClientRequest) {
     (ClientCall::from(request), ClientRequest::Complete { job })
 }
 
-fn publish(common: &mut Common, order: i64, model: Model, time_to_live: i64) -> (ClientCall, ClientRequest) {
+fn publish(
+    common: &mut Common,
+    correlation_key: String,
+    model: Model,
+    time_to_live: i64,
+) -> (ClientCall, ClientRequest) {
     let operation = common.next_operation;
     common.next_operation += 1;
     let request = commands::PublishMessage {
         name: model.message().to_owned(),
-        correlation_key: format!("order-{order}"),
+        correlation_key,
         time_to_live,
         message_id: operation.to_string(),
         variables: format!("{{\"paid_by\":{operation}}}"),
         ..Default::default()
     };
-    (ClientCall::from(request), ClientRequest::Publish { operation })
+    (ClientCall::from(request), ClientRequest::Publish { operation, id: operation })
 }
 
-/// Instances that may be waiting for a message.
-fn waiting_for_messages(ledger: &Ledger) -> Vec<(i64, Model)> {
-    let instances = ledger.active.iter().filter_map(|key| ledger.instances.get(key));
+/// Instances of a topic that may be waiting for a message.
+fn waiting_for_messages(oracle: &Oracle, topic: u32) -> Vec<(i64, Model)> {
+    let ledger = &oracle.ledger;
+    let is_in_topic =
+        |key: &&i64| oracle.catalog.topic_of_key(**key).is_some_and(|it| it.first_partition == topic);
+    let instances = ledger.active.iter().filter(is_in_topic).filter_map(|key| ledger.instances.get(key));
     let waiting = instances.filter_map(|instance| {
         let model = instance.model.filter(|model| model.waits_for_message())?;
         (instance.operation >= 0).then_some((instance.operation, model))

@@ -90,7 +90,7 @@ impl World {
             5 => self.jump_clock(host),
             6 => self.stall(host),
             7 => self.pause(host),
-            8 => self.cut(host),
+            8 => self.cut(host, 8 * SECOND_NS),
             9 => self.reset(host),
             10 => self.lose_power_everywhere(),
             11 => self.ask_for_transfer(host),
@@ -102,7 +102,7 @@ impl World {
     }
 
     /// The power fails at once, or at one of the next disk operations.
-    fn lose_power(&mut self, host: usize) {
+    pub fn lose_power(&mut self, host: usize) {
         self.counts.power_losses += 1;
         if self.rng.permille(500) {
             return self.stop_process(host, true);

@@ -47,6 +47,8 @@ pub enum ClientRequest {
     },
     Publish {
         operation: i64,
+        /// The message id: this operation, or the earlier one that it repeats.
+        id: i64,
     },
     Cancel {
         instance: i64,
@@ -81,12 +83,18 @@ impl ClientRequest {
         }
     }
 
+    /// Whether the request names its topic. Other requests are routed by a key.
+    pub fn names_topic(&self) -> bool {
+        use ClientRequest::*;
+        matches!(self, Deploy | Create { .. } | CreateWithResult { .. } | Activate | Stream | Publish { .. })
+    }
+
     /// The number or key that the request refers to.
     pub fn subject(&self) -> i64 {
         match self {
             Self::Create { operation }
             | Self::CreateWithResult { operation }
-            | Self::Publish { operation } => *operation,
+            | Self::Publish { operation, .. } => *operation,
             Self::Complete { job }
             | Self::Poison { job }
             | Self::Fail { job }
@@ -205,7 +213,7 @@ impl History {
                     "it is not on the log".to_owned()
                 });
             }
-            (ClientRequest::Publish { operation }, Reply::Event(response)) => {
+            (ClientRequest::Publish { operation, .. }, Reply::Event(response)) => {
                 let found = ledger.messages.get(&response.key).copied();
                 self.expect(found == Some(*operation), request, || format!("its key is that of {found:?}"));
             }
@@ -289,7 +297,7 @@ impl History {
                 self.refused_count += 1;
                 if let ClientRequest::Create { operation }
                 | ClientRequest::CreateWithResult { operation }
-                | ClientRequest::Publish { operation } = request
+                | ClientRequest::Publish { operation, .. } = request
                 {
                     self.refused.insert(*operation);
                 }
@@ -312,7 +320,16 @@ impl History {
                 };
                 self.expect(!wrong, request, || format!("it is there, but: {}", error.message));
             }
-            ErrorCode::FailedPrecondition | ErrorCode::AlreadyExists => self.rejected_count += 1,
+            ErrorCode::FailedPrecondition | ErrorCode::AlreadyExists => {
+                self.rejected_count += 1;
+                if let ClientRequest::Publish { operation, id } = request {
+                    self.refused.insert(*operation);
+                    let is_right = error.code != ErrorCode::AlreadyExists || ledger.correlations.has_id(*id);
+                    self.expect(is_right, request, || {
+                        format!("no message has the id {id}, but: {}", error.message)
+                    });
+                }
+            }
             ErrorCode::Internal if matches!(request, ClientRequest::Poison { .. }) => {
                 self.poisoned_count += 1
             }

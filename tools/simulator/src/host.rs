@@ -1,8 +1,10 @@
 //! A simulated machine. Its disk outlives its processes, and at most one process runs at a time, with the product's
 //! shards, partitions and gateway logic.
 
+mod environment;
 mod process;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::channel;
 
@@ -23,13 +25,13 @@ use tidemill_engine::EngineConfig;
 use tidemill_journal::{FlushPolicy, Identity, Options};
 use tidemill_net::gossip::Member;
 
-use super::oracle::Follower;
 use super::shard_mailbox::ShardMailbox;
 use super::sinks::SinkFolder;
 use super::site::{CLUSTER_ID, Site, address};
 use super::swarm::{MS_NS, Swarm};
 pub use process::{Process, ShardRun};
 use tidemill_broker::disk_space::DiskSpace;
+use tidemill_broker::reconciler::{Founding, Reconciler, ReplicaSpec, obsolete_partitions};
 use tidemill_broker::shard::{BrokerShard, Outbound};
 use tidemill_broker::start::wire_to;
 use tidemill_partition::snapshot::{Helper, LoadAhead, SnapshotSettings};
@@ -49,6 +51,8 @@ pub struct Host {
     pub disk: SimDisk,
     /// The running process.
     pub process: Option<Process>,
+    /// The operator has switched it off, so no process starts.
+    pub is_off: bool,
     /// Other brokers that are stored for the next process.
     pub known: Vec<Member>,
     /// Number of processes so far.
@@ -79,6 +83,7 @@ impl Host {
         let disk = SimDisk::with_time(seed, time);
         disk.set_latency_ns(swarm.latency_ns.0, swarm.latency_ns.1);
         Self {
+            is_off: site.number >= swarm.broker_count,
             site,
             disk,
             process: None,
@@ -117,7 +122,7 @@ impl Host {
             files: self.disk.files(),
             directory: &directory_of(partition),
             identity: Identity { cluster: self.site.cluster_id, partition },
-            founders: self.site.consensus(partition, 0).founders,
+            founders: Founding::default().consensus(&self.site.view(), partition).founders,
         })
     }
 
@@ -133,11 +138,17 @@ impl Host {
         let (gateway_sides, mut shard_sides) = wire_to(vec![waker_for_io().0], self.site.shard_count);
         let mailbox = ShardMailbox::between(&mut shard_sides);
         let (mut membership, mut parts) = (None, Vec::new().into_iter());
-        if !self.site.is_alone() {
-            let (joined, all) = self.site.join(&self.disk, self.known.clone(), wall_ms as u64, seed);
+        let view = self.site.view();
+        obsolete_partitions(view.map()).into_iter().for_each(|it| remove_replica(&self.disk, it));
+        // Without changes, no sole replica loses its disk.
+        let is_empty = swarm.has_changes && self.disk.paths().is_empty();
+        let (reconciler, mut replicas) =
+            Reconciler::start(view.clone(), Founding { joined: self.site.joined, is_empty });
+        if self.site.has_peers {
+            let (joined, all) =
+                self.site.join(view.clone(), &self.disk, self.known.clone(), wall_ms as u64, seed);
             (membership, parts) = (Some(joined), all.into_iter());
         }
-        let view = membership.as_ref().map_or_else(|| self.site.view(), |membership| membership.view.clone());
         let mut shards = Vec::new();
         for (number, side) in shard_sides.into_iter().enumerate() {
             let io = match &membership {
@@ -150,11 +161,14 @@ impl Host {
             let disk = self.disk.clone();
             let space = DiskSpace::of(Self::reserved_bytes(swarm), Box::new(move || disk.free_bytes()));
             let outbound = Outbound::new(side.to_gateways, side.to_shards, view.clone());
-            let settings = partition_settings(swarm, &self.site, number, seed);
+            let own = replicas.extract_if(.., |replica| replica.shard == number);
+            let settings = own.map(|replica| partition_settings(swarm, &self.site, replica, seed)).collect();
             let app = match parts.next() {
                 None => BrokerShard::new(settings, outbound, 1, space),
-                Some((remote, part)) => {
-                    BrokerShard::new(settings, outbound.with_remote(remote), 1, space).with_cluster(part)
+                Some((remote, part, changes)) => {
+                    BrokerShard::new(settings, outbound.with_remote(remote), 1, space)
+                        .with_cluster(part)
+                        .with_requests(changes)
                 }
             };
             let (orders, received) = channel();
@@ -167,15 +181,13 @@ impl Host {
                 shard,
                 orders,
                 due,
-                followers: Vec::new(),
+                followers: BTreeMap::new(),
                 next_ns: now_ns,
                 stalled_until_ns: 0,
             });
         }
         for run in &mut shards {
             run.shard.start()?;
-            let partitions = run.shard.app().partitions();
-            run.followers = partitions.iter().map(|one| Follower::new(&one.journal().handle())).collect();
         }
         if let Some(membership) = &mut membership {
             membership.peer_listener.next_ns = now_ns;
@@ -190,6 +202,9 @@ impl Host {
             SimulatedGateway::new(&gateway_config(swarm, &view, wall_ms), links(gateway_sides, &self.site));
         self.process = Some(Process {
             view,
+            reconciler,
+            reconciler_ns: if swarm.has_changes { now_ns } else { u64::MAX },
+            seed,
             archivers: Vec::new(),
             shards,
             gateway,
@@ -225,64 +240,75 @@ fn links(mut sides: Vec<tidemill_broker::start::GatewaySide>, site: &Site) -> Ve
     let link = |(shard, (producer, consumer))| ShardLink {
         producer,
         consumer,
-        partitions: map.served_by_shard(shard),
+        partitions: (1..=site.distribution.partition_count())
+            .filter(|it| map.shard_of(*it) == shard)
+            .collect(),
     };
     ends.map(link).collect()
 }
 
-fn partition_settings(swarm: &Swarm, site: &Site, shard: usize, seed: u64) -> Vec<PartitionSettings> {
-    let settings = |(place, partition): (usize, u32)| {
-        let identity = Identity { cluster: site.cluster_id, partition };
-        let tenant = u8::try_from(place).expect("few partitions");
-        let mut journal = Options::new(identity, Token::new(tenant, 0));
-        journal.method = swarm.method;
-        journal.depth = swarm.depth;
-        if swarm.flushes_late {
-            journal.flush = FlushPolicy::DelayedLosesUpTo { bytes: 1 << 20, time_ns: 500 * MS_NS };
-        }
-        journal.segment_bytes_min = swarm.segment_bytes_min;
-        journal.segment_bytes_max = swarm.segment_bytes_max;
-        let engine = EngineConfig::new(partition, swarm.partition_count);
-        let mut consensus = site.consensus(partition, seed);
-        consensus.snapshot_piece_bytes = swarm.piece_bytes;
-        consensus.compare_every = swarm.compare_every;
-        let snapshots = SnapshotSettings {
-            directory: directory_of(partition).join("snapshots"),
-            identity,
-            token_base: Token::new(tenant, SNAPSHOT_TOKENS),
-            direct: true,
-            slice_bytes: swarm.slice_bytes,
-            log_bytes: swarm.snapshot_log_bytes,
-            retention_bytes: 0,
-            ahead: LoadAhead::default(),
-            hot_bytes_max: swarm.hot_bytes_max,
-            checkpoints: swarm.checkpoints,
-        };
-        PartitionSettings {
-            engine: EngineConfig {
-                max_commands_in_batch: swarm.max_commands_in_batch,
-                is_restored: site.cluster_id != CLUSTER_ID,
-                failing_on: Some(POISON.as_bytes()),
-                #[cfg(feature = "sabotage")]
-                repeats: tidemill_partition::sabotage::is_planted(
-                    tidemill_partition::sabotage::Planted::ApplyTwice,
-                ),
-                ..engine
-            },
-            directory: directory_of(partition),
-            journal,
-            consensus,
-            stages: StageHistograms::register(&Registry::default(), &[]),
-            comparisons: ComparisonMetrics::register(&Registry::default(), &[]),
-            records: None,
-            queries: QueryMetrics::register(&Registry::default(), &[]),
-            lag: LagMetrics::new(&Registry::default(), &[]),
-            state_bytes_max: 1 << 30,
-            snapshots,
-            helper: Helper::inline(),
-        }
+fn partition_settings(swarm: &Swarm, site: &Site, replica: ReplicaSpec, seed: u64) -> PartitionSettings {
+    let ReplicaSpec { partition, tenant, engine, mut consensus, .. } = replica;
+    let identity = Identity { cluster: site.cluster_id, partition };
+    let mut journal = Options::new(identity, Token::new(tenant, 0));
+    journal.method = swarm.method;
+    journal.depth = swarm.depth;
+    if swarm.flushes_late {
+        journal.flush = FlushPolicy::DelayedLosesUpTo { bytes: 1 << 20, time_ns: 500 * MS_NS };
+    }
+    journal.segment_bytes_min = swarm.segment_bytes_min;
+    journal.segment_bytes_max = swarm.segment_bytes_max;
+    consensus.seed = seed ^ u64::from(partition) << 48 ^ u64::from(site.node()) << 32;
+    if swarm.has_changes {
+        // As with `--heartbeat-ms 125`. Most events of a run are heartbeats.
+        (consensus.tick_ns, consensus.election_ticks) = (125 * MS_NS / 2, 4);
+    }
+    consensus.snapshot_piece_bytes = swarm.piece_bytes;
+    consensus.compare_every = swarm.compare_every;
+    let snapshots = SnapshotSettings {
+        directory: directory_of(partition).join("snapshots"),
+        identity,
+        token_base: Token::new(tenant, SNAPSHOT_TOKENS),
+        direct: true,
+        slice_bytes: swarm.slice_bytes,
+        log_bytes: swarm.snapshot_log_bytes,
+        retention_bytes: 0,
+        ahead: LoadAhead::default(),
+        hot_bytes_max: swarm.hot_bytes_max,
+        checkpoints: swarm.checkpoints,
     };
-    site.map().held_by_shard(shard).into_iter().enumerate().map(settings).collect()
+    PartitionSettings {
+        engine: EngineConfig {
+            max_commands_in_batch: swarm.max_commands_in_batch,
+            is_restored: site.cluster_id != CLUSTER_ID,
+            failing_on: Some(POISON.as_bytes()),
+            #[cfg(feature = "sabotage")]
+            repeats: tidemill_partition::sabotage::is_planted(
+                tidemill_partition::sabotage::Planted::ApplyTwice,
+            ),
+            ..engine
+        },
+        directory: directory_of(partition),
+        journal,
+        consensus,
+        stages: StageHistograms::register(&Registry::default(), &[]),
+        comparisons: ComparisonMetrics::register(&Registry::default(), &[]),
+        records: None,
+        queries: QueryMetrics::register(&Registry::default(), &[]),
+        lag: LagMetrics::new(&Registry::default(), &[]),
+        state_bytes_max: 1 << 30,
+        snapshots,
+        helper: Helper::inline(),
+    }
+}
+
+/// Deletes the files of a replica. As in a broker, the deletion is not flushed, so a power loss can bring some back.
+fn remove_replica(disk: &SimDisk, partition: u32) {
+    let (files, directory) = (disk.files(), directory_of(partition));
+    for path in disk.paths().iter().filter(|path| path.starts_with(&directory)) {
+        // A failed disk ends the process.
+        let _ = files.unlink(path);
+    }
 }
 
 /// Directory of a partition.

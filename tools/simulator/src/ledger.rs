@@ -14,6 +14,7 @@ use tidemill_record::{
     message_pack_to_json, partition_of_key,
 };
 
+use super::messages::{Correlations, operation_of};
 use super::models::Model;
 
 /// State of an instance.
@@ -125,6 +126,12 @@ pub struct Ledger {
     pub documents: BTreeSet<i64>,
     /// Instances whose processing has failed.
     pub failures: Vec<String>,
+    /// The deliveries of messages.
+    pub correlations: Correlations,
+    /// Name and partition of new events that are steps of a change of the cluster or its topics.
+    pub change_events: Vec<(String, u32)>,
+    /// New records as JSON, if the trace is printed.
+    pub printed: Option<Vec<String>>,
     /// Number of records.
     pub record_count: u64,
     /// Detected violations.
@@ -152,6 +159,15 @@ impl Ledger {
     /// Handles a committed record of a partition.
     pub fn take(&mut self, partition: u32, record: &RecordView<'_>) {
         self.record_count += 1;
+        if let Some(printed) = &mut self.printed {
+            let mut line = "record ".to_owned();
+            tidemill_record::print::print_record(partition, record, &mut line)
+                .expect("committed records can be read");
+            printed.push(line);
+        }
+        if let Err(what) = self.correlations.take(partition, record) {
+            self.violate(partition, record, &what);
+        }
         if record.header.record_type != RecordType::Event {
             let is_activation = record.header.value_type == ValueType::ProcessInstance
                 && record.header.intent == ProcessInstanceIntent::ActivateElement.into();
@@ -163,6 +179,10 @@ impl Ledger {
         match record.header.value_type {
             ValueType::ProcessInstance => self.on_element(partition, record),
             ValueType::ProcessInstanceCreation => self.on_creation(partition, record),
+            value_type @ (ValueType::Cluster | ValueType::Topic) => {
+                let name = format!("{} {}", value_type.name(), record.header.intent.name(value_type));
+                self.change_events.push((name.to_lowercase(), partition));
+            }
             ValueType::Job => self.on_job(partition, record),
             ValueType::JobBatch => self.on_batch(partition, record),
             ValueType::Timer => self.on_timer(partition, record),
@@ -399,7 +419,7 @@ impl Ledger {
         }
         self.name(partition, record);
         let value = MessageValue::take(record.body).expect("committed records can be read");
-        let operation = value.message_id.parse().unwrap_or(-1);
+        let operation = operation_of(value.variables).unwrap_or(-1);
         self.messages.insert(record.header.key, operation);
     }
 

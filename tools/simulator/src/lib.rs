@@ -30,6 +30,9 @@
 //! - A create command starts one instance, and no instance ends twice.
 //! - No job is completed twice or activated while a worker holds it, no timer fires twice or early, and no message is
 //!   correlated twice.
+//! - No buffered message is lost, message ids deduplicate, and a correlation key has at most one message-started
+//!   instance at a time (`messages.rs`).
+//! - Each change of the cluster completes, and its result is what the operator requested (`changes/`).
 //! - A broker process exits only because of an injected fault, and with the matching exit code.
 //! - Sinks receive the committed log correctly, and the history matches it (`sinks.rs`).
 //! - A restored cluster has everything that was committed before the restore point and never generates a key of an
@@ -39,6 +42,8 @@
 //! be available, and every replica must be complete. This must also hold after a power failure on all machines.
 
 mod backups;
+mod catalog;
+mod changes;
 mod client;
 mod copies;
 mod faults;
@@ -46,6 +51,7 @@ mod history;
 mod host;
 mod injected_damage;
 mod ledger;
+mod messages;
 mod models;
 mod oracle;
 mod relay;
@@ -191,6 +197,7 @@ fn run_world(mut world: World, run: impl FnOnce(&mut World) -> Result<(), String
     counts.jobs += world.history.job_count;
     counts.instances += world.oracle.ledger.instances.len() as u64;
     counts.timers += world.oracle.ledger.fired_timer_count() as u64;
+    world.oracle.ledger.correlations.add_to(&mut counts);
     counts.simulated_ns += world.now_ns;
     Outcome {
         counts,

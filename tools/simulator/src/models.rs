@@ -21,6 +21,12 @@ pub enum Model {
     Race,
     /// A multi-instance task with three items, and an event sub-process.
     Many,
+    /// A message start event, then a task.
+    Ticket,
+    /// A message that several instances compete for.
+    Parcel,
+    /// A timer in a sub-process with a non-interrupting message boundary event.
+    Notes,
 }
 
 /// Job types of the models.
@@ -31,7 +37,9 @@ pub const RISKY: &str = "risky";
 pub const ERROR_CODE: &str = "BROKEN";
 
 impl Model {
-    /// All models.
+    /// The models that receive messages that never expire.
+    pub const RECEIVERS: [Self; 3] = [Self::Ticket, Self::Parcel, Self::Notes];
+    /// All other models.
     pub const ALL: [Self; 8] = [
         Self::One,
         Self::Parallel,
@@ -54,6 +62,9 @@ impl Model {
             Self::Choice => "choice",
             Self::Race => "race",
             Self::Many => "many",
+            Self::Ticket => "ticket",
+            Self::Parcel => "parcel",
+            Self::Notes => "notes",
         }
     }
 
@@ -64,12 +75,16 @@ impl Model {
 
     /// The message's name.
     pub fn message(self) -> &'static str {
-        if self == Self::Race { "finish" } else { "paid" }
+        match self {
+            Self::Race => "finish",
+            Self::Ticket | Self::Parcel | Self::Notes => self.id(),
+            _ => "paid",
+        }
     }
 
     /// The model with this process id.
     pub fn of_id(id: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|model| model.id() == id)
+        Self::ALL.into_iter().chain(Self::RECEIVERS).find(|model| model.id() == id)
     }
 
     /// The BPMN XML. Versions differ only in a name.
@@ -83,6 +98,30 @@ impl Model {
             }
             Self::Timer => xml.chain(&["start", "timer:duration", "task:after", "end"]),
             Self::Message => xml.chain(&["start", "message:paid", "task:after", "end"]),
+            Self::Ticket => {
+                xml.node(
+                    "<bpmn:startEvent id=\"opened\"><bpmn:messageEventDefinition messageRef=\"ref_ticket\"/>\
+                     </bpmn:startEvent>",
+                );
+                xml.chain(&["=opened", "task:work", "end"]);
+            }
+            Self::Parcel => xml.chain(&["start", "message:parcel", "end"]),
+            Self::Notes => {
+                let mut inner = Xml { prefix: "in_", ..Xml::default() };
+                let timer = duration("PT3S");
+                inner.node(&format!(
+                    "<bpmn:intermediateCatchEvent id=\"open\">{timer}</bpmn:intermediateCatchEvent>"
+                ));
+                inner.chain(&["start", "=open", "end"]);
+                xml.node(&format!("<bpmn:subProcess id=\"the_scope\">{}</bpmn:subProcess>", inner.body()));
+                xml.node(
+                    "<bpmn:boundaryEvent id=\"noted\" attachedToRef=\"the_scope\" cancelActivity=\"false\">\
+                     <bpmn:outgoing>flow_3</bpmn:outgoing><bpmn:messageEventDefinition messageRef=\"ref_notes\"/>\
+                     </bpmn:boundaryEvent>",
+                );
+                xml.chain(&["start", "=the_scope", "end"]);
+                xml.chain(&["=noted", "=end"]);
+            }
             Self::Scope => {
                 let mut inner = Xml { prefix: "in_", ..Xml::default() };
                 inner.chain(&["start", "task:risky", "end"]);
@@ -130,7 +169,7 @@ impl Model {
                 ));
             }
         }
-        xml.definitions(self.id(), version)
+        xml.definitions(self, version)
     }
 }
 
@@ -228,7 +267,8 @@ impl Xml {
         format!("{}{}", self.nodes, self.flows)
     }
 
-    fn definitions(&self, id: &str, version: u32) -> String {
+    fn definitions(&self, model: Model, version: u32) -> String {
+        let id = model.id();
         let message = |name: &str| {
             format!(
                 "<bpmn:message id=\"ref_{name}\" name=\"{name}\"><bpmn:extensionElements>\
@@ -244,7 +284,7 @@ impl Xml {
              <bpmn:process id=\"{id}\" name=\"{id} {version}\" isExecutable=\"true\">{}</bpmn:process>\
              </bpmn:definitions>",
             message("paid"),
-            message("finish"),
+            message(if Model::RECEIVERS.contains(&model) { model.message() } else { "finish" }),
             self.body()
         )
     }
@@ -256,7 +296,7 @@ mod tests {
 
     #[test]
     fn every_model_can_be_deployed() {
-        for model in Model::ALL {
+        for model in Model::ALL.into_iter().chain(Model::RECEIVERS) {
             let xml = model.xml(1);
             let read = tidemill_model::read_bpmn("it.bpmn", xml.as_bytes());
             assert!(read.is_ok(), "{model:?}: {:?}\n{xml}", read.err());

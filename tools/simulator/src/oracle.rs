@@ -9,6 +9,7 @@ use tidemill_raft::Role;
 use tidemill_record::{RecordView, records};
 use tidemill_sinks::Place;
 
+use super::catalog::CommittedCatalog;
 use super::copies::Copies;
 use super::ledger::Ledger;
 use super::swarm::Swarm;
@@ -66,8 +67,13 @@ struct Seen {
 
 /// Observes all partitions.
 pub struct Oracle {
-    logs: Vec<CommittedLog>,
-    replica_count: u32,
+    logs: BTreeMap<u32, CommittedLog>,
+    /// Whether each partition has a single replica throughout the run.
+    is_unreplicated: bool,
+    keeps_entries: bool,
+    max_commands_in_batch: usize,
+    /// The topics and the placement according to the log of partition 1.
+    pub catalog: CommittedCatalog,
     /// By machine and partition, since the start of the process.
     seen: BTreeMap<(usize, u32), Seen>,
     /// The leader of each term of each partition.
@@ -93,23 +99,12 @@ impl Oracle {
     /// Observes the partitions of a run.
     pub fn new(swarm: &Swarm) -> Self {
         let Swarm { partition_count, replication_factor, max_commands_in_batch, .. } = *swarm;
-        let keeps_entries = swarm.sinks.is_some() || swarm.has_backups;
-        let log = |partition| {
-            let config =
-                EngineConfig { max_commands_in_batch, ..EngineConfig::new(partition, partition_count) };
-            CommittedLog {
-                partition,
-                chains: Vec::new(),
-                digests: Vec::new(),
-                shadow: Engine::new(config),
-                next_position: 1,
-                keeps_entries,
-                entries: Vec::new(),
-            }
-        };
-        Self {
-            logs: (1..=partition_count).map(log).collect(),
-            replica_count: replication_factor,
+        let mut oracle = Self {
+            logs: BTreeMap::new(),
+            is_unreplicated: replication_factor == 1 && !swarm.has_changes,
+            keeps_entries: swarm.sinks.is_some() || swarm.has_backups,
+            max_commands_in_batch,
+            catalog: CommittedCatalog::new(swarm),
             seen: BTreeMap::new(),
             leaders: BTreeMap::new(),
             copies: Copies::default(),
@@ -120,12 +115,42 @@ impl Oracle {
             truncation_count: 0,
             ledger: Ledger::default(),
             digest_count: 0,
+        };
+        (1..=partition_count).for_each(|it| oracle.add_log(EngineConfig::new(it, partition_count)));
+        oracle
+    }
+
+    fn add_log(&mut self, config: EngineConfig) {
+        let (partition, max_commands_in_batch) = (config.partition_id, self.max_commands_in_batch);
+        self.logs.entry(partition).or_insert_with(|| CommittedLog {
+            partition,
+            chains: Vec::new(),
+            digests: Vec::new(),
+            shadow: Engine::new(EngineConfig { max_commands_in_batch, level: Default::default(), ..config }),
+            next_position: 1,
+            keeps_entries: self.keeps_entries,
+            entries: Vec::new(),
+        });
+    }
+
+    /// Starts to observe a replica that a machine has opened. Its partition may be new.
+    pub fn add_replica(&mut self, host: usize, config: EngineConfig) {
+        self.seen.remove(&(host, config.partition_id));
+        self.add_log(config);
+    }
+
+    /// Updates the catalog, and returns the events of changes that were committed since the last call.
+    pub fn take_change_events(&mut self) -> Vec<(String, u32)> {
+        let events = std::mem::take(&mut self.ledger.change_events);
+        if !events.is_empty() {
+            self.catalog.read(&self.logs[&1].shadow);
         }
+        events
     }
 
     /// Number of known committed entries of a partition.
     pub fn known(&self, partition: u32) -> u64 {
-        self.logs[partition as usize - 1].chains.len() as u64
+        self.logs.get(&partition).map_or(0, |log| log.chains.len() as u64)
     }
 
     /// The committed entries of a partition.
@@ -133,7 +158,7 @@ impl Oracle {
     /// # Panics
     /// When they are not kept.
     pub fn entries(&self, partition: u32) -> &[(Vec<u8>, Place)] {
-        let log = &self.logs[partition as usize - 1];
+        let log = &self.logs[&partition];
         assert!(log.keeps_entries, "the run keeps entries");
         &log.entries
     }
@@ -144,17 +169,17 @@ impl Oracle {
     /// A violation.
     pub fn add_restored(&mut self, partition: u32, chain: u64, records: &[u8]) -> Result<(), String> {
         let index = self.known(partition) + 1;
-        self.logs[partition as usize - 1].append(index, chain, records, &mut self.ledger)
+        self.logs.get_mut(&partition).expect("it is observed").append(index, chain, records, &mut self.ledger)
     }
 
     /// Number of known committed records of a partition. A leader's first entry has none.
     pub fn record_count(&self, partition: u32) -> u64 {
-        self.logs[partition as usize - 1].next_position as u64 - 1
+        self.logs[&partition].next_position as u64 - 1
     }
 
     /// Number of committed entries of all partitions.
     pub fn entry_count(&self) -> u64 {
-        self.logs.iter().map(|log| log.chains.len() as u64).sum()
+        self.logs.values().map(|log| log.chains.len() as u64).sum()
     }
 
     /// Reads the whole journal of a replica again.
@@ -181,13 +206,13 @@ impl Oracle {
     ) -> Result<(), String> {
         let before = self.known(partition.id());
         self.read_on(partition, follower)?;
-        let new = &self.logs[partition.id() as usize - 1].chains[before as usize..];
+        let new = &self.logs[&partition.id()].chains[before as usize..];
         let mut numbered = (before + 1..).zip(new);
         numbered.try_for_each(|(index, chain)| self.copies.check(host, partition, index, *chain))
     }
 
     fn read_on(&mut self, partition: &Partition, follower: &mut Follower) -> Result<(), String> {
-        let log = &mut self.logs[partition.id() as usize - 1];
+        let log = self.logs.get_mut(&partition.id()).expect("it is observed");
         let gone = partition.journal().first_index().get() > follower.seen + 1;
         if gone || follower.seen == 0 && !log.chains.is_empty() {
             if partition.journal().first_index().get() > log.chains.len() as u64 + 1 {
@@ -205,7 +230,7 @@ impl Oracle {
     }
 
     fn reading_again(&mut self, partition: &Partition, follower: &mut Follower) -> Result<(), String> {
-        let log = &mut self.logs[partition.id() as usize - 1];
+        let log = self.logs.get_mut(&partition.id()).expect("it is observed");
         while follower.seen < partition.committed_index() {
             let next = follower.seen + 1;
             let told = |error| format!("partition {}: cannot read what is committed: {error}", log.partition);
@@ -252,7 +277,7 @@ impl Oracle {
     /// The states differ.
     pub fn compare(&mut self, partition: &Partition) -> Result<(), String> {
         let (committed, applied) = (partition.committed_index(), partition.applied_index());
-        let log = &self.logs[partition.id() as usize - 1];
+        let log = &self.logs[&partition.id()];
         if applied > committed || applied == 0 {
             return Ok(());
         }
@@ -273,7 +298,7 @@ impl Oracle {
     /// # Errors
     /// An entry is missing.
     pub fn check_complete(&self, partition: &Partition) -> Result<(), String> {
-        if self.replica_count > 1 {
+        if !self.is_unreplicated {
             // The group may have continued without this replica.
             return Ok(());
         }
@@ -328,7 +353,7 @@ impl Oracle {
             }
             let is_latest =
                 self.leaders.range((id, 0)..=(id, u64::MAX)).all(|((_, term), _)| *term <= now.term);
-            let log = &self.logs[id as usize - 1];
+            let log = &self.logs[&id];
             let known = log.chains.len() as u64;
             if is_latest && now.last < known {
                 return told(format!(

@@ -1,5 +1,7 @@
 //! Statistics of runs.
 
+use std::collections::BTreeMap;
+
 use tidemill_core::exit::ExitCode;
 
 use super::shard_mailbox::ShardMailbox;
@@ -8,17 +10,23 @@ macro_rules! counts {
     ($($(#[$meta:meta])* $name:ident),+ $(,)?) => {
         /// Counts of one or more runs.
         #[derive(Clone, Debug, Default)]
-        pub struct Counts { $($(#[$meta])* pub $name: u64),+ }
+        pub struct Counts {
+            $($(#[$meta])* pub $name: u64,)+
+            /// Counts of a scenario's own events, by name.
+            pub named: BTreeMap<String, u64>,
+        }
 
         impl Counts {
             /// Adds the counts of another run.
             pub fn add(&mut self, other: &Self) {
                 $(self.$name += other.$name;)+
+                other.named.iter().for_each(|(name, count)| self.add_named(name.clone(), *count));
             }
 
             /// Names and numbers.
-            pub fn rows(&self) -> Vec<(&'static str, u64)> {
-                vec![$((stringify!($name), self.$name)),+]
+            pub fn rows(&self) -> Vec<(&str, u64)> {
+                let named = self.named.iter().map(|(name, count)| (name.as_str(), *count));
+                [$((stringify!($name), self.$name)),+].into_iter().chain(named).collect()
             }
         }
     };
@@ -174,6 +182,13 @@ counts! {
 }
 
 impl Counts {
+    /// Adds to one of a scenario's own counts.
+    pub fn add_named(&mut self, name: impl Into<String>, count: u64) {
+        if count > 0 {
+            *self.named.entry(name.into()).or_default() += count;
+        }
+    }
+
     /// Records the exit code of a process.
     pub fn note_exit(&mut self, code: ExitCode) {
         match code {

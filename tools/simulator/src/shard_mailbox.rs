@@ -7,6 +7,7 @@ use tidemill_core::wake::waker_for_io;
 
 use super::rng::Rng;
 use super::swarm::{MS_NS, Swarm};
+use tidemill_broker::shard::PASSED_FRAME_KIND;
 use tidemill_broker::start::ShardSide;
 
 struct DelayedFrame {
@@ -57,6 +58,8 @@ impl ShardMailbox {
     pub fn turn(&mut self, now_ns: u64, swarm: &Swarm, calm: bool, rng: &mut Rng) {
         for way in 0..self.from.len() {
             while let Some(frame) = self.from[way].read() {
+                // These frames include client requests for new partitions, which no connection repeats.
+                let calm = calm || (swarm.has_changes && frame.kind() == PASSED_FRAME_KIND);
                 if !calm && rng.permille(swarm.loss_permille) {
                     self.lost_count += 1;
                     continue;

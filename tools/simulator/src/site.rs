@@ -12,12 +12,13 @@ use tidemill_core::level::Level;
 use tidemill_core::metrics::Registry;
 use tidemill_net::gossip::{Member, MemberState};
 use tidemill_net::{Discovery, Handoff, HubSettings, ListenerSettings, PeerHub, PeerListener};
-use tidemill_raft::NodeId;
 
 use super::swarm::Swarm;
-use tidemill_broker::shard::{PeerRouting, ShardClusterState};
-use tidemill_cluster::{ClusterView, Distribution, GossipSettings, HostNames, HubMetrics, PartitionMap};
-use tidemill_partition::ConsensusSettings;
+use tidemill_broker::shard::{ClusterRequest, PeerRouting, ShardClusterState};
+use tidemill_cluster::{
+    ClusterView, Distribution, GossipSettings, HostNames, HubMetrics, PartitionMap, Release,
+    ReplicaPlacement, Topic,
+};
 
 /// Id of the simulated cluster before any restore, and of a machine with an empty disk.
 pub const CLUSTER_ID: u64 = 77;
@@ -38,11 +39,27 @@ pub struct Site {
     pub cluster_id: u64,
     /// Shards of its processes.
     pub shard_count: usize,
-    /// Distribution of the partitions over machines.
+    /// The initial distribution of the partitions over machines.
     pub distribution: Distribution,
     /// The network between the machines.
     pub network: SimNetwork,
+    /// Its copy of the catalog, as in `cluster.toml` and `topics.toml`. Both files are replaced atomically.
+    pub placement: ReplicaPlacement,
+    pub topics: Vec<Topic>,
+    /// Whether its data directory was created with `--join`.
+    pub joined: bool,
+    /// Whether it opens a peer port.
+    pub has_peers: bool,
+    /// Its `--zone`.
+    pub zone: Option<String>,
+    /// All machines are contact points.
+    machine_count: usize,
+    /// Whether it announces its formats and zone.
+    announces_release: bool,
 }
+
+/// The parts of one shard of a broker with a peer port.
+pub type ShardParts = (PeerRouting, ShardClusterState, Receiver<ClusterRequest>);
 
 /// A peer port.
 pub struct PeerListenerRun {
@@ -60,6 +77,8 @@ pub struct Membership {
     pub peer_listener: PeerListenerRun,
     /// Requested transfers of leadership, by shard: partition and broker (from 1).
     pub transfers: Vec<SyncSender<(u32, u32)>>,
+    /// Requested changes of the cluster, by shard.
+    pub changes: Vec<SyncSender<ClusterRequest>>,
     /// Shards that have new connections from the listener.
     pub woken: Vec<Arc<AtomicBool>>,
     kept: Receiver<Vec<Member>>,
@@ -79,19 +98,24 @@ impl Site {
     pub fn all(swarm: &Swarm, network: &SimNetwork) -> Vec<Self> {
         let (brokers, factor) = (swarm.broker_count as u32, swarm.replication_factor);
         let distribution = Distribution::new(brokers, swarm.partition_count, factor).expect("sound figures");
+        let machine_count = swarm.broker_count + swarm.spare_count;
+        let mut placement = ReplicaPlacement::founded_by(brokers);
+        placement.raise_level(Level::LATEST);
         let site = |number: usize| Self {
             number,
             cluster_id: CLUSTER_ID,
             shard_count: swarm.shard_counts[number],
             distribution,
             network: network.clone(),
+            placement: placement.clone(),
+            topics: Vec::new(),
+            joined: false,
+            has_peers: brokers > 1,
+            zone: None,
+            machine_count,
+            announces_release: swarm.has_changes,
         };
-        (0..swarm.broker_count).map(site).collect()
-    }
-
-    /// Whether there is only one machine.
-    pub fn is_alone(&self) -> bool {
-        self.distribution.broker_count() == 1
+        (0..machine_count).map(site).collect()
     }
 
     /// The broker's number, from 1.
@@ -99,40 +123,37 @@ impl Site {
         self.number as u32 + 1
     }
 
-    /// The partition map of the broker.
+    /// The partition map according to the data directory.
     pub fn map(&self) -> PartitionMap {
-        PartitionMap::new(self.distribution, self.number as u32, self.shard_count)
+        let (placement, broker) = (self.placement.clone(), self.number as u32);
+        let map = PartitionMap::with_placement(self.distribution, placement, broker, self.shard_count);
+        self.topics.iter().for_each(|topic| map.add(topic));
+        map
     }
 
     /// The view of a process at its start.
     pub fn view(&self) -> Arc<ClusterView> {
         let view = ClusterView::new(self.node(), format!("broker-{}:26500", self.number), self.map());
+        view.catalog().learn(self.topics.iter().cloned());
         view.set_ready(true);
-        // Nothing persists the formats that founders agree on, so brokers start with the newest ones.
-        view.level().raise(Level::LATEST);
-        Arc::new(view)
+        Arc::new(view.in_zone(self.zone.clone()))
     }
 
-    /// Consensus settings of a replica. Each start has its own random numbers.
-    pub fn consensus(&self, partition: u32, seed: u64) -> ConsensusSettings {
-        if self.is_alone() {
-            return ConsensusSettings::alone();
-        }
-        let members = self.distribution.members(partition);
-        let founders: Vec<NodeId> = members.map(|member| NodeId::new(u64::from(member) + 1)).collect();
-        let seed = seed ^ u64::from(partition) << 48 ^ u64::from(self.node()) << 32;
-        ConsensusSettings::new(NodeId::new(u64::from(self.node())), &founders, seed)
+    /// Resets the catalog and the agreed formats to those of a new data directory.
+    pub fn reset_catalog(&mut self) {
+        self.placement = ReplicaPlacement::founded_by(self.distribution.broker_count());
+        self.topics.clear();
     }
 
     /// Connects a process to the others, and creates the parts for each of its shards.
     pub fn join(
         &self,
+        view: Arc<ClusterView>,
         disk: &SimDisk,
         known: Vec<Member>,
         started_ms: u64,
         seed: u64,
-    ) -> (Membership, Vec<(PeerRouting, ShardClusterState)>) {
-        let view = self.view();
+    ) -> (Membership, Vec<ShardParts>) {
         let me = Member {
             node: self.node(),
             incarnation: started_ms,
@@ -140,15 +161,18 @@ impl Site {
             peer_address: address(self.number).to_string(),
             gateway_address: format!("broker-{}:26500", self.number),
             shard_count: self.shard_count as u16,
-            version: env!("CARGO_PKG_VERSION").to_owned(),
+            version: match self.announces_release {
+                true => Release::own(view.level().get(), view.zone()),
+                false => Release::own(Level::RELEASE_0_1, None),
+            },
         };
         let (keep, kept) = channel();
-        let brokers = 0..self.distribution.broker_count() as usize;
-        let contacts = brokers.map(|number| address(number).to_string()).collect();
+        let contacts = (0..self.machine_count).map(|number| address(number).to_string()).collect();
         let settings = GossipSettings { cluster_id: self.cluster_id, me, contacts, known, seed, keep };
         let discovery = Discovery::new(CLUSTER_ID);
         let mut gossip = Some((settings, HostNames::default()));
         let (mut parts, mut handoffs, mut transfers, mut woken) = (vec![], vec![], vec![], vec![]);
+        let mut changes = Vec::new();
         for shard in 0..self.shard_count {
             let hub = HubSettings::new(
                 self.node(),
@@ -165,15 +189,21 @@ impl Site {
             let (wish, wished) = sync_channel(TRANSFER_COUNT_MAX);
             let remote = PeerRouting::new(PeerHub::new(hub), view.clone());
             let metrics = HubMetrics::register(&Registry::default(), shard);
-            parts.push((remote, ShardClusterState::new(adoptions, wished, gossip.take(), metrics)));
+            let (change, change_queue) = sync_channel(TRANSFER_COUNT_MAX);
+            parts.push((
+                remote,
+                ShardClusterState::new(adoptions, wished, gossip.take(), metrics),
+                change_queue,
+            ));
+            changes.push(change);
             handoffs.push(handoff);
             transfers.push(wish);
             woken.push(flag);
         }
         let mut io = disk.io_on(&self.network, address(self.number).ip(), LISTENER_DEPTH);
         let listener = io.listen(address(self.number)).expect("the address is free");
-        let map = self.map();
-        let shard_of = Box::new(move |partition| map.shard_of(partition) as u16);
+        let shared = view.clone();
+        let shard_of = Box::new(move |partition| shared.map().shard_of(partition) as u16);
         let listener_settings = ListenerSettings {
             discovery: discovery.clone(),
             ..ListenerSettings::new(self.node(), self.cluster_id, LISTENER_TENANT)
@@ -181,7 +211,7 @@ impl Site {
         let peer_listener = PeerListener::new(listener_settings, listener, shard_of, handoffs);
         let network_number = io.due_time().network_number().expect("it is on the network");
         let peer_listener = PeerListenerRun { peer_listener, io, network_number, next_ns: 0 };
-        (Membership { peer_listener, transfers, woken, kept, discovery, view }, parts)
+        (Membership { peer_listener, transfers, changes, woken, kept, discovery, view }, parts)
     }
 }
 

@@ -62,6 +62,8 @@ pub struct Mix {
     pub query: u32,
     pub repair: u32,
     pub deploy: u32,
+    /// Messages that never expire, and the instances that receive them.
+    pub buffered_messages: u32,
     /// Of a thousand jobs: those that fail, end with an error, or are abandoned.
     pub fail_permille: u32,
     pub throw_permille: u32,
@@ -131,6 +133,10 @@ pub struct Swarm {
     pub sinks: Option<SinkPace>,
     /// Whether the run makes and restores backups.
     pub has_backups: bool,
+    /// Whether an operator changes the cluster and its topics.
+    pub has_changes: bool,
+    /// Number of machines that are switched off at first, in addition to `broker_count`.
+    pub spare_count: usize,
     /// Variables beyond so many bytes leave memory.
     pub hot_bytes_max: usize,
     pub checkpoints: CheckpointSettings,
@@ -239,6 +245,8 @@ impl Swarm {
             faults: FaultTimes::of(&mut rng),
             sinks: None,
             has_backups: false,
+            has_changes: false,
+            spare_count: 0,
             hot_bytes_max: usize::MAX,
             checkpoints: CheckpointSettings::NONE,
         }
@@ -322,6 +330,7 @@ impl Mix {
             query: some(&[0, 5, 10]),
             repair: some(&[10, 20]),
             deploy: some(&[0, 0, 1]),
+            buffered_messages: 0,
             fail_permille: some(&[0, 50, 200]),
             throw_permille: some(&[0, 100, 400]),
             leave_permille: some(&[0, 20, 100]),

@@ -57,6 +57,16 @@ fn backups_and_restores_are_clean_and_repeatable() {
     assert!(restores_to_time.min(adopted_ids).min(repeated_restores) > 0, "{:?}", first.counts);
 }
 
+#[test]
+fn cluster_changes_are_clean_and_repeatable() {
+    let plan = Plan { scenario: Some("cluster-changes"), brokers: Some(1), ..Plan::of_seed(2, 1) };
+    let (first, second) = (check_clean(&plan), check_clean(&plan));
+    assert_eq!(first.trace_hash, second.trace_hash);
+    for event in ["correlated_messages", "message_starts", "rejected_message_ids"] {
+        assert!(first.counts.named.contains_key(event), "{:?}", first.counts);
+    }
+}
+
 /// An instance whose processing has failed must not make progress: its jobs are not activated and its deadlines are not
 /// processed.
 #[test]

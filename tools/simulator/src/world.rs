@@ -10,6 +10,7 @@ use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::io::sim::{SimDisk, SimIo, SimNetwork, SimTime};
 use tidemill_dispatch::simulated::{CallId, CallResult, ClientCall};
 
+use super::changes::Steps;
 use super::client::{Client, Common, HeldJob};
 use super::faults::FaultPlan;
 use super::history::{ClientRequest, History};
@@ -52,6 +53,8 @@ pub struct World {
     /// Last traced state of each replica, by machine and partition.
     traced_replicas: BTreeMap<(usize, u32), String>,
     pub faults: FaultPlan,
+    /// The steps of cluster changes, at which faults are aimed.
+    pub steps: Steps,
     /// Damage that still exists.
     pub injected_damage: InjectedDamage,
     /// Decides about the order of events and about faults.
@@ -70,6 +73,7 @@ enum Actor {
     Gateway(usize),
     ShardMailbox(usize),
     PeerListener(usize),
+    Reconciler(usize),
     Sink(usize, usize),
     Restart(usize),
     Client(usize),
@@ -109,6 +113,7 @@ impl World {
             trace,
             traced_replicas: BTreeMap::new(),
             faults,
+            steps: Steps::default(),
             injected_damage: InjectedDamage::new(swarm.damaged_permille > 0),
             rng,
             client_rng: Rng::new(seed, 3),
@@ -160,6 +165,16 @@ impl World {
         Ok(())
     }
 
+    /// The machines that are not switched off.
+    pub fn hosts_in_use(&self) -> Vec<usize> {
+        (0..self.hosts.len()).filter(|host| !self.hosts[*host].is_off).collect()
+    }
+
+    /// The machines with a process.
+    pub fn running_hosts(&self) -> Vec<usize> {
+        (0..self.hosts.len()).filter(|host| self.hosts[*host].process.is_some()).collect()
+    }
+
     /// An `Io` on the network that belongs to no broker.
     pub fn foreign_io(&self) -> SimIo {
         let disk = SimDisk::with_time(1, self.time.clone());
@@ -194,6 +209,7 @@ impl World {
             Actor::Gateway(host) => self.run_gateway(host),
             Actor::ShardMailbox(host) => self.run_mailbox(host),
             Actor::PeerListener(host) => self.run_peer_listener(host),
+            Actor::Reconciler(host) => self.run_reconciler(host)?,
             Actor::Sink(host, sink) => self.run_sink(host, sink)?,
             Actor::Restart(host) => self.start(host)?,
             Actor::Client(client) => self.run_client(client),
@@ -235,6 +251,7 @@ impl World {
         };
         for (number, host) in self.hosts.iter().enumerate() {
             match &host.process {
+                None if host.is_off => {}
                 None => look(host.restart_ns, Actor::Restart(number)),
                 Some(process) => {
                     for shard in 0..process.shards.len() {
@@ -244,6 +261,7 @@ impl World {
                     let gateway_ns = process.gateway_ns.max(process.gateway_stalled_ns);
                     look(gateway_ns.max(paused_ns), Actor::Gateway(number));
                     look(process.mailbox_ns.max(paused_ns), Actor::ShardMailbox(number));
+                    look(process.reconciler_ns.max(paused_ns), Actor::Reconciler(number));
                     for (sink, run) in process.sinks.iter().enumerate() {
                         look(run.next_ns.max(paused_ns), Actor::Sink(number, sink));
                     }
@@ -290,6 +308,7 @@ impl World {
         let observed = disk.inspect(|| process.observe(host, shard, oracle, injected_damage));
         self.trace_replicas(host);
         observed?;
+        self.watch_steps(host, shard);
         let after = self.oracle.entry_count();
         if after != before {
             let numbers = [host as i64, shard as i64, after as i64];

@@ -11,9 +11,9 @@ use crate::world::World;
 use tidemill_partition::Partition;
 
 impl World {
-    /// Whether all machines run, and all replicas are voters with all committed entries.
+    /// Whether all machines in use run, and all replicas are voters with all committed entries.
     pub fn is_whole(&self) -> bool {
-        let mut processes = self.hosts.iter().map(|host| host.process.as_ref());
+        let mut processes = self.hosts.iter().filter(|host| !host.is_off).map(|host| host.process.as_ref());
         processes
             .all(|process| process.is_some_and(|process| process.is_whole() && process.has_all(&self.oracle)))
     }
@@ -66,6 +66,9 @@ impl World {
         place.site.cluster_id = CLUSTER_ID;
         place.sinks = place.sinks.as_ref().map(|_| SinkFolder::new());
         place.known.clear();
+        if self.swarm.has_changes {
+            place.site.reset_catalog();
+        }
         place.lose_all();
         self.injected_damage.forget(host);
         self.trace.event(self.now_ns, "wiped", &[host as i64], String::new);

@@ -22,7 +22,7 @@ impl World {
     }
 
     /// Isolates a machine from one other machine or from all, in one or both directions.
-    pub(super) fn cut(&mut self, host: usize) {
+    pub fn cut(&mut self, host: usize, duration_ns_max: u64) {
         let count = self.hosts.len();
         if count == 1 {
             return;
@@ -36,7 +36,7 @@ impl World {
         };
         let way = self.rng.below(4);
         self.cut_off(host, &others, way != 2, way != 3);
-        let until_ns = self.now_ns + self.rng.between(100 * MS_NS, 8 * SECOND_NS);
+        let until_ns = self.now_ns + self.rng.between(100 * MS_NS, duration_ns_max);
         // All links are healed together. Otherwise soon none would be left.
         self.faults.mends_ns = self.faults.mends_ns.min(until_ns);
         self.faults.passes_ns = self.faults.passes_ns.min(self.faults.mends_ns);
@@ -132,13 +132,13 @@ impl World {
 
     /// An operator requests a transfer of leadership to a random broker.
     pub(super) fn ask_for_transfer(&mut self, host: usize) {
-        let partition = self.rng.between(1, u64::from(self.swarm.partition_count) + 1) as u32;
+        let partition = self.rng.pick(&self.oracle.catalog.partitions());
         let to = 1 + self.rng.below(self.hosts.len()) as u32;
         let place = &mut self.hosts[host];
-        let held = place.site.distribution.rank(partition, to - 1).is_some();
+        let held = place.site.map().members(partition).contains(&(to - 1));
         let Some(process) = place.process.as_mut().filter(|_| held) else { return };
         let Some(membership) = &process.membership else { return };
-        let shard = place.site.map().shard_of(partition);
+        let shard = process.view.map().shard_of(partition);
         if membership.transfers[shard].try_send((partition, to)).is_ok() {
             self.counts.transfers += 1;
             process.shards[shard].next_ns = self.now_ns;

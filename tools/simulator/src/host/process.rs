@@ -19,6 +19,7 @@ use crate::rng::Rng;
 use crate::shard_mailbox::ShardMailbox;
 use crate::sinks::SinkRun;
 use crate::site::Membership;
+use tidemill_broker::reconciler::{Reconciler, engine_config};
 use tidemill_broker::shard::{BrokerShard, ShardOrder};
 use tidemill_partition::Partition;
 use tidemill_sinks::SinkRunner;
@@ -27,10 +28,10 @@ use tidemill_sinks::SinkRunner;
 pub struct ShardRun {
     /// The product's loop.
     pub shard: Shard<BrokerShard>,
-    /// Passes it the steps of a backup.
+    /// Passes it the orders of the reconciler and the steps of a backup.
     pub orders: Sender<ShardOrder>,
     pub(super) due: DueTime,
-    pub(super) followers: Vec<Follower>,
+    pub(super) followers: BTreeMap<u32, Follower>,
     /// Time of its next turn.
     pub next_ns: u64,
     /// End of a stall of its thread.
@@ -43,6 +44,12 @@ pub struct Process {
     pub shards: Vec<ShardRun>,
     /// Its view of the cluster.
     pub view: Arc<ClusterView>,
+    /// Applies changes of the catalog.
+    pub(super) reconciler: Reconciler,
+    /// Time of the reconciler's next step.
+    pub reconciler_ns: u64,
+    /// The random seed of its replicas.
+    pub(super) seed: u64,
     /// The sink `backup-log` on each of its replicas, in runs with backups.
     pub archivers: Vec<SinkRunner>,
     /// Its gateway thread.
@@ -166,7 +173,15 @@ impl Process {
         injected_damage: &InjectedDamage,
     ) -> Result<(), String> {
         let run = &mut self.shards[shard];
-        for (partition, follower) in run.shard.app().partitions().iter().zip(&mut run.followers) {
+        let partitions = run.shard.app().partitions();
+        if run.followers.len() > partitions.len() {
+            run.followers.retain(|id, _| partitions.iter().any(|partition| partition.id() == *id));
+        }
+        for partition in partitions {
+            let follower = run.followers.entry(partition.id()).or_insert_with(|| {
+                oracle.add_replica(host, engine_config(&self.view, partition.id()));
+                Follower::new(&partition.journal().handle())
+            });
             oracle.watch(host, partition)?;
             if let Some(membership) = &self.membership {
                 oracle.watch_view(host, partition.id(), membership.view.leaders().leader(partition.id()))?;

@@ -9,7 +9,7 @@ use crate::world::World;
 use crate::{Counts, Outcome, Plan, run_world};
 
 /// Names and descriptions of the scenarios.
-pub const LOSS_SCENARIOS: [(&str, &str); 14] = [
+pub const LOSS_SCENARIOS: [(&str, &str); 15] = [
     (
         "snapshots",
         "a broker is partitioned until the log that it needs is compacted: it gets snapshots in small pieces",
@@ -46,6 +46,10 @@ pub const LOSS_SCENARIOS: [(&str, &str); 14] = [
     (
         "backup-restore",
         "backups, archived log and restores, between all other faults, replaced disks and changes of members",
+    ),
+    (
+        "cluster-changes",
+        "an operator changes brokers, replication factors, zones and topics, with faults at each step",
     ),
     ("forgotten-votes", "replicas lose power directly after a vote, and restart at once"),
 ];
@@ -111,6 +115,7 @@ pub fn run(name: &str, plan: &Plan, swarm: Swarm, trace: Trace) -> Option<Outcom
         "backup-restore" => {
             return Some(super::backup_restore::run(plan, trace).with(name, |counts| counts.restores));
         }
+        "cluster-changes" => return Some(crate::changes::run(plan, trace)),
         "forgotten-votes" => {
             swarm.new_term_crash_permille = 500;
             swarm.network.delay_ns_max = 20 * MS_NS;

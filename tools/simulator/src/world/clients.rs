@@ -49,14 +49,16 @@ impl World {
             process.wake_readers(self.now_ns, &mut self.rng);
         }
         let rng = &mut self.client_rng;
-        let Some((ask, request)) = client.decide(&self.swarm, &mut self.common, &self.oracle.ledger, rng)
-        else {
+        let Some((ask, request)) = client.decide(&self.swarm, &mut self.common, &self.oracle, rng) else {
             return;
         };
         self.trace
             .event(self.now_ns, "ask", &[number as i64, request.subject()], || request.name().to_owned());
+        let topic =
+            self.oracle.catalog.topics[1..].iter().find(|topic| topic.first_partition == client.topic);
+        let topic = topic.filter(|_| request.names_topic()).map(|topic| topic.name.clone());
         let is_stream = matches!(ask, ClientCall::Stream(_));
-        match process.gateway.start_call(ask, process.monotonic_ns()) {
+        match process.gateway.start_call_in(topic, ask, process.monotonic_ns()) {
             Ok(call) if is_stream => client.stream = Some(call),
             Ok(call) => {
                 client.next_ns = self.now_ns + client.patience_ns(&self.swarm, &self.common, rng).max(1_000);
@@ -112,6 +114,7 @@ impl World {
                     .event(self.now_ns, "done", &[number, request.subject()], || request.name().to_owned());
                 if request == ClientRequest::Deploy {
                     self.common.is_deployed = true;
+                    self.common.deployed_topics.insert(client.topic);
                 }
                 self.history.answered(&request, &reply, &self.oracle.ledger);
             }

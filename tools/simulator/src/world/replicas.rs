@@ -32,7 +32,7 @@ impl World {
     pub fn describe(&self) -> String {
         let mut text = String::new();
         for (number, host) in self.hosts.iter().enumerate() {
-            if host.process.is_none() {
+            if host.process.is_none() && !host.is_off {
                 text.push_str(&format!("\n  machine {number}: down"));
             }
             for partition in host.replicas() {
@@ -44,10 +44,13 @@ impl World {
         text
     }
 
-    /// Adds a machine's changed replicas to a printed trace.
+    /// Adds new committed records and a machine's changed replicas to a printed trace.
     pub(super) fn trace_replicas(&mut self, host: usize) {
         if !self.trace.is_printed() {
             return;
+        }
+        for record in self.oracle.ledger.printed.get_or_insert_default().drain(..) {
+            self.trace.remark(self.now_ns, record.trim_end());
         }
         for partition in self.hosts[host].replicas() {
             let id = partition.id();

@@ -42,8 +42,9 @@ impl World {
         let idle = |client: &Client| client.call.is_none() && client.jobs_held.is_empty();
         self.common.is_deployed
             && self.oracle.ledger.active.is_empty()
+            && self.oracle.ledger.correlations.undelivered().next().is_none()
             && self.clients.iter().all(idle)
-            && self.hosts.iter_mut().all(|host| host.process.as_mut().is_some_and(Process::is_idle))
+            && self.hosts.iter_mut().all(|host| host.process.as_mut().map_or(host.is_off, Process::is_idle))
             && self.is_replicated()
     }
 
@@ -52,7 +53,7 @@ impl World {
         let processes = || self.hosts.iter().filter_map(|host| host.process.as_ref());
         let mut served: Vec<u32> = processes().flat_map(Process::served).collect();
         served.sort_unstable();
-        served.into_iter().eq(1..=self.swarm.partition_count) && self.is_whole()
+        served == self.oracle.catalog.partitions() && self.is_whole()
     }
 
     fn unsettled(&self) -> String {
@@ -71,13 +72,14 @@ impl World {
         let state = state.map_or_else(String::new, |state| state.json);
         format!(
             "not at its end {} s after the faults: {} instances ({}), jobs of the first [{}], {state}, {}, \
-             incidents {}{}",
+             incidents {}, lost messages {:?}{}",
             CALM_NS_MAX / SECOND_NS,
             ledger.active.len(),
             active.collect::<Vec<_>>().join("; "),
             jobs.collect::<Vec<_>>().join("; "),
             waiting.collect::<Vec<_>>().join("; "),
             ledger.incidents.len(),
+            ledger.correlations.undelivered().take(5).collect::<Vec<_>>(),
             self.describe()
         )
     }
@@ -109,11 +111,11 @@ impl World {
         if self.oracle.ledger.open_timer_count() > 0 {
             return Err(format!("{} timers are open after all ended", self.oracle.ledger.open_timer_count()));
         }
-        for host in 0..self.hosts.len() {
+        for host in self.hosts_in_use() {
             self.stop_process(host, true);
             self.hosts[host].restart_ns = self.now_ns;
         }
-        for host in 0..self.hosts.len() {
+        for host in self.hosts_in_use() {
             self.start(host)?;
         }
         if self.hosts.len() > 1 {
@@ -121,7 +123,9 @@ impl World {
         }
         let oracle = &mut self.oracle;
         let injected_damage = &self.injected_damage;
-        for (number, Host { process, disk, .. }) in self.hosts.iter_mut().enumerate() {
+        for (number, Host { process, disk, .. }) in
+            self.hosts.iter_mut().enumerate().filter(|(_, host)| !host.is_off)
+        {
             let process = process.as_mut().ok_or("the last start failed")?;
             disk.inspect(|| process.read_again(number, oracle, injected_damage))?;
             process.add_to(&mut self.counts);
