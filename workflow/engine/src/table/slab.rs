@@ -80,7 +80,8 @@ pub(super) struct Slab {
     /// Each ends with its last block that was ever used.
     chunks: Vec<Vec<u8>>,
     vacant_chunks: Vec<u32>,
-    classes: [Class; CLASS_COUNT],
+    /// Boxed, because the state with all its tables is built on the stack.
+    classes: Box<[Class; CLASS_COUNT]>,
     used_bytes: usize,
     /// Memory of all blocks that were ever used, except for released ones.
     touched_bytes: usize,
@@ -94,7 +95,7 @@ impl Slab {
         Self {
             chunks: Vec::new(),
             vacant_chunks: Vec::new(),
-            classes: std::array::from_fn(|_| Class::default()),
+            classes: Box::new(std::array::from_fn(|_| Class::default())),
             used_bytes: 0,
             touched_bytes: 0,
             list_bytes: 0,
