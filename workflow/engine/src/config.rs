@@ -1,7 +1,10 @@
 //! The configuration of an engine.
 
+use std::ops::Range;
+
 use tidemill_core::level::AgreedLevel;
 use tidemill_feel::Zone;
+use tidemill_record::slots;
 
 use crate::limits;
 
@@ -12,7 +15,7 @@ pub struct EngineConfig {
     pub partition_id: u32,
     /// The first partition of the topic.
     pub first_partition: u32,
-    /// The number of partitions of the topic.
+    /// The number of partitions that the topic was created with.
     pub partition_count: u32,
     /// The maximal number of commands in a batch.
     pub max_commands_in_batch: usize,
@@ -69,9 +72,13 @@ impl EngineConfig {
         }
     }
 
-    /// Whether a partition belongs to the topic.
-    pub fn has_partition(&self, partition_id: i64) -> bool {
-        let first = i64::from(self.first_partition);
-        (first..first + i64::from(self.partition_count)).contains(&partition_id)
+    /// The partitions that the topic was created with. The state has those that were added later.
+    pub fn initial_partitions(&self) -> Range<u32> {
+        self.first_partition..self.first_partition + self.partition_count
+    }
+
+    /// The message slot of a correlation key.
+    pub fn slot_of(&self, correlation_key: &str) -> u32 {
+        slots::slot_of(slots::correlation_hash(correlation_key), self.partition_count)
     }
 }

@@ -26,6 +26,7 @@ mod effects;
 mod engine;
 mod expression;
 mod failure;
+mod growth;
 mod input_collections;
 mod instance;
 mod keys;

@@ -101,6 +101,16 @@ pub const STREAMS_MAX: usize = 10_000;
 pub const PUSHED_PER_ENTRY_MAX: usize = 64;
 /// How long a subscription command to another partition can be unanswered before it is sent again, ms.
 pub const RESEND_INTERVAL_MS: i64 = 10_000;
+/// The same while a topic grows, because partitions drop commands that they are not ready for.
+pub const RESEND_INTERVAL_GROWING_MS: i64 = 500;
+/// The number of rows that one step of a growth scans, and after which a chunk starts no further slot or resource.
+pub const GROWTH_ITEMS_SOFT: usize = 200;
+/// The maximal number of rows in a chunk. A larger slot is split.
+pub const GROWTH_ITEMS_MAX: usize = 1_000;
+/// The size after which a chunk starts no further slot or resource, bytes.
+pub const GROWTH_BYTES_SOFT: usize = 128 << 10;
+/// The maximal size of a chunk with more than one row, bytes.
+pub const GROWTH_BYTES_MAX: usize = 1 << 20;
 /// The maximal number of expired messages that a partition retains for subscriptions that are correlating another
 /// message.
 pub const RETAINED_MESSAGES_MAX: usize = 20_000;
@@ -180,7 +190,7 @@ pub const PARTITION_ID_MAX: u32 = 4_095;
 /// The maximal number of changes to the set of brokers. All of them are stored, because they determine where partitions
 /// were created.
 pub const ROSTERS_MAX: usize = 1024;
-/// The maximal number of topics besides the default one.
+/// The maximal number of topics besides the default one. Each range of added partitions counts as another topic.
 pub const TOPICS_MAX: usize = 256;
 /// The maximal length of a topic's name, bytes.
 pub const TOPIC_NAME_BYTES_MAX: usize = 64;

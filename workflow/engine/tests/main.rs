@@ -20,6 +20,7 @@ mod endless_timers;
 mod execution_listeners;
 mod expensive_expressions;
 mod golden;
+mod growth;
 mod identity;
 mod inclusive_join_interruptions;
 mod inclusive_joins;

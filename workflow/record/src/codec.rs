@@ -391,6 +391,27 @@ impl<'a> Field<'a> for i32 {
     }
 }
 
+/// A 128-bit hash. JSON has it in hexadecimal.
+impl<'a> Field<'a> for u128 {
+    const EXPECTED: &'static str = "a hash";
+
+    fn put<O: Out>(&self, out: &mut O) {
+        out.put(&self.to_le_bytes());
+    }
+
+    fn take(input: &mut Input<'a>) -> Result<Self, Malformed> {
+        Ok(Self::from_le_bytes(input.take(16)?.try_into().expect("16 bytes were taken")))
+    }
+
+    fn print(&self, out: &mut String) {
+        out.push_str(&format!("\"{self:x}\""));
+    }
+
+    fn put_json(json: &serde_json::Value, out: &mut Vec<u8>) -> bool {
+        json.as_str().and_then(|text| Self::from_str_radix(text, 16).ok()).map(|hash| hash.put(out)).is_some()
+    }
+}
+
 impl<'a> Field<'a> for bool {
     const EXPECTED: &'static str = "a boolean";
     #[inline]

@@ -4,12 +4,12 @@
 use crate::{Field, Input, Malformed, Out};
 
 macro_rules! named_enum {
-    ($(#[$doc:meta])* $name:ident { $($variant:ident = $number:literal $text:literal),+ $(,)? }) => {
+    ($(#[$doc:meta])* $name:ident { $($(#[$mark:meta])? $variant:ident = $number:literal $text:literal),+ $(,)? }) => {
         $(#[$doc])*
         #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Debug)]
         #[repr(u8)]
         #[allow(missing_docs, reason = "the names are the protocol's own")]
-        pub enum $name { $($variant = $number),+ }
+        pub enum $name { $($(#[$mark])? $variant = $number),+ }
 
         impl $name {
             /// The name that exporters print.
@@ -173,6 +173,26 @@ named_enum! {
 named_enum! {
     /// Whether variables are set in the given scope only or propagated to the scopes that define them.
     VariableDocumentUpdateSemantic { Local = 0 "LOCAL", Propagate = 1 "PROPAGATE" }
+}
+
+named_enum! {
+    /// The stage of a range of partitions. The initial range of a topic starts as `Active`, and an added one passes through
+    /// all earlier stages in this order. A stage never decreases.
+    #[derive(Default)]
+    TopicStage {
+        Creating = 0 "CREATING", Announcing = 1 "ANNOUNCING", Copying = 2 "COPYING", Moving = 3 "MOVING",
+        Settling = 4 "SETTLING", #[default] Active = 5 "ACTIVE", Deleted = 6 "DELETED",
+    }
+}
+
+named_enum! {
+    /// The work of a partition within a [`TopicStage`].
+    GrowthStep {
+        Done = 0 "DONE", CopySettings = 1 "COPY_SETTINGS", CopyResources = 2 "COPY_RESOURCES",
+        AwaitLeftovers = 3 "AWAIT_LEFTOVERS", IndexLocks = 4 "INDEX_LOCKS", IndexMessages = 5 "INDEX_MESSAGES",
+        IndexSubscriptions = 6 "INDEX_SUBSCRIPTIONS", IndexCorrelations = 7 "INDEX_CORRELATIONS",
+        IndexClaims = 8 "INDEX_CLAIMS", SendSlots = 9 "SEND_SLOTS", Finish = 10 "FINISH",
+    }
 }
 
 /// Value types are encoded by number and shown in JSON by name.

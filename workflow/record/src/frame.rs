@@ -108,6 +108,8 @@ record_value! {
         shown message: &'a str = "", "message";
         /// Whether the cause may be over in a moment, so that the gateway tries again before it tells the client.
         shown transient: bool = false, "transient";
+        /// The partition to which the slot of a message has moved; 0 for none.
+        newest moved_to: i32 = 0, "movedTo";
     }
 }
 
@@ -206,7 +208,7 @@ record_value! {
 }
 
 impl StreamOpenFrame<'_> {
-    /// Whether the stream includes jobs of this partition.
+    /// Whether the stream includes the jobs of the topic that was created with this partition.
     pub fn covers(&self, partition: u32) -> bool {
         let index = i64::from(partition) - i64::from(self.first_partition);
         (0..i64::from(self.partition_count)).contains(&index)

@@ -216,7 +216,13 @@ intents! {
         Updated = 1 "UPDATED",
     }
     TopicIntent of Topic {
-        Create = 0 "CREATE", Created = 1 "CREATED",
+        Create = 0 "CREATE", Created = 1 "CREATED", Extend = 2 "EXTEND", Extended = 3 "EXTENDED",
+        Updated = 4 "UPDATED", Delete = 5 "DELETE", Deleted = 6 "DELETED",
+    }
+    GrowthIntent of TopicGrowth {
+        Begin = 0 "BEGIN", Continue = 1 "CONTINUE", Progressed = 2 "PROGRESSED", Indexed = 3 "INDEXED",
+        Sent = 4 "SENT", Receive = 5 "RECEIVE", Received = 6 "RECEIVED", Unlock = 7 "UNLOCK",
+        Unlocked = 8 "UNLOCKED", Respond = 9 "RESPOND",
     }
     ClusterIntent of Cluster {
         Change = 0 "CHANGE", Changed = 1 "CHANGED", Move = 2 "MOVE", Moving = 3 "MOVING", Arrive = 4 "ARRIVE",

@@ -31,6 +31,7 @@ mod list;
 pub mod message_pack;
 pub mod pattern;
 pub mod print;
+pub mod slots;
 pub mod task_headers;
 mod trace_context;
 pub mod value;
@@ -39,8 +40,8 @@ mod value_type;
 pub use codec::{Field, Input, Malformed, Out, SliceOut};
 pub use enums::{
     BatchOperationItemState, BatchOperationType, BpmnElementType, BpmnEventType, ClusterVariableScope,
-    ErrorType, HistoryDeletionType, JobKind, JobListenerEventType, JobResultType, RecordType, RejectionType,
-    VariableDocumentUpdateSemantic,
+    ErrorType, GrowthStep, HistoryDeletionType, JobKind, JobListenerEventType, JobResultType, RecordType,
+    RejectionType, TopicStage, VariableDocumentUpdateSemantic,
 };
 pub use header::{FLAG_PROCESSED, HEADER_BYTES, RawRecord, RecordHeader, RecordView, put_record, records};
 pub use intent::*;

@@ -221,6 +221,10 @@ macro_rules! with_value {
                 type $view<'v> = value::ClusterValue<'v>;
                 $use
             }
+            ValueType::TopicGrowth => {
+                type $view<'v> = value::GrowthValue<'v>;
+                $use
+            }
             ValueType::Topic => {
                 type $view<'v> = value::TopicValue<'v>;
                 $use

@@ -84,6 +84,8 @@ pub enum ValueType {
     Cluster = 251,
     /// Not part of Zeebe's protocol: work that waits for the resumption of a suspended process instance.
     Deferral = 240,
+    /// Not part of Zeebe's protocol: the work of a partition while its topic gains partitions.
+    TopicGrowth = 242,
     Scale = 253,
     Checkpoint = 254,
 }
@@ -158,6 +160,7 @@ const TABLE: &[(ValueType, &str)] = &[
     (ValueType::Topic, "TOPIC"),
     (ValueType::Cluster, "CLUSTER"),
     (ValueType::Deferral, "DEFERRAL"),
+    (ValueType::TopicGrowth, "TOPIC_GROWTH"),
     (ValueType::Scale, "SCALE"),
     (ValueType::Checkpoint, "CHECKPOINT"),
 ];
@@ -183,7 +186,7 @@ impl ValueType {
     pub fn level(self) -> Level {
         match self {
             Self::ClusterVariable | Self::ProcessInstanceBusinessId => Level::RELEASE_0_3,
-            Self::Deferral | Self::RuntimeInstruction => Level::RELEASE_0_3,
+            Self::Deferral | Self::RuntimeInstruction | Self::TopicGrowth => Level::RELEASE_0_3,
             Self::ConditionalSubscription | Self::ConditionalEvaluation => Level::RELEASE_0_3,
             Self::BatchOperationCreation
             | Self::BatchOperationChunk

@@ -1,7 +1,7 @@
 //! PROCESS_INSTANCE_BUSINESS_ID: stores business ids, the index of root instances by id, and the claims of messages.
 
 use tidemill_record::value::{BusinessIdValue, Value};
-use tidemill_record::{BusinessIdIntent, Intent};
+use tidemill_record::{BusinessIdIntent, Intent, ValueType};
 
 use super::ApplierContext;
 use crate::state::{LabelsRow, NumberRow, PendingStartRow, State, business_id_hash, texts_hash};
@@ -41,7 +41,7 @@ fn assigned(context: &mut ApplierContext<'_, '_>) {
         state.business_ids.insert(&mut state.undo, (business_id_hash(&value), instance));
     }
     if value.message_key >= 0 {
-        state.pending_starts.remove(&mut state.undo, &pending_key(&value));
+        remove_pending(state, pending_key(&value));
         // The message may have expired while it was claiming the id.
         if !state.messages.contains(&value.message_key) {
             state.correlated.remove(&mut state.undo, pending_key(&value));
@@ -51,8 +51,11 @@ fn assigned(context: &mut ApplierContext<'_, '_>) {
 
 fn requested(context: &mut ApplierContext<'_, '_>) {
     let row = PendingStartRow { is_blocked: false, claim: context.record.body };
-    let (key, state) = (pending_key(&context.value()), &mut *context.state);
+    let claim: BusinessIdValue<'_> = context.value();
+    let (key, state) = (pending_key(&claim), &mut *context.state);
     state.pending_starts.put(&mut state.undo, key, &row);
+    let position = state.leaving_position(claim.correlation_key);
+    state.index_leaving(position, (ValueType::ProcessInstanceBusinessId, key.0, key.1));
 }
 
 fn blocked(context: &mut ApplierContext<'_, '_>) {
@@ -64,6 +67,13 @@ fn blocked(context: &mut ApplierContext<'_, '_>) {
 
 fn withdrawn(context: &mut ApplierContext<'_, '_>) {
     let (key, state) = (pending_key(&context.value()), &mut *context.state);
+    remove_pending(state, key);
+}
+
+fn remove_pending(state: &mut State, key: (i64, u128)) {
+    let row = state.pending_starts.row::<PendingStartRow<'_>>(&key);
+    let position = row.and_then(|row| state.leaving_position(row.decoded().correlation_key));
+    state.unindex_leaving(position, (ValueType::ProcessInstanceBusinessId, key.0, key.1));
     state.pending_starts.remove(&mut state.undo, &key);
 }
 

@@ -1,5 +1,7 @@
 //! MESSAGE EXPIRED: removes the message and its correlations.
 
+use tidemill_record::ValueType;
+
 use super::ApplierContext;
 use crate::state::{State, texts_hash};
 
@@ -14,6 +16,7 @@ pub fn remove_message(state: &mut State, key: i64) {
     let name = texts_hash(&[message.name, message.correlation_key]);
     let id = texts_hash(&[message.name, message.correlation_key, message.message_id]);
     let (deadline, has_id) = (message.deadline, !message.message_id.is_empty());
+    state.unindex_leaving(state.leaving_position(message.correlation_key), (ValueType::Message, key, 0));
     state.messages.remove(&mut state.undo, &key);
     state.messages_by_name.remove(&mut state.undo, (name, key));
     state.message_deadlines.remove(&mut state.undo, (deadline, key));

@@ -3,6 +3,7 @@
 //! A message with a correlation key only starts an instance if there is no running one that a message with the same key
 //! started.
 
+use tidemill_record::ValueType;
 use tidemill_record::value::MessageStartEventSubscriptionValue;
 
 use super::ApplierContext;
@@ -42,17 +43,32 @@ pub fn apply_correlated(context: &mut ApplierContext<'_, '_>) {
             bpmn_process_id: value.bpmn_process_id,
             correlation_key: value.correlation_key,
         };
-        state.started_by.put(&mut state.undo, value.process_instance_key, &row);
-        let hash = texts_hash(&[value.bpmn_process_id, value.correlation_key]);
-        state.started_with.insert(&mut state.undo, hash);
+        lock(state, value.process_instance_key, &row);
     }
+}
+
+/// Prevents further instances of a process for a correlation key while this instance runs.
+pub fn lock(state: &mut State, process_instance_key: i64, row: &StartingMessageRow<'_>) {
+    state.started_by.put(&mut state.undo, process_instance_key, row);
+    state.started_with.insert(&mut state.undo, texts_hash(&[row.bpmn_process_id, row.correlation_key]));
+    let item = (ValueType::MessageStartEventSubscription, process_instance_key, 0);
+    state.index_leaving(state.leaving_position(row.correlation_key), item);
+}
+
+/// Removes the lock of an instance from its slot. Returns whether a message with a correlation key started the instance.
+pub fn unlock(state: &mut State, process_instance_key: i64) -> bool {
+    let started: Option<StartingMessageRow<'_>> = state.started_by.row(&process_instance_key);
+    let Some(StartingMessageRow { bpmn_process_id, correlation_key }) = started else { return false };
+    let (hash, position) =
+        (texts_hash(&[bpmn_process_id, correlation_key]), state.leaving_position(correlation_key));
+    state.started_with.remove(&mut state.undo, hash);
+    state.unindex_leaving(position, (ValueType::MessageStartEventSubscription, process_instance_key, 0));
+    true
 }
 
 /// A process instance ended. The next message with its correlation key can start another one.
 pub fn instance_ended(state: &mut State, process_instance_key: i64) {
-    let started: Option<StartingMessageRow<'_>> = state.started_by.row(&process_instance_key);
-    let Some(StartingMessageRow { bpmn_process_id, correlation_key }) = started else { return };
-    let hash = texts_hash(&[bpmn_process_id, correlation_key]);
-    state.started_with.remove(&mut state.undo, hash);
-    state.started_by.remove(&mut state.undo, &process_instance_key);
+    if unlock(state, process_instance_key) {
+        state.started_by.remove(&mut state.undo, &process_instance_key);
+    }
 }

@@ -1,12 +1,12 @@
 //! MESSAGE_SUBSCRIPTION: subscriptions on the partition of the message.
 
 use tidemill_record::value::{MessageSubscriptionValue, Value};
-use tidemill_record::{MessageSubscriptionIntent as Intent, partition_of_key};
+use tidemill_record::{MessageSubscriptionIntent as Intent, ValueType, partition_of_key};
 
 use super::ApplierContext;
 use super::pending_subscription::{Pending, answered, sent};
 use super::retained_messages;
-use crate::state::{MessageSubscriptionRow, texts_hash};
+use crate::state::{MessageSubscriptionRow, SlotItem, State, texts_hash};
 use crate::table::text_hash_wide;
 
 /// The applier for an intent.
@@ -29,9 +29,19 @@ fn row_key(value: &MessageSubscriptionValue<'_>) -> (i64, u128) {
 fn created(context: &mut ApplierContext<'_, '_>) {
     let value: MessageSubscriptionValue<'_> = context.value();
     put(context, &value, false);
+    index(context.state, &value);
+}
+
+fn slot_item(value: &MessageSubscriptionValue<'_>) -> SlotItem {
+    let (key, name) = row_key(value);
+    (ValueType::MessageSubscription, key, name)
+}
+
+/// Indexes a stored subscription.
+pub fn index(state: &mut State, value: &MessageSubscriptionValue<'_>) {
     let name = texts_hash(&[value.message_name, value.correlation_key]);
-    let state = &mut *context.state;
     state.subscriptions_by_name.insert(&mut state.undo, (name, value.element_instance_key));
+    state.index_leaving(state.leaving_position(value.correlation_key), slot_item(value));
 }
 
 fn put(context: &mut ApplierContext<'_, '_>, value: &MessageSubscriptionValue<'_>, correlating: bool) {
@@ -48,7 +58,7 @@ fn correlating(context: &mut ApplierContext<'_, '_>) {
     let state = &mut *context.state;
     state.correlated.insert(&mut state.undo, (value.message_key, text_hash_wide(value.bpmn_process_id)));
     retained_messages::correlated(state, &value);
-    if partition_of_key(value.process_instance_key) != own {
+    if partition_of_key(value.process_instance_key) != own || state.has_grown() {
         sent(state, Pending::Correlating, row_key(&value), at_ms);
     }
 }
@@ -104,9 +114,14 @@ fn deleted(context: &mut ApplierContext<'_, '_>) {
 }
 
 fn remove(context: &mut ApplierContext<'_, '_>, value: &MessageSubscriptionValue<'_>) {
+    remove_row(context.state, value);
+    retained_messages::subscription_removed(context.state, value);
+}
+
+/// Removes a subscription, but not the messages that are retained for it.
+pub fn remove_row(state: &mut State, value: &MessageSubscriptionValue<'_>) {
     let name = texts_hash(&[value.message_name, value.correlation_key]);
-    let state = &mut *context.state;
     state.message_subscriptions.remove(&mut state.undo, &row_key(value));
     state.subscriptions_by_name.remove(&mut state.undo, (name, value.element_instance_key));
-    retained_messages::subscription_removed(state, value);
+    state.unindex_leaving(state.leaving_position(value.correlation_key), slot_item(value));
 }

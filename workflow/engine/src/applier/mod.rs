@@ -28,6 +28,7 @@ mod element_terminating;
 mod form_created;
 mod form_deleted;
 mod global_listeners;
+mod growth;
 mod identity;
 mod incident_created;
 mod incident_resolved;
@@ -69,7 +70,7 @@ mod suspension;
 mod task_transition;
 mod timer_created;
 mod timer_removed;
-mod topic_created;
+mod topic;
 mod user_task;
 mod variable;
 mod variable_item;
@@ -325,7 +326,8 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
         (ValueType::BatchOperationLifecycleManagement, 1) => {
             batch_operation::lifecycle_applier(BatchOperationLifecycleIntent::from_intent(intent)?)
         }
-        (ValueType::Topic, 1) if intent == TopicIntent::Created.into() => Some(topic_created::apply),
+        (ValueType::Topic, 1) => topic::applier(TopicIntent::from_intent(intent)?),
+        (ValueType::TopicGrowth, 1) => growth::applier(intent),
         (ValueType::Error, 1) if intent == ErrorIntent::Created.into() => Some(banned::apply),
         (ValueType::ProcessInstanceCreation, 1)
             if intent == ProcessInstanceCreationIntent::Created.into() =>
@@ -353,6 +355,7 @@ pub fn level_of((value_type, intent, record_version): (ValueType, Intent, u16)) 
         {
             return Level::RELEASE_0_3;
         }
+        (ValueType::Topic, _) if intent != TopicIntent::Created.into() => return Level::RELEASE_0_3,
         (ValueType::ProcessInstanceCreation, 3) => return Level::RELEASE_0_3,
         (ValueType::ProcessInstance, _) if intent.0 >= Element::Suspend as u8 => return Level::RELEASE_0_3,
         (ValueType::ProcessInstance, version) => version > 1 || intent == Element::SequenceFlowDeleted.into(),

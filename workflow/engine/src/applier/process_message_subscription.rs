@@ -36,9 +36,9 @@ fn put(
     state.process_subscriptions.put(&mut state.undo, row_key(value), &row);
 }
 
-/// Whether the message subscription is on another partition, which has to answer.
+/// Whether commands for the message subscription can be lost, so that they must be acknowledged.
 fn is_remote(context: &ApplierContext<'_, '_>, value: &ProcessMessageSubscriptionValue<'_>) -> bool {
-    i64::from(value.subscription_partition_id) != partition_of_key(context.key())
+    i64::from(value.subscription_partition_id) != partition_of_key(context.key()) || context.state.has_grown()
 }
 
 fn creating(context: &mut ApplierContext<'_, '_>) {

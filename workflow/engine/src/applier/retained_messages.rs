@@ -24,7 +24,18 @@ pub fn apply(context: &mut ApplierContext<'_, '_>) {
     slots.into_iter().for_each(|slot| retain(state, slot, key));
 }
 
-fn retain(state: &mut State, slot: u128, key: i64) {
+/// Removes all retentions of a message, but not the message.
+pub fn forget(state: &mut State, key: i64) {
+    while let Some((_, slot)) =
+        state.retentions_by_message.first_from((key, 0)).filter(|(other, _)| *other == key)
+    {
+        state.retained_messages.remove(&mut state.undo, (slot, key));
+        state.retentions_by_message.remove(&mut state.undo, (key, slot));
+    }
+}
+
+/// Retains a stored message under a [`retention_slot`].
+pub fn retain(state: &mut State, slot: u128, key: i64) {
     state.retained_messages.insert(&mut state.undo, (slot, key));
     state.retentions_by_message.insert(&mut state.undo, (key, slot));
 }
@@ -44,9 +55,7 @@ pub fn retain_uncorrelated(state: &mut State, uncorrelated: &MessageSubscription
         return;
     }
     if !state.messages.contains(&key) {
-        let (name, correlation_key) = (uncorrelated.message_name, uncorrelated.correlation_key);
-        state.messages.put(&mut state.undo, key, &uncorrelated.message());
-        state.messages_by_name.insert(&mut state.undo, (texts_hash(&[name, correlation_key]), key));
+        super::message_published::store(state, key, &uncorrelated.message());
     }
     retain(state, slot_of(uncorrelated, uncorrelated.message_business_id), key);
 }

@@ -21,7 +21,7 @@ use tidemill_record::{BusinessIdIntent as Intent, Document, RejectionType, Value
 use super::{correlation_clients, distribute, partitions, start_events};
 use crate::context::{Context, Outcome};
 use crate::limits::PENDING_STARTS_MAX;
-use crate::state::business_id_hash;
+use crate::state::{SlotLocation, business_id_hash};
 use crate::table::text_hash_wide;
 
 const VALUE_TYPE: ValueType = ValueType::ProcessInstanceBusinessId;
@@ -71,6 +71,25 @@ pub fn request(
     send_to_owner(context, Intent::Claim, &claim);
 }
 
+/// Removes the claim of a message whose slot moves to another partition. That partition calls [`renew`].
+pub fn hand_over(context: &mut Context<'_, '_, '_>, claim: &BusinessIdValue<'_>) {
+    write(context, Intent::Withdrawn, claim);
+}
+
+/// Replaces a claim from the previous owner of a slot by one for an instance on this partition.
+pub fn renew(context: &mut Context<'_, '_, '_>, old: &BusinessIdValue<'_>) {
+    if context.state.pending_start(old.message_key, old.bpmn_process_id).is_some() {
+        return send_to_owner(context, Intent::Release, old);
+    }
+    let claim = BusinessIdValue {
+        process_instance_key: context.next_key(),
+        replaced_key: old.process_instance_key,
+        ..*old
+    };
+    write(context, Intent::Requested, &claim);
+    send_to_owner(context, Intent::Claim, &claim);
+}
+
 /// Writes an event. Only REQUESTED has the variables.
 fn write(context: &mut Context<'_, '_, '_>, intent: Intent, claim: &BusinessIdValue<'_>) {
     let variables = if intent == Intent::Requested { claim.variables } else { Document::EMPTY };
@@ -78,7 +97,7 @@ fn write(context: &mut Context<'_, '_, '_>, intent: Intent, claim: &BusinessIdVa
 }
 
 fn send_to_owner(context: &mut Context<'_, '_, '_>, intent: Intent, claim: &BusinessIdValue<'_>) {
-    let owner = partitions::of_correlation_key(claim.business_id, context.config);
+    let owner = partitions::of_business_id(claim.business_id, context.config);
     let command = BusinessIdValue { variables: Document::EMPTY, ..*claim };
     distribute::to_partition(context, owner, (VALUE_TYPE, intent.into()), &command);
 }
@@ -88,15 +107,22 @@ fn send_to_message(context: &mut Context<'_, '_, '_>, intent: Intent, claim: &Bu
     distribute::to_partition(context, partition, (VALUE_TYPE, intent.into()), claim);
 }
 
+/// Whether the owner has granted or queued a claim.
+fn is_known(context: &Context<'_, '_, '_>, claim: &BusinessIdValue<'_>) -> bool {
+    context.state.is_granted(claim)
+        || context.state.queued_claims.contains(&(business_id_hash(claim), claim.process_instance_key))
+}
+
 /// Processes CLAIM on the owner. Returns false for a repeated command.
 pub fn on_claim(context: &mut Context<'_, '_, '_>, claim: &BusinessIdValue<'_>) -> bool {
-    let hash = business_id_hash(claim);
-    if context.state.is_granted(claim)
-        || context.state.queued_claims.contains(&(hash, claim.process_instance_key))
-    {
+    if is_known(context, claim) {
         return false;
     }
-    let is_taken = context.state.is_business_id_taken(hash);
+    let replaced = BusinessIdValue { process_instance_key: claim.replaced_key, replaced_key: -1, ..*claim };
+    if is_known(context, &replaced) {
+        write(context, Intent::Released, &replaced);
+    }
+    let is_taken = context.state.is_business_id_taken(business_id_hash(claim));
     write(context, if is_taken { Intent::Queued } else { Intent::Granted }, claim);
     send_to_message(context, if is_taken { Intent::Block } else { Intent::Start }, claim);
     true
@@ -104,8 +130,7 @@ pub fn on_claim(context: &mut Context<'_, '_, '_>, claim: &BusinessIdValue<'_>) 
 
 /// Processes RELEASE on the owner. Returns false if it does not know the claim.
 pub fn on_release(context: &mut Context<'_, '_, '_>, claim: &BusinessIdValue<'_>) -> bool {
-    let queued = (business_id_hash(claim), claim.process_instance_key);
-    if !context.state.is_granted(claim) && !context.state.queued_claims.contains(&queued) {
+    if !is_known(context, claim) {
         return false;
     }
     write(context, Intent::Released, claim);
@@ -127,8 +152,12 @@ pub fn grant_next(context: &mut Context<'_, '_, '_>, freed: &BusinessIdValue<'_>
 /// The encoded claim that a command refers to and whether it is blocked, if its start is still pending.
 fn pending(context: &Context<'_, '_, '_>, command: &BusinessIdValue<'_>) -> Option<(Vec<u8>, bool)> {
     let row = context.state.pending_start(command.message_key, command.bpmn_process_id)?;
-    let claim = BusinessIdValue::take(row.claim).expect("rows contain valid values");
-    (claim.process_instance_key == command.process_instance_key).then(|| (row.claim.to_vec(), row.is_blocked))
+    let claim = row.decoded();
+    // The rest of a closed slot may have left already.
+    let is_leaving =
+        matches!(context.state.key_location(context.config, claim.correlation_key), SlotLocation::At(_));
+    (claim.process_instance_key == command.process_instance_key && !is_leaving)
+        .then(|| (row.claim.to_vec(), row.is_blocked))
 }
 
 /// Whether a message is buffered and its time to live has not ended.

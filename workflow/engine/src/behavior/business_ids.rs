@@ -109,7 +109,7 @@ pub fn check_unique(
     let expected = format!(
         "Expected to create instance of process '{bpmn_process_id}' with business id '{business_id}'"
     );
-    if !context.is_own_partition(partitions::of_correlation_key(business_id, context.config)) {
+    if !context.is_own_partition(partitions::of_business_id(business_id, context.config)) {
         let reason = format!(
             "{expected}, but another partition is responsible for this id. Use the same --unique-business-ids setting on \
              all brokers"

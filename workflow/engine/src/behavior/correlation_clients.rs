@@ -2,10 +2,13 @@
 
 use tidemill_record::frame::{AnswerFrame, FrameKind};
 use tidemill_record::value::{MessageCorrelationValue, Value};
-use tidemill_record::{ListBuffer, MessageCorrelationIntent as Intent, RejectionType, ValueType};
+use tidemill_record::{
+    Document, ListBuffer, MessageCorrelationIntent as Intent, RejectionType, ValueType, partition_of_key,
+};
 
 use crate::awaiting_clients::AwaitingClient;
 use crate::context::Context;
+use crate::growth;
 
 /// Writes CORRELATING. The client of the current command waits from now on.
 pub fn begin(context: &mut Context<'_, '_, '_>, value: &MessageCorrelationValue<'_>) {
@@ -22,10 +25,12 @@ pub fn answer(context: &mut Context<'_, '_, '_>, message_key: i64, process_insta
     let Some(bytes) = find(context, message_key) else { return };
     let value = MessageCorrelationValue::take(&bytes).expect("rows contain valid values");
     let value = MessageCorrelationValue { process_instance_key, ..value };
-    let written = context.event(message_key, ValueType::MessageCorrelation, Intent::Correlated, &value);
-    if let Some(client) = context.awaiting.remove(message_key) {
-        context.respond_to(client.request_id, written);
-    }
+    context.event(message_key, ValueType::MessageCorrelation, Intent::Correlated, &value);
+    let mut encoded = context.buffers.take();
+    MessageCorrelationValue { variables: Document::EMPTY, ..value }.put(&mut encoded);
+    let intent = Intent::Correlated as i32;
+    respond(context, &AnswerFrame { key: message_key, intent, value: &encoded, ..AnswerFrame::default() });
+    context.buffers.give(encoded);
     context.buffers.give(bytes);
 }
 
@@ -58,7 +63,6 @@ fn can_be_received(context: &Context<'_, '_, '_>, value: &MessageCorrelationValu
 }
 
 fn reject(context: &mut Context<'_, '_, '_>, value: &MessageCorrelationValue<'_>) {
-    let Some(client) = context.awaiting.remove(value.message_key) else { return };
     let mut reason = format!(
         "Expected to find subscription for message with name '{}' and correlation key '{}', but none was found.",
         value.name, value.correlation_key
@@ -75,14 +79,24 @@ fn reject(context: &mut Context<'_, '_, '_>, value: &MessageCorrelationValue<'_>
         ));
     }
     let frame = AnswerFrame {
-        request_id: client.request_id,
-        partition_id: context.config.partition_id as i32,
         rejection_type: RejectionType::NotFound,
         rejection_reason: &reason,
-        value_type: ValueType::MessageCorrelation,
         intent: Intent::Correlate as i32,
         key: value.message_key,
-        value: &[],
+        ..AnswerFrame::default()
     };
-    context.effects.frame(FrameKind::Answer, &frame);
+    respond(context, &frame);
+}
+
+/// Responds to the client of the message `frame.key`. It waits at the partition where the message was published.
+pub fn respond(context: &mut Context<'_, '_, '_>, frame: &AnswerFrame<'_>) {
+    let partition_id = partition_of_key(frame.key) as i32;
+    if !context.is_own_partition(partition_id) {
+        growth::forwarding::send_response(context, partition_id, frame);
+    } else if let Some(client) = context.awaiting.remove(frame.key) {
+        let (request_id, value_type) = (client.request_id, ValueType::MessageCorrelation);
+        context
+            .effects
+            .frame(FrameKind::Answer, &AnswerFrame { request_id, partition_id, value_type, ..*frame });
+    }
 }

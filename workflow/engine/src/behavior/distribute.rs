@@ -1,12 +1,11 @@
 //! Distribution of commands to all partitions of the topic.
 
-use std::ops::Range;
-
 use tidemill_record::value::{CommandDistributionValue, Value};
 use tidemill_record::{CommandDistributionIntent, Intent, ValueType, partition_of_key};
 
 use super::partitions;
 use crate::context::Context;
+use crate::growth;
 use crate::log::WrittenRecord;
 
 /// Sends a command to the other partitions of the topic. The client gets `answer` when all of them have acknowledged
@@ -18,9 +17,12 @@ pub fn command<'a>(
     command: &impl Value<'a>,
     answer: WrittenRecord,
 ) {
-    let first = context.config.first_partition as i32;
-    let partitions = first..first + context.config.partition_count as i32;
-    if send_until_acknowledged(context, key, partitions, (command_type, intent), command) {
+    // Added partitions get deployments from the copy until it has caught up.
+    let skipped =
+        if command_type == ValueType::Deployment { growth::awaiting_resources(context.state) } else { 0..0 };
+    let others = context.state.partitions(context.config).filter(|id| *id != context.config.partition_id);
+    let others: Vec<u32> = others.filter(|id| !skipped.contains(id)).collect();
+    if send_until_acknowledged(context, key, others, (command_type, intent), command) {
         context.await_distribution(key, answer);
     } else {
         context.respond(answer);
@@ -38,18 +40,19 @@ pub fn to_partition<'a>(
         return context.command(-1, command_type, intent, command);
     }
     let key = context.next_key();
-    send_until_acknowledged(context, key, partition_id..partition_id + 1, (command_type, intent), command);
+    send_until_acknowledged(context, key, [partition_id as u32], (command_type, intent), command);
 }
 
-/// Sends a command to the partitions of a range except the own one. Returns false if there are none.
+/// Sends a command to some partitions, which may include the own one. Returns false if there are none.
 pub fn send_until_acknowledged<'a>(
     context: &mut Context<'_, '_, '_>,
     key: i64,
-    partitions: Range<i32>,
+    partitions: impl IntoIterator<Item = u32>,
     (command_type, intent): (ValueType, Intent),
     command: &impl Value<'a>,
 ) -> bool {
-    if partitions.clone().all(|partition_id| context.is_own_partition(partition_id)) {
+    let mut partitions = partitions.into_iter().map(|id| id as i32).peekable();
+    if partitions.peek().is_none() {
         return false;
     }
     let mut encoded = context.buffers.take();
@@ -64,9 +67,6 @@ pub fn send_until_acknowledged<'a>(
     let value_type = ValueType::CommandDistribution;
     context.event(key, value_type, CommandDistributionIntent::Started, &value);
     for partition_id in partitions {
-        if context.is_own_partition(partition_id) {
-            continue;
-        }
         let to = CommandDistributionValue { partition_id, command_value: &[], ..value };
         context.event(key, value_type, CommandDistributionIntent::Distributing, &to);
         partitions::send_keyed(context, partition_id, key, command_type, intent, command);
@@ -90,4 +90,20 @@ pub fn acknowledge(context: &mut Context<'_, '_, '_>, key: i64) {
     }
     let intent = CommandDistributionIntent::Acknowledge.into();
     partitions::send_keyed(context, origin, key, ValueType::CommandDistribution, intent, &value);
+}
+
+/// Records that a partition no longer needs a distributed command. After the last partition, the client gets its response.
+pub fn settle(context: &mut Context<'_, '_, '_>, key: i64, value: &CommandDistributionValue<'_>) {
+    let value_type = ValueType::CommandDistribution;
+    context.event(key, value_type, CommandDistributionIntent::Acknowledged, value);
+    if context.state.pending_distributions.first_from((key, 0)).is_some_and(|(other, _)| other == key) {
+        return;
+    }
+    let completed_stage = growth::coordinator::stage_of_distribution(context.state, key);
+    let finished = CommandDistributionValue { partition_id: context.config.partition_id as i32, ..*value };
+    context.event(key, value_type, CommandDistributionIntent::Finished, &finished);
+    context.answer_distribution(key, value);
+    if let Some(stage) = completed_stage {
+        growth::coordinator::advance(context, stage);
+    }
 }

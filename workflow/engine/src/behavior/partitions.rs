@@ -2,23 +2,26 @@
 //! command.
 
 use tidemill_record::value::Value;
-use tidemill_record::{Intent, RecordHeader, RecordType, RejectionType, ValueType, put_record};
+use tidemill_record::{Intent, RecordHeader, RecordType, RejectionType, ValueType, put_record, slots};
 
 use crate::config::EngineConfig;
 use crate::context::{Context, Outcome};
 use crate::effects::SendFrame;
 
-/// The partition for a correlation key. Uses the same hash as Zeebe's gateways, over the partitions of the topic.
-pub fn of_correlation_key(correlation_key: &str, config: &EngineConfig) -> i32 {
-    let hash = correlation_key
-        .bytes()
-        .fold(0i32, |hash, byte| hash.wrapping_mul(31).wrapping_add(i32::from(byte as i8)));
-    (hash.wrapping_rem(config.partition_count as i32)).abs() + config.first_partition as i32
+/// The partition that keeps a business id unique. It is one of the topic's initial partitions, and never changes.
+pub fn of_business_id(business_id: &str, config: &EngineConfig) -> i32 {
+    slots::owner_of(config.slot_of(business_id), Some(config.initial_partitions())) as i32
+}
+
+/// Whether the two sides of a message subscription exchange follow-up commands, which need no acknowledgements. In a topic
+/// that has grown they cannot rely on that, because the slot may move.
+pub fn is_local_subscription(context: &Context<'_, '_, '_>, other_side: i32) -> bool {
+    context.is_own_partition(other_side) && !context.state.has_grown()
 }
 
 /// Rejects the current command if it names a partition that the topic does not have, because it could not be answered.
 pub fn check(context: &mut Context<'_, '_, '_>, partition_id: i64, body: &[u8]) -> Outcome {
-    if context.config.has_partition(partition_id) {
+    if context.state.has_partition(context.config, partition_id) {
         return Ok(());
     }
     let reason = format!("Expected to answer partition '{partition_id}', but there is no such partition");
@@ -95,23 +98,4 @@ pub fn put_command<'a>(
         flags: 0,
     };
     put_record(out, &header, "", |out| value.put(out));
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn correlation_keys_have_the_partition_of_the_gateway() {
-        let check = |key: &str, count: u32, expected: i32| {
-            assert_eq!(of_correlation_key(key, &EngineConfig::new(1, count)), expected, "{key} of {count}");
-            let moved = EngineConfig::in_topic(9, 9, count);
-            assert_eq!(of_correlation_key(key, &moved), expected + 8, "{key} within a topic");
-        };
-        check("", 3, 1);
-        check("a", 3, 97 % 3 + 1);
-        check("ä", 1, 1);
-        let any = of_correlation_key("order-123456789", &EngineConfig::new(1, 7));
-        assert!((1..=7).contains(&any));
-    }
 }

@@ -19,8 +19,9 @@ use crate::context::{Context, Outcome};
 use crate::definition::Definition;
 use crate::expression;
 use crate::failure::Failure;
+use crate::growth;
 use crate::instance::{Caller, Instance};
-use crate::state::{StartSubscriptionRow, StartingMessageRow, texts_hash};
+use crate::state::{SlotLocation, StartSubscriptionRow, StartingMessageRow, texts_hash};
 use crate::table::text_hash_wide;
 
 /// A placeholder instance for the evaluation of start events.
@@ -333,20 +334,24 @@ fn start_by_message(
     correlation_clients::answer(context, message_key, process_instance_key);
 }
 
-/// The process id and correlation key of the message that started a process instance.
-pub fn started_by(context: &Context<'_, '_, '_>, process_instance_key: i64) -> Option<(String, String)> {
+/// The key and the encoded lock of a process instance that a message with a correlation key started.
+pub fn started_by(context: &Context<'_, '_, '_>, process_instance_key: i64) -> Option<(i64, Vec<u8>)> {
     if context.state.started_by.is_empty() {
         return None;
     }
-    let row: StartingMessageRow<'_> = context.state.started_by.row(&process_instance_key)?;
-    Some((row.bpmn_process_id.to_owned(), row.correlation_key.to_owned()))
+    Some((process_instance_key, context.state.started_by.get(&process_instance_key)?.to_vec()))
 }
 
 /// A process instance that a message started has ended. The oldest waiting message with the same correlation key starts
-/// the next one.
-pub fn instance_ended(context: &mut Context<'_, '_, '_>, started_by: Option<(String, String)>) {
-    let Some((process_id, correlation_key)) = started_by else { return };
-    start_next(context, &process_id, &correlation_key, i64::MIN);
+/// the next one, on the partition that now owns the slot.
+pub fn instance_ended(context: &mut Context<'_, '_, '_>, started_by: Option<(i64, Vec<u8>)>) {
+    let Some((process_instance_key, bytes)) = started_by else { return };
+    let lock = StartingMessageRow::take(&bytes).expect("rows contain valid values");
+    if let SlotLocation::At(owner) = context.state.key_location(context.config, lock.correlation_key) {
+        growth::forwarding::send_unlock(context, owner, process_instance_key, &bytes);
+    } else if !is_running(context, lock.bpmn_process_id, lock.correlation_key) {
+        start_next(context, lock.bpmn_process_id, lock.correlation_key, i64::MIN);
+    }
 }
 
 /// Starts an instance for the oldest message with a key above `after` that does not wait for its business id.

@@ -9,9 +9,10 @@ use tidemill_record::{Document, MessageSubscriptionIntent, ProcessMessageSubscri
 
 use super::messages::{self, Subscriber};
 use super::partitions;
+use crate::config::EngineConfig;
 use crate::context::Context;
 use crate::instance::Instance;
-use crate::state::{ProcessMessageSubscriptionRow, SubscriptionState};
+use crate::state::{ProcessMessageSubscriptionRow, State, SubscriptionState};
 
 /// Writes PROCESS_MESSAGE_SUBSCRIPTION CREATING and sends the subscription to the partition of the message.
 pub fn open(
@@ -22,7 +23,7 @@ pub fn open(
     correlation_key: &str,
 ) {
     let element = instance.definition.element(event);
-    let partition = partitions::of_correlation_key(correlation_key, context.config);
+    let partition = context.state.slot_route(context.config, context.config.slot_of(correlation_key)) as i32;
     let mut business_id = context.buffers.take();
     if context.level >= Level::RELEASE_0_3 {
         business_id
@@ -69,11 +70,9 @@ pub fn reopen(context: &mut Context<'_, '_, '_>, element_instance_key: i64, mess
 
 /// Sends MESSAGE_SUBSCRIPTION CREATE.
 fn send_create(context: &mut Context<'_, '_, '_>, value: &ProcessMessageSubscriptionValue<'_>) {
-    let command = create_command(value);
-    let partition = value.subscription_partition_id;
+    let (partition, command) = addressed(context.state, context.config, value, &create_command(value));
     // On the same partition Zeebe's command contains the message that will be correlated.
-    let found = context
-        .is_own_partition(partition)
+    let found = partitions::is_local_subscription(context, partition)
         .then(|| {
             let (name, correlation_key) = (value.message_name, value.correlation_key);
             messages::next_for(
@@ -106,6 +105,21 @@ fn send_create(context: &mut Context<'_, '_, '_>, value: &ProcessMessageSubscrip
         &command,
     );
     context.buffers.give(variables);
+}
+
+/// The partition for a command about a subscription, and the command. If the topic has grown, the command names its slot, so
+/// that a previous owner can forward it.
+pub fn addressed<'a>(
+    state: &State,
+    config: &EngineConfig,
+    subscription: &ProcessMessageSubscriptionValue<'_>,
+    command: &MessageSubscriptionValue<'a>,
+) -> (i32, MessageSubscriptionValue<'a>) {
+    if !state.has_grown() {
+        return (subscription.subscription_partition_id, *command);
+    }
+    let slot = config.slot_of(subscription.correlation_key);
+    (state.slot_route(config, slot) as i32, MessageSubscriptionValue { slot: slot as i32, ..*command })
 }
 
 /// The command that creates the subscription on the partition of the message.
@@ -185,8 +199,8 @@ pub fn migrate_all<'p>(
         };
         let migrated = ProcessMessageSubscriptionIntent::Migrated;
         context.event(key, ValueType::ProcessMessageSubscription, migrated, &value);
-        let (partition, intent) = (value.subscription_partition_id, MessageSubscriptionIntent::Migrate);
-        let (value_type, command) = (ValueType::MessageSubscription, create_command(&value));
+        let (partition, command) = addressed(context.state, context.config, &value, &create_command(&value));
+        let (value_type, intent) = (ValueType::MessageSubscription, MessageSubscriptionIntent::Migrate);
         partitions::send_keyed(context, partition, key, value_type, intent.into(), &command);
         context.buffers.give(bytes);
     }
@@ -203,10 +217,16 @@ fn close(context: &mut Context<'_, '_, '_>, element_instance_key: i64, name: &st
         ProcessMessageSubscriptionIntent::Deleting,
         &value,
     );
-    let partition = value.subscription_partition_id;
+    send_delete(context, &value);
+    context.buffers.give(bytes);
+}
+
+/// Sends MESSAGE_SUBSCRIPTION DELETE for a stored subscription.
+pub fn send_delete(context: &mut Context<'_, '_, '_>, value: &ProcessMessageSubscriptionValue<'_>) {
     // On the same partition the message is known, and Zeebe's command does not contain it.
-    let taken = if context.is_own_partition(partition) { -1 } else { value.message_key };
-    let command = delete_command(&value, taken);
+    let is_local = partitions::is_local_subscription(context, value.subscription_partition_id);
+    let command = delete_command(value, if is_local { -1 } else { value.message_key });
+    let (partition, command) = addressed(context.state, context.config, value, &command);
     partitions::send(
         context,
         partition,
@@ -214,5 +234,4 @@ fn close(context: &mut Context<'_, '_, '_>, element_instance_key: i64, name: &st
         MessageSubscriptionIntent::Delete,
         &command,
     );
-    context.buffers.give(bytes);
 }

@@ -92,7 +92,8 @@ fn check_addresses(
     for candidate in index.candidates(state, &mut unlimited).expect("the work is not limited") {
         let stays_latest = candidate.is_latest(state) && !deployed.contains(&*candidate.process_id);
         // This partition does not know the instances of the others.
-        let may_have_instances = context.config.partition_count > 1 || state.running.contains(&candidate.key);
+        let may_have_instances =
+            context.config.partition_count > 1 || state.has_grown() || state.running.contains(&candidate.key);
         if !(stays_latest || may_have_instances) {
             continue;
         }

@@ -128,7 +128,11 @@ fn has_too_many_failures(
 
 impl Engine {
     fn next_batch_step(&self, key: i64) -> Option<(i64, Step)> {
-        self.state.next_batch_step(key, self.config.partition_id, self.config.partition_count)
+        self.state.next_batch_step(
+            key,
+            self.config.partition_id,
+            self.state.partitions(&self.config).count() as u32,
+        )
     }
 
     /// When the next step of a batch operation is due, epoch ms.
@@ -199,7 +203,7 @@ impl Engine {
     /// Executes the next items, as many as fit into a sweep.
     fn execute_items(&mut self, key: i64, end: i64, log: &mut Log<'_, '_>, effects: &mut Effects) {
         let row = self.state.batch_lifecycle(key).expect("it has a step to do");
-        let count = items_in_sweep(&row.lifecycle, self.config.partition_count);
+        let count = items_in_sweep(&row.lifecycle, self.state.partitions(&self.config).count() as u32);
         let reference = self.state.batch_operation(key).expect("it has a step to do").operation_reference;
         let reference = if reference >= 0 { reference } else { key };
         let first = self.state.batch_progress(key).expect("it has a step to do").next;

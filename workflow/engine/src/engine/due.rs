@@ -1,5 +1,5 @@
 //! Due items: timers, job deadlines, retry back-offs, expired messages, unanswered subscription commands and steps of
-//! batch operations.
+//! batch operations and growths.
 //!
 //! Each due item becomes a command without a source, which runs in a batch of its own. All commands of a kind are
 //! written first. If one of them makes a later one invalid, the later one is rejected, as in Zeebe. A sweep handles a
@@ -7,12 +7,17 @@
 //! are already due. A timer that restarts itself can thus not extend a sweep.
 
 use tidemill_record::value::{JobValue, MessageBatchValue, TimerValue, Value};
-use tidemill_record::{Document, JobIntent, MessageBatchIntent, SliceOut, TimerIntent, ValueType};
+use tidemill_record::{
+    Document, GrowthIntent, JobIntent, MessageBatchIntent, SliceOut, TimerIntent, ValueType,
+};
 
 use super::Engine;
 use crate::command::{Command, Processed};
 use crate::effects::Effects;
-use crate::limits::{BATCH_BYTES_SOFT, DUE_IN_SWEEP_MAX, EXPIRED_IN_SWEEP_MAX, RECORDS_IN_BATCH_SOFT};
+use crate::growth;
+use crate::limits::{
+    BATCH_BYTES_SOFT, DUE_IN_SWEEP_MAX, EXPIRED_IN_SWEEP_MAX, RECORDS_IN_BATCH_SOFT, RESEND_INTERVAL_MS,
+};
 use crate::log::{Log, WrittenRecord};
 use crate::state::ShownTime;
 
@@ -49,7 +54,11 @@ impl Engine {
             // Items up to the pinned time are due at once, and the others not before the clock changes.
             ShownTime::Pinned(pinned_ms) => next.filter(|at_ms| *at_ms <= pinned_ms).map(|_| 0),
         };
-        next.into_iter().chain(self.next_resend_ms()).chain(self.next_batch_ms()).min()
+        next.into_iter()
+            .chain(self.next_resend_ms())
+            .chain(self.next_batch_ms())
+            .chain(self.next_growth_ms())
+            .min()
     }
 
     /// Processes a limited number of items that are due at `now_ms`, in one entry. If the result has no records,
@@ -84,6 +93,9 @@ impl Engine {
         let mut log = self.begin_entry(entry_index, now_ms, out);
         let now_ms = log.timestamp;
         self.resend(self.wall_clock_ms, effects);
+        if self.next_growth_ms().is_some_and(|at_ms| at_ms <= self.wall_clock_ms) {
+            self.continue_growth(&mut log, effects);
+        }
         let kinds = [Due::Timers, Due::Deadlines, Due::Backoffs];
         for due in kinds.into_iter().skip(usize::from(self.is_memory_exhausted())) {
             if self.has_unprocessed_due() || log.record_count as usize > RECORDS_IN_BATCH_SOFT {
@@ -96,6 +108,22 @@ impl Engine {
             self.run_batch_operations(&mut log, effects);
         }
         self.end_entry(&log)
+    }
+
+    fn next_growth_ms(&self) -> Option<i64> {
+        growth::has_step(&self.state).then_some(self.growth_at_ms)
+    }
+
+    /// Runs one step of a growth. If it fails, it is retried after a pause.
+    fn continue_growth(&mut self, log: &mut Log<'_, '_>, effects: &mut Effects) {
+        let before = self.state.growth.get(&0).map(<[u8]>::to_vec);
+        let (value_type, intent) = (ValueType::TopicGrowth, GrowthIntent::Continue.into());
+        let command =
+            Command { value_type, intent, key: -1, operation_reference: -1, request_id: -1, value: &[] };
+        self.run_client_command(&command, log, effects);
+        let has_failed = self.state.growth.get(&0) == before.as_deref();
+        self.growth_at_ms =
+            if has_failed { self.wall_clock_ms.saturating_add(RESEND_INTERVAL_MS) } else { 0 };
     }
 
     fn has_unprocessed_due(&self) -> bool {

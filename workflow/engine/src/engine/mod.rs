@@ -30,7 +30,7 @@ use tidemill_core::level::Level;
 use tidemill_dmn::DecisionEvaluator;
 use tidemill_feel::Evaluator;
 use tidemill_feel::budget::Reading;
-use tidemill_record::frame::StreamOpenFrame;
+use tidemill_record::frame::{FrameKind, StreamOpenFrame};
 use tidemill_record::print::check_value;
 use tidemill_record::{Malformed, RecordView, RejectionType, SliceOut};
 
@@ -139,6 +139,10 @@ pub struct Engine {
     resend_at_ms: i64,
     /// Where the current round of resending continues. Not stored.
     resend_from: (i64, i64, u128, u8),
+    /// Where the next round of resending distributions starts. Not stored.
+    redistribute_from: (i64, i64),
+    /// The earliest time of the next step of a growth, epoch ms. Not stored.
+    growth_at_ms: i64,
     /// The cold rows that the last entry has missed.
     missing: Vec<WantedRows>,
 }
@@ -147,7 +151,7 @@ impl Engine {
     /// Creates an engine with an empty state.
     pub fn new(config: EngineConfig) -> Self {
         assert!(config.first_partition >= 1, "partitions are numbered from 1");
-        assert!(config.has_partition(i64::from(config.partition_id)), "a partition is one of its topic's");
+        assert!(config.partition_id >= config.first_partition, "a partition is one of its topic's");
         assert!(config.max_commands_in_batch >= 1, "a batch holds at least its own command");
         let keys = KeyGenerator::new(config.partition_id, 0, 0);
         let definitions = Definitions::new(config.compiled_bytes_max);
@@ -181,6 +185,8 @@ impl Engine {
             target: None,
             resend_at_ms: i64::MAX,
             resend_from: resend::FIRST,
+            redistribute_from: (0, 0),
+            growth_at_ms: 0,
             missing: Vec::new(),
         }
     }
@@ -188,7 +194,7 @@ impl Engine {
     /// Processes a command and its follow-ups in one entry. `entry_index` has to increase with each call. `out` has to
     /// be empty and receives the records. The caller has to hold back `effects` until the entry is committed.
     ///
-    /// Without a record, the entry has missed cold rows or was preempted: see [`Self::take_missing`] and
+    /// Without a record, the command was refused, has missed cold rows or was preempted: see [`Self::take_missing`] and
     /// [`Self::take_preempted`].
     pub fn process(
         &mut self,
@@ -200,6 +206,15 @@ impl Engine {
     ) -> Processed {
         self.attempt(None, out, effects, |engine, out, effects| {
             let mut log = engine.begin_entry(entry_index, now_ms, out);
+            if engine.state.has_grown()
+                && let Some(refusal) =
+                    crate::growth::forwarding::refusal(&engine.state, &engine.config, command)
+            {
+                if command.request_id >= 0 {
+                    effects.frame(FrameKind::Refusal, &refusal);
+                }
+                return engine.end_entry(&log);
+            }
             if command.request_id >= 0 {
                 engine.preemption.abandons = Abandons::Batch;
             }

@@ -90,6 +90,7 @@ impl Engine {
     ///   owner        the process or decision that a `key` of any kind belongs to
     ///   place        the process, instance, element instance and job that a `key` of any kind belongs to
     ///   running      whether instances of the process definition `key` run on this partition
+    ///   contents     the numbers of running instances and buffered messages
     ///   resource     the RPA script or generic resource `key`, with its content from the offset `from` on
     ///   awaited      the instance whose result the request `key` waits for
     ///   variables    what the element instance `key` sees, by name
@@ -141,6 +142,7 @@ impl Engine {
             "owner" => self.query_owner(key),
             "place" => self.query_place(key),
             "running" => self.query_running(key),
+            "contents" => self.query_contents(),
             "resource" => self.query_resource(key, from),
             "awaited" => self.query_awaited_instance(key),
             "identity" => self.query_identity(from),

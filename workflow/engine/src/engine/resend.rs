@@ -3,7 +3,7 @@
 
 use tidemill_record::value::{
     BatchOperationCreationValue, BatchOperationLifecycleValue, BusinessIdValue, ClockValue,
-    ClusterVariableValue, CommandDistributionValue, DeploymentValue, HistoryDeletionValue,
+    ClusterVariableValue, CommandDistributionValue, DeploymentValue, GrowthValue, HistoryDeletionValue,
     ResourceDeletionValue, SignalValue, Value,
 };
 use tidemill_record::{
@@ -14,7 +14,7 @@ use super::Engine;
 use crate::applier::Pending;
 use crate::behavior::{messages, partitions, subscriptions};
 use crate::effects::{Effects, SendFrame};
-use crate::limits::{DUE_IN_SWEEP_MAX, RESEND_INTERVAL_MS};
+use crate::limits::{DUE_IN_SWEEP_MAX, RESEND_INTERVAL_GROWING_MS, RESEND_INTERVAL_MS};
 use crate::state::{MessageSubscriptionRow, ProcessMessageSubscriptionRow};
 
 impl Engine {
@@ -31,9 +31,13 @@ impl Engine {
     pub(super) fn plan_resend(&mut self, timestamp: i64) {
         if !self.has_unanswered() {
             self.resend_at_ms = i64::MAX;
-        } else if self.resend_at_ms == i64::MAX {
-            self.resend_at_ms = timestamp.saturating_add(RESEND_INTERVAL_MS);
+        } else {
+            self.resend_at_ms = self.resend_at_ms.min(timestamp.saturating_add(self.resend_interval_ms()));
         }
+    }
+
+    fn resend_interval_ms(&self) -> i64 {
+        if self.state.is_growing() { RESEND_INTERVAL_GROWING_MS } else { RESEND_INTERVAL_MS }
     }
 
     /// Sends a limited number of unanswered commands again, the oldest first.
@@ -41,14 +45,15 @@ impl Engine {
         if !self.has_unanswered() || now_ms < self.resend_at_ms {
             return;
         }
-        let before = now_ms.saturating_sub(RESEND_INTERVAL_MS);
+        let before = now_ms.saturating_sub(self.resend_interval_ms());
         let mut at = self.resend_from;
         for _ in 0..DUE_IN_SWEEP_MAX {
             let next =
                 self.state.pending_subscriptions.first_from(at).filter(|(sent_ms, ..)| *sent_ms <= before);
             let Some((sent_ms, instance, name, kind)) = next else {
                 self.resend_distributions(now_ms, effects);
-                (self.resend_from, self.resend_at_ms) = (FIRST, now_ms.saturating_add(RESEND_INTERVAL_MS));
+                (self.resend_from, self.resend_at_ms) =
+                    (FIRST, now_ms.saturating_add(self.resend_interval_ms()));
                 return;
             };
             self.resend_subscription((instance, name), kind, now_ms, effects);
@@ -78,12 +83,16 @@ impl Engine {
             (MessageSubscriptionIntent::Delete, subscriptions::delete_command(&value, value.message_key))
         };
         let what = (-1, ValueType::MessageSubscription, intent.into());
-        send(effects, value.subscription_partition_id, what, now_ms, &command);
+        let (partition, command) = subscriptions::addressed(&self.state, &self.config, &value, &command);
+        send(effects, partition, what, now_ms, &command);
     }
 
+    /// Each round continues after the previous one, so that partitions that do not respond cannot starve the others.
     fn resend_distributions(&mut self, now_ms: i64, effects: &mut Effects) {
-        let pending = self.state.pending_distributions.range_from((i64::MIN, 0));
-        for (key, partition) in pending.take(DUE_IN_SWEEP_MAX) {
+        let (all, start) = (&self.state.pending_distributions, self.redistribute_from);
+        let mut pending =
+            all.range_from(start).chain(all.range_from((0, 0)).take_while(|entry| *entry < start));
+        for (key, partition) in pending.by_ref().take(DUE_IN_SWEEP_MAX) {
             let row: CommandDistributionValue<'_> =
                 self.state.distributions.row(&key).expect("a pending distribution has its command");
             let (to, command) = (partition as i32, row.command_value);
@@ -105,6 +114,7 @@ impl Engine {
                         effects, to, what, now_ms, command,
                     );
                 }
+                ValueType::TopicGrowth => resend_as::<GrowthValue<'_>>(effects, to, what, now_ms, command),
                 ValueType::Signal => resend_as::<SignalValue<'_>>(effects, to, what, now_ms, command),
                 ValueType::HistoryDeletion => {
                     resend_as::<HistoryDeletionValue<'_>>(effects, to, what, now_ms, command)
@@ -119,6 +129,7 @@ impl Engine {
                 other => panic!("{other:?} is never distributed"),
             }
         }
+        self.redistribute_from = pending.next().unwrap_or_default();
     }
 }
 

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::iter::successors;
 
 use tidemill_record::value::{
-    JobBatchValue, MessageValue, ProcessInstanceBatchValue, ProcessInstanceValue, SignalValue, TimerValue,
-    UserTaskValue, Value,
+    GrowthValue, JobBatchValue, MessageValue, ProcessInstanceBatchValue, ProcessInstanceValue, SignalValue,
+    TimerValue, UserTaskValue, Value,
 };
 use tidemill_record::{RecordType, RecordView, ValueType};
 
@@ -169,6 +169,17 @@ impl<'s> Wanted<'s> {
                 self.add_key(header.key);
                 if let Ok(value) = UserTaskValue::take(body) {
                     self.add_element(value.element_instance_key);
+                }
+            }
+            ValueType::TopicGrowth => {
+                let items = GrowthValue::take(body).unwrap_or_default().items.iter();
+                let moved = items
+                    .filter(|item| item.value_type == ValueType::MessageSubscription)
+                    .map(|item| item.key);
+                for key in moved.chain(crate::growth::subscriptions_ahead(self.state)) {
+                    if !self.is_full() {
+                        self.add_key(key);
+                    }
                 }
             }
             ValueType::Purge => self.add_all(),

@@ -90,8 +90,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         let reason = format!("Expected to change the brokers, but that was done {ROSTERS_MAX} times already");
         return context.reject(RejectionType::InvalidState, &reason, body);
     }
-    let own_end = (context.config.first_partition + context.config.partition_count) as i32;
-    let end = context.state.all_topics().last().map_or(own_end, |it| it.first_partition + it.partition_count);
+    let end = context.state.next_partition(context.config) as i32;
     let change = context.state.cluster_change() + 1;
     assert!(change < FIRST_ROSTER, "the number of changes is small");
     let changed = ClusterValue { change, first_partition: end, partition: 0, former: "", ..value };

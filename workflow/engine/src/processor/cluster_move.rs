@@ -1,8 +1,8 @@
 //! CLUSTER MOVE: moves a partition to other brokers. The former ones keep it until it has arrived.
 
 use tidemill_record::limits::REPLICAS_MAX;
-use tidemill_record::value::ClusterValue;
-use tidemill_record::{ClusterIntent, RejectionType, ValueType};
+use tidemill_record::value::{ClusterValue, TopicValue};
+use tidemill_record::{ClusterIntent, RejectionType, TopicStage, ValueType};
 
 use super::cluster_change::{catalog_error, parse_brokers, stale_change_error};
 use super::decode;
@@ -24,6 +24,16 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     if !is_partition || members.is_empty() || members.len() > REPLICAS_MAX {
         let reason = format!("Expected a partition to live on 1 to {REPLICAS_MAX} brokers");
         return context.reject(RejectionType::InvalidArgument, &reason, body);
+    }
+    let is_deleted = |topic: TopicValue<'_>| {
+        topic.stage == TopicStage::Deleted && topic.partitions().contains(&(value.partition as u32))
+    };
+    if context.state.all_topics().any(is_deleted) {
+        return context.reject(
+            RejectionType::NotFound,
+            "Expected to move a partition, but its topic was deleted",
+            body,
+        );
     }
     let gains_members = members.iter().any(|broker| !former.contains(broker));
     // A partition that has not arrived yet is also on the brokers of the previous move.

@@ -64,14 +64,20 @@ fn change(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let acknowledged_below = context.state.distributions.keys().first_from(&i64::MIN).unwrap_or(key);
     let variable = ClusterVariableValue { acknowledged_below, ..variable };
     let written = write(context, key, &variable, is_deletion);
-    let first = context.config.first_partition as i32;
-    let last_topic = context.state.all_topics().last().filter(|_| variable.scope == Scope::Global);
-    let own_end = first + context.config.partition_count as i32;
-    let end = last_topic.map_or(own_end, |topic| topic.first_partition + topic.partition_count);
+    let mut partitions: Vec<u32> = if variable.scope == Scope::Global {
+        context
+            .config
+            .initial_partitions()
+            .chain(context.state.live_topics().flat_map(|topic| topic.partitions()))
+            .collect()
+    } else {
+        context.state.partitions(context.config).collect()
+    };
+    partitions.retain(|partition| *partition != context.config.partition_id);
     if distribute::send_until_acknowledged(
         context,
         key,
-        first..end,
+        partitions,
         (VALUE_TYPE, context.header.intent),
         &variable,
     ) {
@@ -169,24 +175,27 @@ fn check(
     Err((RejectionType::InvalidArgument, but))
 }
 
+/// Stores a variable from the current command, unless the partition has a later change of it.
+pub fn store_copy(context: &mut Context<'_, '_, '_>, variable: &ClusterVariableValue<'_>) {
+    if !context.state.has_cluster_variable_change(variable, context.header.key) {
+        write(context, context.header.key, variable, false);
+    }
+}
+
 /// Processes COPY. The client gets its response when all partitions of the topic have the global variables.
 fn copy(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: ClusterVariableValue<'_> = decode(context, body)?;
     if is_distributed(context) {
         let key = context.header.key;
         for variable in value.copies.iter().filter_map(|bytes| ClusterVariableValue::take(bytes).ok()) {
-            if !context.state.has_cluster_variable_change(&variable, key) {
-                write(context, key, &variable, false);
-            }
+            store_copy(context, &variable);
         }
         context.event(key, VALUE_TYPE, ClusterVariableIntent::Copied, &ClusterVariableValue::default());
         distribute::acknowledge(context, key);
         return Ok(());
     }
-    let topic = context.state.all_topics().find(|topic| topic.first_partition == value.first_partition);
-    let Some(partitions) =
-        topic.map(|topic| topic.first_partition..topic.first_partition + topic.partition_count)
-    else {
+    let topic = context.state.live_topics().find(|topic| topic.first_partition == value.first_partition);
+    let Some(partitions) = topic.map(|topic| topic.partitions()) else {
         let reason = "Expected to copy the global cluster variables to a topic, but no such topic was found";
         return context.reject(RejectionType::NotFound, reason, body);
     };
@@ -200,7 +209,7 @@ fn copy(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
 /// Sends the global variables to the partitions of a topic. Returns the event COPIED and its key, if there are any.
 pub(super) fn copy_to(
     context: &mut Context<'_, '_, '_>,
-    partitions: Range<i32>,
+    partitions: Range<u32>,
 ) -> Option<(i64, WrittenRecord)> {
     let mut copies = ListBuffer::default();
     context.state.cluster_variables_of(Scope::Global).for_each(|row| copies.push(&row.encoded));
@@ -208,7 +217,8 @@ pub(super) fn copy_to(
         return None;
     }
     let key = context.next_key();
-    let value = ClusterVariableValue { first_partition: partitions.start, ..ClusterVariableValue::default() };
+    let value =
+        ClusterVariableValue { first_partition: partitions.start as i32, ..ClusterVariableValue::default() };
     let written = context.event(key, VALUE_TYPE, ClusterVariableIntent::Copied, &value);
     let command = ClusterVariableValue { copies: copies.as_list(), ..value };
     distribute::send_until_acknowledged(

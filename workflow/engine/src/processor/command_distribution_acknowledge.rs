@@ -1,10 +1,11 @@
 //! COMMAND_DISTRIBUTION ACKNOWLEDGE: a partition has processed a distributed command. After the last acknowledgement
 //! the distribution is finished and the client gets its answer.
 
+use tidemill_record::RejectionType;
 use tidemill_record::value::CommandDistributionValue;
-use tidemill_record::{CommandDistributionIntent, RejectionType, ValueType};
 
 use super::decode;
+use crate::behavior::distribute;
 use crate::context::{Context, Outcome};
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
@@ -18,13 +19,6 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         );
         return context.reject(RejectionType::NotFound, &reason, body);
     }
-    let value_type = ValueType::CommandDistribution;
-    context.event(key, value_type, CommandDistributionIntent::Acknowledged, &value);
-    let rest = context.state.pending_distributions.first_from((key, 0));
-    if rest.is_none_or(|(other, _)| other != key) {
-        let finished = CommandDistributionValue { partition_id: context.config.partition_id as i32, ..value };
-        context.event(key, value_type, CommandDistributionIntent::Finished, &finished);
-        context.answer_distribution(key, &value);
-    }
+    distribute::settle(context, key, &value);
     Ok(())
 }

@@ -174,18 +174,11 @@ fn create_requirements(
     context.event(value.decision_requirements_key, ValueType::DecisionRequirements, intent, &value);
 }
 
-/// Writes PROCESS CREATED. The new version may not be the latest one, because deployments of other partitions may
-/// arrive late.
 fn create_process(
     context: &mut Context<'_, '_, '_>,
     metadata: &ProcessMetadata<'_>,
     resource: &DeploymentResource<'_>,
 ) -> Option<VersionChange> {
-    let latest = |context: &Context<'_, '_, '_>| {
-        let latest = context.state.latest_process(metadata.bpmn_process_id);
-        latest.map_or(-1, |latest| latest.process_definition_key)
-    };
-    let from = latest(context);
     let value = ProcessValue {
         bpmn_process_id: metadata.bpmn_process_id,
         version: metadata.version,
@@ -197,7 +190,18 @@ fn create_process(
         deployment_key: metadata.deployment_key,
         ..ProcessValue::default()
     };
-    context.event(metadata.process_definition_key, ValueType::Process, ProcessIntent::Created, &value);
+    store_process(context, &value)
+}
+
+/// Writes PROCESS CREATED. The new version may not be the latest one, because deployments of other partitions may
+/// arrive late.
+pub fn store_process(context: &mut Context<'_, '_, '_>, value: &ProcessValue<'_>) -> Option<VersionChange> {
+    let latest = |context: &Context<'_, '_, '_>| {
+        let latest = context.state.latest_process(value.bpmn_process_id);
+        latest.map_or(-1, |latest| latest.process_definition_key)
+    };
+    let from = latest(context);
+    context.event(value.process_definition_key, ValueType::Process, ProcessIntent::Created, value);
     let to = latest(context);
     (from != to).then_some(VersionChange { from, to })
 }

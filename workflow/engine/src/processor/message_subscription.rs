@@ -12,10 +12,23 @@ use super::decode;
 use crate::behavior::messages::{self, Subscriber};
 use crate::behavior::{correlation_clients, partitions};
 use crate::context::{Context, Outcome, Rejected};
+use crate::growth;
+
+/// Decodes a command whose slot is on this partition. Any other command is forwarded or dropped, and rejected here.
+fn decode_owned<'v>(
+    context: &mut Context<'_, '_, '_>,
+    body: &'v [u8],
+) -> Result<MessageSubscriptionValue<'v>, Rejected> {
+    let value: MessageSubscriptionValue<'_> = decode(context, body)?;
+    if context.state.has_grown() {
+        growth::forwarding::check_subscription(context, &value)?;
+    }
+    Ok(MessageSubscriptionValue { slot: -1, ..value })
+}
 
 /// Processes CREATE.
 pub fn create(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
-    let value: MessageSubscriptionValue<'_> = decode(context, body)?;
+    let value = decode_owned(context, body)?;
     partitions::check(context, partition_of_key(value.process_instance_key), body)?;
     if context.state.message_subscription(value.element_instance_key, value.message_name).is_some() {
         acknowledge_create(context, &value);
@@ -109,10 +122,13 @@ fn reject_command(
 
 /// Processes CORRELATE: the process instance has received the message.
 pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
-    let value: MessageSubscriptionValue<'_> = decode(context, body)?;
+    let value = decode_owned(context, body)?;
     let (key, bytes) = find_correlating(context, &value, "correlate", body)?;
     let subscription = MessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
-    let is_remote = !context.is_own_partition(partition_of_key(subscription.process_instance_key) as i32);
+    let is_remote = !partitions::is_local_subscription(
+        context,
+        partition_of_key(subscription.process_instance_key) as i32,
+    );
     if !subscription.interrupting {
         context.event(key, ValueType::MessageSubscription, Intent::Correlated, &subscription);
         correlation_clients::answer(context, subscription.message_key, subscription.process_instance_key);
@@ -132,7 +148,7 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
 
 /// Processes REJECT: the process instance could not receive the message. Another instance of the process may get it.
 pub fn reject(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
-    let value: MessageSubscriptionValue<'_> = decode(context, body)?;
+    let value = decode_owned(context, body)?;
     let (_, bytes) = find_correlating(context, &value, "reject", body)?;
     let uncorrelated = MessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
     // As in Zeebe, the event has the value of the command.
@@ -144,7 +160,7 @@ pub fn reject(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
 
 /// Processes DELETE.
 pub fn delete(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
-    let value: MessageSubscriptionValue<'_> = decode(context, body)?;
+    let value = decode_owned(context, body)?;
     partitions::check(context, partition_of_key(value.process_instance_key), body)?;
     let (key, bytes) = match find(context, &value, "close message", body) {
         Ok(found) => found,
@@ -160,6 +176,8 @@ pub fn delete(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         messages::end_subscription(context, &subscription, |context| {
             context.event(key, ValueType::MessageSubscription, Intent::Deleted, &subscription);
         });
+        // The acknowledgement of the last message may have been lost.
+        correlation_clients::answer(context, subscription.message_key, subscription.process_instance_key);
     }
     acknowledge_delete(context, &subscription);
     context.buffers.give(bytes);
@@ -195,7 +213,7 @@ fn acknowledge_delete(context: &mut Context<'_, '_, '_>, value: &MessageSubscrip
 
 /// Processes MIGRATE: the process instance was migrated to another process.
 pub fn migrate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
-    let value: MessageSubscriptionValue<'_> = decode(context, body)?;
+    let value = decode_owned(context, body)?;
     partitions::check(context, partition_of_key(value.process_instance_key), body)?;
     let (key, bytes) = find(context, &value, "migrate message", body)?;
     let subscription = MessageSubscriptionValue::take(&bytes).expect("rows contain valid values");

@@ -51,6 +51,8 @@ mod task_listener_result;
 mod timer_cancel;
 mod timer_trigger;
 mod topic_create;
+mod topic_delete;
+mod topic_extend;
 mod user_task;
 mod user_task_assign;
 mod user_task_complete;
@@ -72,13 +74,15 @@ use tidemill_record::{ConditionalEvaluationIntent, ConditionalSubscriptionIntent
 use tidemill_record::{GlobalListenerBatchIntent, GlobalListenerIntent};
 
 pub use batch_operation::remove as remove_batch_operation;
+pub use cluster_variable::store_copy as store_variable_copy;
+pub use deployment_create::store_process;
 pub use instance_of::{instance_of, instance_of_parts};
 
 use crate::behavior::{condition_triggers, joins};
 use crate::context::{Context, Outcome, Rejected};
 
 /// A processor. It gets the context and the encoded value of the command.
-type Processor = fn(&mut Context<'_, '_, '_>, &[u8]) -> Outcome;
+pub type Processor = fn(&mut Context<'_, '_, '_>, &[u8]) -> Outcome;
 
 /// Processes the current command, then evaluates the conditions that it affects and activates the joins that have become ready.
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
@@ -282,7 +286,13 @@ fn processor(context: &Context<'_, '_, '_>) -> Option<Processor> {
         ValueType::Identity => identity::processor(intent),
         ValueType::ClusterVariable => cluster_variable::processor(intent),
         ValueType::Purge if intent == PurgeIntent::Purge.into() => Some(purge::process),
-        ValueType::Topic if intent == TopicIntent::Create.into() => Some(topic_create::process),
+        ValueType::Topic => match TopicIntent::from_intent(intent)? {
+            TopicIntent::Create => Some(topic_create::process),
+            TopicIntent::Extend => Some(topic_extend::process),
+            TopicIntent::Delete => Some(topic_delete::process),
+            _ => None,
+        },
+        ValueType::TopicGrowth => crate::growth::processor(intent),
         ValueType::Clock if [ClockIntent::Pin.into(), ClockIntent::Reset.into()].contains(&intent) => {
             Some(clock_set::process)
         }

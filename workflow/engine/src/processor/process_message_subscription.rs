@@ -58,8 +58,12 @@ pub fn create(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
             value.element_instance_key, value.message_name
         );
         if state == SubscriptionState::Deleting {
-            // The subscription was closed before it was open.
-            delete_remote(context, &value);
+            // The subscription was closed before it was open, or it has received its message and this is a duplicate.
+            if partitions::is_local_subscription(context, value.subscription_partition_id) {
+                delete_remote(context, &value);
+            } else {
+                subscriptions::send_delete(context, &Value::take(&bytes).expect("rows contain valid values"));
+            }
         }
         return context.reject(RejectionType::InvalidState, &reason, body);
     }
@@ -82,6 +86,11 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         }
     };
     let subscription = ProcessMessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
+    if value.subscription_partition_id < subscription.subscription_partition_id && context.state.has_grown() {
+        // The new owner has repeated this command, and may have correlated later messages since.
+        let reason = "Expected to correlate a message, but its slot has moved to another partition";
+        return context.reject(RejectionType::InvalidState, reason, body);
+    }
     if subscription.message_key == value.message_key && subscription.message_key >= 0 {
         // The acknowledgement was lost. The process instance has received this message already.
         acknowledge(context, &value, MessageSubscriptionIntent::Correlate);
@@ -121,10 +130,12 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         message_key: value.message_key,
         variables: value.variables,
         correlation_key: value.correlation_key,
+        subscription_partition_id: value.subscription_partition_id,
         ..subscription
     };
-    let partition = subscription.subscription_partition_id;
-    if subscription.interrupting && !context.is_own_partition(partition) {
+    if subscription.interrupting
+        && !partitions::is_local_subscription(context, value.subscription_partition_id)
+    {
         context.event_v2(key, ValueType::ProcessMessageSubscription, Intent::Correlated, &correlated);
     } else {
         context.event(key, ValueType::ProcessMessageSubscription, Intent::Correlated, &correlated);
@@ -159,7 +170,7 @@ fn delete_remote(context: &mut Context<'_, '_, '_>, value: &ProcessMessageSubscr
     let partition = value.subscription_partition_id;
     let exists =
         || context.state.message_subscription(value.element_instance_key, value.message_name).is_some();
-    if context.config.has_partition(i64::from(partition))
+    if context.state.has_partition(context.config, i64::from(partition))
         && (!context.is_own_partition(partition) || exists())
     {
         let command = subscriptions::delete_command(value, -1);
@@ -180,7 +191,7 @@ fn acknowledge(
         message_name: value.message_name,
         ..MessageSubscriptionValue::default()
     };
-    let partition = value.subscription_partition_id;
+    let (partition, command) = subscriptions::addressed(context.state, context.config, value, &command);
     let command = match intent {
         MessageSubscriptionIntent::Reject => MessageSubscriptionValue {
             message_key: value.message_key,
@@ -190,7 +201,7 @@ fn acknowledge(
         },
         // The command may arrive again while the next message is being correlated, so it has to name its message. On
         // the same partition it has no message key, as in Zeebe.
-        _ if !context.is_own_partition(partition) => {
+        _ if !partitions::is_local_subscription(context, partition) => {
             MessageSubscriptionValue { message_key: value.message_key, ..command }
         }
         _ => command,

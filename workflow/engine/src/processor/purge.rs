@@ -12,6 +12,13 @@ use crate::limits::{PURGED_BYTES_MAX, PURGED_ROWS_MAX};
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: PurgeValue<'_> = decode(context, body)?;
+    if context.state.is_growing() {
+        return context.reject(
+            RejectionType::InvalidState,
+            "Expected to purge the partition, but a topic is growing",
+            body,
+        );
+    }
     let size = context.state.purged_size();
     if size.row_count > PURGED_ROWS_MAX || size.bytes > PURGED_BYTES_MAX {
         let reason = format!(

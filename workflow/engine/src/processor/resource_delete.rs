@@ -6,7 +6,7 @@
 
 use tidemill_core::level::Level;
 use tidemill_record::value::{ResourceDeletionValue, Value};
-use tidemill_record::{DEFAULT_TENANT, RejectionType, ResourceDeletionIntent, ValueType};
+use tidemill_record::{DEFAULT_TENANT, RejectionType, ResourceDeletionIntent, TopicStage, ValueType};
 
 use super::decode;
 use crate::behavior::{deletions, distribute};
@@ -75,6 +75,9 @@ pub(super) fn obstacle(context: &Context<'_, '_, '_>, resource_key: i64) -> Opti
     let state = &*context.state;
     if context.level < Level::RELEASE_0_3 && state.running.contains(&resource_key) {
         return Some("there are still running instances");
+    }
+    if state.growth().is_some_and(|growth| growth.stage <= TopicStage::Copying) {
+        return Some("the resources are being copied to new partitions");
     }
     let deployment_key = match (state.process(resource_key), state.form(resource_key)) {
         (Some(process), _) => process.deployment_key,

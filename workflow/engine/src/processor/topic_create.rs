@@ -1,29 +1,31 @@
 //! TOPIC CREATE: creates a topic with the next free partitions. Partition 1 processes it, because it has the catalog. A
 //! repeated command gets the same answer. Another topic with the same name is rejected.
 
-use tidemill_record::value::{TopicValue, Value};
-use tidemill_record::{RejectionType, TopicIntent, ValueType};
+use tidemill_record::value::TopicValue;
+use tidemill_record::{RejectionType, TopicIntent, TopicStage, ValueType};
 
 use super::cluster_change::CATALOG_PARTITION;
 use super::decode;
-use crate::context::{Context, Outcome};
+use crate::context::{Context, Outcome, Rejected};
+use crate::growth::coordinator::ranges_of;
 use crate::limits::{PARTITION_ID_MAX, TENANT_ID_CHARS_MAX, TOPIC_NAME_BYTES_MAX, TOPICS_MAX};
 
 /// The name of the topic that always exists.
-const DEFAULT_TOPIC: &str = "default";
+pub(super) const DEFAULT_TOPIC: &str = "default";
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
-    let value: TopicValue<'_> = decode(context, body)?;
+    let value = TopicValue { extends: 0, stage: TopicStage::Active, ..decode(context, body)? };
     if let Err((rejection, reason)) = check(context, &value) {
         return context.reject(rejection, &reason, body);
     }
-    let existing = context.state.all_topics().find(|topic| topic.name == value.name);
+    let existing = context.state.live_topics().find(|topic| topic.name == value.name);
     if let Some(existing) = existing {
         let first_partition = existing.first_partition;
         let is_as_created = existing == TopicValue { first_partition, ..value };
         let replication_factor =
             context.state.changed_factor(first_partition).unwrap_or(existing.replication_factor);
-        let existing = TopicValue { replication_factor, ..existing };
+        let partition_count = ranges_of(context, first_partition).into_iter().flatten().count() as i32;
+        let existing = TopicValue { replication_factor, partition_count, ..existing };
         if !is_as_created && existing != (TopicValue { first_partition, ..value }) {
             let reason = format!(
                 "Expected to create topic '{}', but it is there with {}",
@@ -33,35 +35,40 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
             return context.reject(RejectionType::AlreadyExists, &reason, body);
         }
         let mut encoded = context.buffers.take();
-        TopicValue { first_partition, ..value }.put(&mut encoded);
+        encoded.extend_from_slice(context.state.topics.get(&first_partition.into()).expect("found above"));
         context.answer_with_command(&encoded);
         context.buffers.give(encoded);
         return Ok(());
     }
-    let own_end = context.config.first_partition + context.config.partition_count;
-    let end = |topic: TopicValue<'_>| (topic.first_partition + topic.partition_count) as u32;
-    let first = context.state.all_topics().last().map_or(own_end, end);
-    if context.state.topics.len() >= TOPICS_MAX {
-        let reason = format!("Expected to create topic '{}', but there are {TOPICS_MAX} already", value.name);
-        return context.reject(RejectionType::InvalidState, &reason, body);
-    }
-    if value.partition_count as u32 > PARTITION_ID_MAX + 1 - first.min(PARTITION_ID_MAX + 1) {
-        let left = PARTITION_ID_MAX + 1 - first.min(PARTITION_ID_MAX + 1);
-        let reason = format!(
-            "Expected to create topic '{}' with {} partitions, but only {left} of {PARTITION_ID_MAX} are left",
-            value.name, value.partition_count
-        );
-        return context.reject(RejectionType::InvalidState, &reason, body);
-    }
-    let created = TopicValue { first_partition: first as i32, ..value };
+    let created = TopicValue { first_partition: allocate(context, &value, "create", body)?, ..value };
     let key = context.next_key();
     let written = context.event(key, ValueType::Topic, TopicIntent::Created, &created);
     context.respond(written);
-    super::cluster_variable::copy_to(
-        context,
-        created.first_partition..created.first_partition + created.partition_count,
-    );
+    super::cluster_variable::copy_to(context, created.partitions());
     Ok(())
+}
+
+/// The first id for a new partition range. Rejects the current command if a limit is reached.
+pub(super) fn allocate(
+    context: &mut Context<'_, '_, '_>,
+    range: &TopicValue<'_>,
+    action: &str,
+    body: &[u8],
+) -> Result<i32, Rejected> {
+    let TopicValue { name, partition_count, .. } = range;
+    if context.state.live_topics().count() >= TOPICS_MAX {
+        let reason = format!("Expected to {action} topic '{name}', but there are {TOPICS_MAX} already");
+        context.reject(RejectionType::InvalidState, &reason, body)?;
+    }
+    let first = context.state.next_partition(context.config);
+    let left = (PARTITION_ID_MAX + 1).saturating_sub(first);
+    if *partition_count as u32 > left {
+        let reason = format!(
+            "Expected to {action} topic '{name}' with {partition_count} partitions, but only {left} of {PARTITION_ID_MAX} are left"
+        );
+        context.reject(RejectionType::InvalidState, &reason, body)?;
+    }
+    Ok(first as i32)
 }
 
 fn description(topic: &TopicValue<'_>) -> String {
@@ -120,7 +127,7 @@ fn check(context: &Context<'_, '_, '_>, value: &TopicValue<'_>) -> Result<(), (R
     let is_other_topic_of_tenant =
         |topic: &TopicValue<'_>| topic.tenant_id == value.tenant_id && topic.name != value.name;
     let existing =
-        context.state.all_topics().find(is_other_topic_of_tenant).filter(|_| !value.tenant_id.is_empty());
+        context.state.live_topics().find(is_other_topic_of_tenant).filter(|_| !value.tenant_id.is_empty());
     if let Some(other) = existing {
         let reason =
             format!("Expected to bind tenant '{}', but its topic is '{}'", value.tenant_id, other.name);

@@ -1,6 +1,6 @@
 //! Queries of business ids and of the claims that keep them unique.
 
-use tidemill_record::value::{BusinessIdValue, record_value};
+use tidemill_record::value::{BusinessIdValue, Value, record_value};
 
 use super::{LabelsRow, NumberRow, State, texts_hash};
 use crate::table::text_hash_wide;
@@ -12,6 +12,13 @@ record_value! {
         shown is_blocked: bool = false, "blocked";
         /// The claim, with a copy of the message.
         shown claim: &'a [u8] = &[], "claim";
+    }
+}
+
+impl<'a> PendingStartRow<'a> {
+    /// The decoded claim.
+    pub fn decoded(&self) -> BusinessIdValue<'a> {
+        BusinessIdValue::take(self.claim).expect("rows contain valid values")
     }
 }
 

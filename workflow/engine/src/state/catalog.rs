@@ -1,8 +1,10 @@
 //! The catalog of topics, brokers and moved partitions. Only partition 1 has it.
 
+use tidemill_record::TopicStage;
 use tidemill_record::value::{ClusterValue, TopicValue, Value};
 
 use super::{Counter, State};
+use crate::config::EngineConfig;
 
 /// The first key of rows with lists of brokers. The smaller keys are partition ids.
 pub const FIRST_ROSTER: i64 = 1 << 32;
@@ -30,7 +32,22 @@ impl State {
         ranges.iter().find(|range| range.first as i32 == first_partition).map(|range| range.factor as i32)
     }
 
-    /// All topics except the default one, by partition.
+    /// The number of changes to the partition ranges of topics.
+    pub fn topic_change(&self) -> i64 {
+        self.topics.len() as i64 + self.counter(Counter::TopicStages)
+    }
+
+    /// The id of the next partition. Ids are never reused.
+    pub fn next_partition(&self, config: &EngineConfig) -> u32 {
+        self.all_topics().last().map_or(config.initial_partitions(), |topic| topic.partitions()).end
+    }
+
+    /// Like [`Self::all_topics`], without deleted ones.
+    pub fn live_topics(&self) -> impl Iterator<Item = TopicValue<'_>> {
+        self.all_topics().filter(|topic| topic.stage != TopicStage::Deleted)
+    }
+
+    /// All partition ranges except the initial one of the default topic, in order.
     pub fn all_topics(&self) -> impl Iterator<Item = TopicValue<'_>> {
         let rows = self.topics.range_from(0);
         rows.map(|(_, bytes)| TopicValue::take(bytes).expect("rows contain valid values"))

@@ -18,6 +18,8 @@ pub enum Counter {
     Clock = 5,
     /// The key of the last purge.
     Purge = 8,
+    /// The number of changes to the stages of topics, on partition 1.
+    TopicStages = 12,
 }
 
 /// The row of the time at which the clock is pinned. It is missing while the clock runs.

@@ -13,6 +13,7 @@ mod counters;
 mod decisions;
 mod elements;
 mod forms;
+mod growth;
 mod identity;
 mod jobs;
 mod list_items;
@@ -34,14 +35,16 @@ pub use changes::StateSavepoint;
 pub use cluster_variables::{ClusterVariableRow, cluster_variable_key};
 pub use conditions::{ConditionId, condition_owner, condition_variable_hash};
 pub use counters::{Counter, ShownTime};
+pub use growth::{SlotItem, SlotLocation, first_position, target_of};
 pub use identity::{IdentitySummaryRow, identity_row_bytes, session_bytes};
 pub use jobs::{JobPosition, prioritized_type, timer_owner};
 pub use messages::{retention_slot, texts_hash};
 pub use resources::resource_hashes;
 pub use rows::{
-    BatchFailureRow, BatchLifecycleRow, BatchProgressRow, BytesRow, ElementRow, JobRow, LabelsRow,
-    LatestDecisionRow, LatestFormRow, LatestProcessRow, MessageSubscriptionRow, MultiInstanceRow, NumberRow,
-    ProcessMessageSubscriptionRow, StartSubscriptionRow, StartingMessageRow, TriggerRow, VariableRow,
+    BatchFailureRow, BatchLifecycleRow, BatchProgressRow, BytesRow, ElementRow, GrowthSourceRow, JobRow,
+    LabelsRow, LatestDecisionRow, LatestFormRow, LatestProcessRow, MessageSubscriptionRow, MultiInstanceRow,
+    NumberRow, ProcessMessageSubscriptionRow, StartSubscriptionRow, StartingMessageRow, TriggerRow,
+    VariableRow,
 };
 pub use signals::signal_owner;
 pub use states::{BatchState, ElementState, JobState, SubscriptionState};
@@ -58,7 +61,7 @@ tables! {
         /// Leftover commands of batches by position, as encoded records.
         2 => pending: Table<i64> = Table::ordered;
         /// Deployed processes: `ProcessValue`.
-        3 => processes: Table<i64> = Table::new;
+        3 => processes: Table<i64> = Table::ordered;
         /// Latest versions by hash of the process id.
         4 => latest_processes: Table<u128> = Table::new;
         /// Keys of processes by process id and version.
@@ -123,7 +126,7 @@ tables! {
         /// The time at which a subscription command was last sent, to find its entry in `pending_subscriptions`.
         34 => subscription_send_times: Table<(i64, u128, u8)> = Table::new;
         /// Deployed decision requirements: `DecisionRequirementsValue`.
-        35 => requirements: Table<i64> = Table::new;
+        35 => requirements: Table<i64> = Table::ordered;
         /// Latest versions of decision requirements by hash of the id.
         36 => latest_requirements: Table<u128> = Table::new;
         /// Deployed decisions: `DecisionValue`.
@@ -136,7 +139,8 @@ tables! {
         40 => decisions_of_deployment: Table<(i64, u128)> = Table::new;
         /// Keys of the latest decisions by hash of id and version tag.
         41 => tagged_decisions: Table<u128> = Table::new;
-        /// Topics except the default one by first partition, only on partition 1: `TopicValue`.
+        /// Partition ranges except the initial one of the default topic, by first partition, only on partition 1:
+        /// `TopicValue`.
         42 => topics: Table<i64> = Table::ordered;
         /// Placements of moved partitions by partition id, and lists of brokers by change number, only on partition 1:
         /// `ClusterValue`. Change numbers are larger than all partition ids.
@@ -154,7 +158,7 @@ tables! {
         /// These subscriptions by hash of the message name.
         49 => message_starts_by_name: Ordered<(u128, i64)> = Ordered::new;
         /// Process instances that were started by a message with a correlation key.
-        50 => started_by: Table<i64> = Table::new;
+        50 => started_by: Table<i64> = Table::ordered;
         /// Hashes of process id and correlation key of these instances. Only one instance can be active for each.
         51 => started_with: Ordered<u128> = Ordered::new;
         /// Signal subscriptions: `SignalSubscriptionValue`.
@@ -164,7 +168,7 @@ tables! {
         /// Signal subscriptions by owner: an element instance, or a process with a signal start event.
         54 => signal_owners: Ordered<(i64, i64)> = Ordered::new;
         /// Deployed forms: `FormValue`.
-        55 => forms: Table<i64> = Table::new;
+        55 => forms: Table<i64> = Table::ordered;
         /// Latest versions of forms by hash of the id.
         56 => latest_forms: Table<u128> = Table::new;
         /// Keys of forms by hash of the id and version.
@@ -197,7 +201,7 @@ tables! {
         /// Retained messages by message key.
         81 => retentions_by_message: Ordered<(i64, u128)> = Ordered::new;
         /// Messages whose clients wait for a process instance to receive them: `MessageCorrelationValue`.
-        82 => message_correlations: Table<i64> = Table::new;
+        82 => message_correlations: Table<i64> = Table::ordered;
         /// Tags and business ids of the process instances that have some.
         83 => labels: Table<i64> = Table::spilling;
         /// Active root instances that have a business id, by the hash of process id and business id.
@@ -272,6 +276,15 @@ tables! {
         173 => sessions: Table<u128> = Table::new;
         /// Console sessions by expiry.
         174 => session_expiries: Ordered<(i64, u128)> = Ordered::new;
+        /// The partitions of the topic and the progress of its last growth, in a single row: `GrowthValue`. It is empty if the
+        /// topic has never grown.
+        180 => growth: Table<u8> = Table::new;
+        /// What an added partition has received, by sending partition.
+        181 => growth_sources: Table<i64> = Table::new;
+        /// The contents of the slots that this partition is handing over: handover position, and [`SlotItem`].
+        182 => leaving: Ordered<(i64, u8, i64, u128)> = Ordered::new;
+        /// The first partitions of added ranges that are not active yet, only on partition 1.
+        183 => growing_topics: Ordered<i64> = Ordered::new;
         beside
         /// Element instances that the current entry has changed. Their rows in `elements` are old until it ends, so
         /// [`State::element`] and its neighbours are the way to them.

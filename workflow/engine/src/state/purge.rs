@@ -6,7 +6,13 @@ use crate::table::{AnyTable, ColdUse, Registry, TableId};
 impl State {
     /// The tables with process data. The others hold the counters, the topics, the cluster's membership and identity.
     fn purged_tables(&self) -> Vec<TableId> {
-        let mut retained = vec![self.counters.id(), self.topics.id(), self.cluster.id()];
+        let mut retained = vec![
+            self.counters.id(),
+            self.topics.id(),
+            self.cluster.id(),
+            self.growth.id(),
+            self.growth_sources.id(),
+        ];
         retained.extend(self.identity_tables());
         Self::TABLES.iter().map(|(id, _)| *id).filter(|id| !retained.contains(id)).collect()
     }

@@ -124,6 +124,16 @@ number_row! {
 }
 
 number_row! {
+    /// What an added partition has received from another partition.
+    GrowthSourceRow {
+        /// The key of the last chunk.
+        chunk_key: i64 = -1, "chunkKey";
+        /// The slots below this handover position are complete.
+        slot_position: i64 = 0, "slotPosition";
+    }
+}
+
+number_row! {
     /// A number.
     NumberRow {
         /// The number.

@@ -1,9 +1,8 @@
 //! Several partitions that communicate over a network with lost and duplicated commands.
 
-use super::harness::{Cause, Harness, TestCommand};
+use super::harness::Harness;
 use super::random_numbers::Random;
-use tidemill_engine::{Command, EngineConfig};
-use tidemill_record::RecordView;
+use tidemill_engine::EngineConfig;
 
 pub struct Cluster {
     /// All partitions of a topic.
@@ -89,17 +88,8 @@ impl Cluster {
     }
 
     fn deliver_one(&mut self, (partition_id, record): &(i32, Vec<u8>)) {
-        let (record, _) = RecordView::read(record).expect("a whole record");
-        let command = Command::from_record(&record);
-        let given = TestCommand {
-            value_type: command.value_type,
-            intent: command.intent,
-            key: command.key,
-            request_id: command.request_id,
-            value: command.value.to_vec(),
-        };
         let partition = &mut self.partitions[(*partition_id as u32 - self.first_partition) as usize];
-        partition.run(Cause::Command(given));
+        partition.receive(record);
         partition.drain();
     }
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 use std::collections::HashMap;
 use tidemill_engine::table::Registry;
 use tidemill_engine::{Command, Effect, Effects, Engine, EngineConfig, Processed};
-use tidemill_record::frame::{AnswerFrame, FrameKind, PushFrame};
+use tidemill_record::frame::{AnswerFrame, FrameKind, PushFrame, RefusalFrame};
 use tidemill_record::json_reader::put_json_value;
 use tidemill_record::print::print_record;
 use tidemill_record::value::Value as _;
@@ -67,6 +67,8 @@ pub struct Harness {
     /// The keys of the records by value type and intent.
     keys: HashMap<(String, String), Vec<i64>>,
     pub answers: Vec<Answer>,
+    /// Refused messages: the partition to which each was redirected, or 0.
+    pub redirects: Vec<i32>,
     /// Pushed jobs: id of the stream and key of the job.
     pub pushes: Vec<(i64, i64)>,
     pub jobs_available: Vec<String>,
@@ -108,6 +110,7 @@ impl Harness {
             records: Vec::new(),
             keys: HashMap::new(),
             answers: Vec::new(),
+            redirects: Vec::new(),
             pushes: Vec::new(),
             jobs_available: Vec::new(),
             sent: Vec::new(),
@@ -137,6 +140,13 @@ impl Harness {
     pub fn command_only(&mut self, value_type: &str, intent: &str, key: i64, value: &Value) -> usize {
         let (value_type, intent, bytes) = encoded(value_type, intent, value);
         self.raw_command_only(value_type, intent, key, bytes).record_count as usize
+    }
+
+    /// Processes a command from another partition without its leftover commands.
+    pub fn receive(&mut self, record: &[u8]) {
+        let (record, _) = tidemill_record::RecordView::read(record).expect("a complete record");
+        let Command { value_type, intent, key, request_id, value, .. } = Command::from_record(&record);
+        self.run(Cause::Command(TestCommand { value_type, intent, key, request_id, value: value.to_vec() }));
     }
 
     fn raw_command_only(
@@ -291,6 +301,9 @@ impl Harness {
                         value: frame.value.to_vec(),
                     });
                 }
+                Effect::Frame(FrameKind::Refusal, bytes) => {
+                    self.redirects.push(RefusalFrame::take(bytes).expect("a refusal").moved_to);
+                }
                 Effect::Frame(FrameKind::Push, bytes) => {
                     let frame = PushFrame::take(bytes).expect("a push");
                     self.pushes.push((frame.stream_id, frame.job_key));
@@ -300,16 +313,19 @@ impl Harness {
                     self.jobs_available.push(frame.job_type.to_owned());
                 }
                 Effect::Send(frame) => {
-                    // Global cluster variables, and their acknowledgements, go from one topic to another.
+                    // Global cluster variables, growths and their acknowledgements go from one topic to another.
                     let sent_type = tidemill_record::RecordView::read(frame.record)
                         .expect("a whole record")
                         .0
                         .header
                         .value_type;
-                    let crosses_topics =
-                        matches!(sent_type, ValueType::ClusterVariable | ValueType::CommandDistribution);
+                    let crosses_topics = matches!(
+                        sent_type,
+                        ValueType::ClusterVariable | ValueType::TopicGrowth | ValueType::CommandDistribution
+                    );
                     assert!(
-                        crosses_topics || self.config.has_partition(i64::from(frame.partition_id)),
+                        crosses_topics
+                            || self.engine.state().has_partition(&self.config, i64::from(frame.partition_id)),
                         "a partition that exists"
                     );
                     self.sent.push((frame.partition_id, frame.record.to_vec()));
@@ -337,7 +353,7 @@ impl Harness {
         assert_eq!(replayed.next_position(), self.engine.next_position());
         assert_eq!(replayed.has_pending(), self.engine.has_pending());
         // The time of resending to other partitions is not stored.
-        if self.config.partition_count == 1 {
+        if self.config.partition_count == 1 && !replayed.state().has_grown() {
             assert_eq!(replayed.next_due_ms(), self.engine.next_due_ms());
         }
     }

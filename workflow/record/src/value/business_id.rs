@@ -28,5 +28,7 @@ record_value! {
         shown correlation_key: &'a str = "", "correlationKey";
         /// Its variables.
         shown variables: Document<'a> = Document::EMPTY, "variables";
+        /// If the message has moved from another partition: the instance key of its claim there. Otherwise -1.
+        newest replaced_key: i64 = -1, "replacedKey";
     }
 }

@@ -74,6 +74,8 @@ record_value! {
         newest business_id: &'a str = "", "businessId";
         /// The business id of the correlated message.
         newest message_business_id: &'a str = "", "messageBusinessId";
+        /// In commands of a topic that has grown: the slot of the correlation key. Otherwise -1.
+        newest slot: i32 = -1, "slot";
     }
 }
 

@@ -21,6 +21,7 @@ mod distribution;
 mod escalation;
 mod form;
 mod global_listener;
+mod growth;
 mod identity;
 mod incident;
 mod job;
@@ -63,6 +64,7 @@ pub use distribution::{CommandDistributionValue, DeploymentDistributionValue, Er
 pub use escalation::EscalationValue;
 pub use form::{FormMetadata, FormValue};
 pub use global_listener::{GlobalListenerBatchValue, GlobalListenerValue};
+pub use growth::{GrowthItem, GrowthValue};
 pub use identity::{IdentityRowValue, IdentityValue};
 pub use incident::IncidentValue;
 pub use job::{JobBatchValue, JobCompletion, JobPlace, JobValue};

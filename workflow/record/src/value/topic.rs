@@ -1,13 +1,16 @@
 //! TOPIC, which is not part of Zeebe's protocol.
 
+use std::ops::Range;
+
 use super::record_value;
+use crate::TopicStage;
 
 record_value! {
-    /// A named group of partitions.
+    /// A range of consecutive partitions: those that a topic was created with, or those that were added to it.
     TopicValue {
         /// Name of the topic.
         shown name: &'a str = "", "name";
-        /// First partition of the topic; the others have the ids behind it. -1 before they are allocated.
+        /// The first partition of the range. -1 before they are allocated.
         shown first_partition: i32 = -1, "firstPartition";
         /// Number of partitions.
         shown partition_count: i32 = 0, "partitionCount";
@@ -17,5 +20,16 @@ record_value! {
         shown tenant_id: &'a str = "", "tenantId";
         /// The placement policy for new process instances; empty for the broker's default.
         shown placement: &'a str = "", "placement";
+        /// For partitions that were added to a topic: its first partition. Otherwise 0.
+        newest extends: i32 = 0, "extends";
+        /// The stage of these partitions.
+        newest stage: TopicStage = TopicStage::Active, "stage";
+    }
+}
+
+impl TopicValue<'_> {
+    /// The ids of the partitions.
+    pub fn partitions(&self) -> Range<u32> {
+        self.first_partition as u32..(self.first_partition + self.partition_count) as u32
     }
 }

@@ -264,6 +264,7 @@ const VALUES: &[(ValueType, Fields)] = &[
     ]),
     (ValueType::MessageSubscription, &[
         (Keyword, "messageName bpmnProcessId tenantId businessId messageBusinessId"),
+        (Integer, "slot"),
         (Text, "correlationKey"),
         (Long, "processInstanceKey elementInstanceKey messageKey"),
         (Boolean, "interrupting"),
@@ -282,6 +283,7 @@ const VALUES: &[(ValueType, Fields)] = &[
     ]),
     (ValueType::ProcessInstanceBatch, &[(Keyword, "tenantId"), (Long, "processInstanceKey batchElementInstanceKey index")]),
     (ValueType::ProcessInstanceBusinessId, &[
+        (Long, "replacedKey"),
         (Keyword, "businessId bpmnProcessId messageName tenantId"),
         (Text, "correlationKey"),
         (Long, "processInstanceKey processDefinitionKey messageKey"),
@@ -336,10 +338,11 @@ const VALUES: &[(ValueType, Fields)] = &[
         (Integer, "repetitions"),
     ]),
     (ValueType::Topic, &[
-        (Keyword, "name tenantId"),
+        (Keyword, "name tenantId stage"),
         (Text, "placement"),
-        (Integer, "firstPartition partitionCount replicationFactor"),
+        (Integer, "firstPartition partitionCount replicationFactor extends"),
     ]),
+    (ValueType::TopicGrowth, &[(Keyword, "stage step"), (Integer, "partitionRanges")]),
     (ValueType::UserTask, &[
         (Keyword, "assignee dueDate followUpDate externalFormReference bpmnProcessId tenantId"),
         (Text, "candidateGroupsList candidateUsersList changedAttributes action elementId deniedReason"),

@@ -84,6 +84,14 @@ impl Engine {
         QueryResult::complete(format!("{{\"hasInstances\":{has_instances}}}"))
     }
 
+    /// Counts what the deletion of the partition would destroy.
+    pub(super) fn query_contents(&self) -> QueryResult {
+        let counts = self.state.running.rows_from(0).filter_map(|(_, key, _)| self.state.running.row(&key));
+        let instances: i64 = counts.map(|crate::state::NumberRow { number }| number).sum();
+        let messages = self.state.messages.len();
+        QueryResult::complete(format!("{{\"instances\":{instances},\"messages\":{messages}}}"))
+    }
+
     /// Returns the process instance whose result a request waits for.
     pub(super) fn query_awaited_instance(&self, request_id: i64) -> QueryResult {
         let Some(key) = self.awaiting.key_of(request_id) else { return QueryResult::not_found() };

@@ -1,0 +1,115 @@
+//! Topics that gain partitions while they are in use, and the deletion of topics.
+
+mod messages;
+mod network;
+
+use serde_json::json;
+
+use self::network::Network;
+use crate::common::commands::{find, rejection};
+use crate::common::harness::Harness;
+use crate::common::paths::{file, path, task};
+
+/// Tables that must be equal on all partitions of a topic.
+fn shared_tables(harness: &Harness) -> Vec<(&'static str, u64)> {
+    fn digests<R: tidemill_engine::table::Registry>(state: &R) -> Vec<(&'static str, u64)> {
+        let words = [
+            "processes",
+            "process_versions",
+            "decision",
+            "requirements",
+            "form",
+            "resource",
+            "global_listeners",
+        ];
+        let is_shared =
+            |name: &str| name == "cluster_variables" || words.iter().any(|word| name.contains(word));
+        let tables = R::TABLES.iter().filter(|(_, name)| is_shared(name));
+        tables.map(|(id, name)| (*name, state.store(*id).unwrap().digest().total())).collect()
+    }
+    digests(harness.engine.state())
+}
+
+#[test]
+fn added_partitions_get_what_is_deployed_before_and_during_the_growth() {
+    for seed in 1..=12 {
+        let mut network = Network::new(seed);
+        network.fault_percent = 15;
+        for round in 0..40 {
+            let padding = " ".repeat(round * 1_000);
+            let mut decision = include_bytes!("../../../../tests/processes/discount.dmn").to_vec();
+            decision.extend(padding.bytes());
+            let resource = match network.random.below(4) {
+                0 => file("p", &[path("start a"), task("a", ""), padding]),
+                1 => ("discount.dmn".to_owned(), decision),
+                2 => ("f.form".to_owned(), format!(r#"{{"id": "f", "components": []}}{padding}"#).into()),
+                _ => ("notes.txt".to_owned(), format!("notes{padding}").into()),
+            };
+            assert!(find(&network.first().deploy_bytes(&[resource]), "DEPLOYMENT", "CREATED").is_some());
+            let intent = ["CREATE", "UPDATE", "DELETE"][network.random.below(3) as usize];
+            let name = format!("v{}", network.random.below(8));
+            let variable = |scope| json!({"name": name, "scope": scope, "value": round.to_string()});
+            network.at(1).command("CLUSTER_VARIABLE", intent, -1, &variable("GLOBAL"));
+            network.first().command("CLUSTER_VARIABLE", intent, -1, &variable("TENANT"));
+            if round == 20 {
+                network.first().command("CLOCK", "PIN", -1, &json!({"time": 1_800_000_000_000_i64}));
+                let listener = json!({"id": "l", "type": "t", "eventTypes": ["creating"], "retries": 3});
+                network.first().command("GLOBAL_LISTENER", "CREATE", -1, &listener);
+                network.grow(2);
+            }
+            (0..25).for_each(|_| _ = network.step());
+            network.advance(300);
+        }
+        network.settle();
+        let expected = shared_tables(network.first());
+        for partition in network.serving() {
+            assert_eq!(shared_tables(network.at(partition)), expected, "seed {seed}, partition {partition}");
+            assert_eq!(network.at(partition).engine.state().pinned_time_ms(), Some(1_800_000_000_000));
+            network.at(partition).check_replay();
+        }
+    }
+}
+
+#[test]
+fn unsafe_changes_are_rejected_during_a_growth() {
+    let mut catalog = Harness::new();
+    catalog.deploy(&["one_task.bpmn"]);
+    let mut extend =
+        |name, count| catalog.command("TOPIC", "EXTEND", -1, &json!({"name": name, "partitionCount": count}));
+    assert!(rejection(&extend("other", 3)).contains("does not exist"));
+    assert!(rejection(&extend("default", 5_000)).contains("are left"));
+    assert!(find(&extend("default", 3), "TOPIC", "EXTENDED").is_some());
+    assert_eq!(extend("default", 3).len(), 1, "a repeated command changes nothing");
+    assert!(rejection(&extend("default", 2)).contains("cannot be removed"));
+    assert!(rejection(&extend("default", 4)).contains("still in progress"));
+    assert!(rejection(&catalog.command("PURGE", "PURGE", -1, &json!({}))).contains("growing"));
+    for first in [1, 2] {
+        let records =
+            catalog.command("TOPIC", "DELETE", -1, &json!({"name": "default", "firstPartition": first}));
+        assert!(rejection(&records).contains("default topic"));
+    }
+}
+
+#[test]
+fn a_deleted_topic_frees_its_name_but_not_its_partition_ids() {
+    let mut catalog = Harness::new();
+    let topic = json!({"name": "t", "partitionCount": 2, "replicationFactor": 1, "tenantId": "acme"});
+    catalog.command("TOPIC", "CREATE", -1, &topic);
+    catalog.command("TOPIC", "EXTEND", -1, &json!({"name": "t", "partitionCount": 3}));
+    catalog.command(
+        "CLUSTER",
+        "MOVE",
+        -1,
+        &json!({"change": 0, "partition": 2, "brokers": "1", "former": "0"}),
+    );
+    catalog.command("CLUSTER_VARIABLE", "CREATE", -1, &json!({"name": "v", "scope": "GLOBAL", "value": "1"}));
+    let waiting = catalog.last_request();
+    let deletion = json!({"name": "t", "firstPartition": 2});
+    assert!(find(&catalog.command("TOPIC", "DELETE", -1, &deletion), "CLUSTER", "ARRIVED").is_some());
+    assert!(catalog.answers.iter().any(|answer| answer.request_id == waiting));
+    assert!(catalog.engine.next_due_ms().is_none() && !catalog.engine.state().is_growing());
+    catalog.check_replay();
+    let records = catalog.command("TOPIC", "CREATE", -1, &topic);
+    assert_eq!(find(&records, "TOPIC", "CREATED").unwrap()["value"]["firstPartition"], 5);
+    assert!(rejection(&catalog.command("TOPIC", "DELETE", -1, &deletion)).contains("does not exist"));
+}
