@@ -225,7 +225,7 @@ impl Harness {
             );
             self.cold_file.as_mut().expect("rows are cold").thaw(&mut self.engine, &missing);
         };
-        if let Some(file) = &mut self.cold_file {
+        if let Some(file) = self.cold_file.as_mut().filter(|_| !bytes.is_empty()) {
             // Only rows of entries that are committed may leave memory.
             self.engine.release(index);
             file.freeze(&mut self.engine);
