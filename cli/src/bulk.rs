@@ -143,7 +143,8 @@ fn show(plan: &Value, things: &str) {
     }
 }
 
-fn is_agreed(question: &str) -> bool {
+/// Asks for confirmation on the terminal.
+pub fn is_agreed(question: &str) -> bool {
     let mut answer = String::new();
     let asked = write!(std::io::stderr(), "{question}").and_then(|()| std::io::stderr().flush());
     let read = asked.and_then(|()| std::io::stdin().read_line(&mut answer));

@@ -1,7 +1,10 @@
-//! `tidemill topic`: creates and lists topics. A topic is a group of partitions with its own resources and logs.
+//! `tidemill topic`: creates, lists and deletes topics. A topic is a group of partitions with its own resources and logs.
+
+use std::io::IsTerminal;
 
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::Value;
+use ureq::http::Method;
 
 use super::connection::Connection;
 use super::{CliError, json, output};
@@ -11,11 +14,11 @@ use tidemill_broker::config::PlacementChoice;
 #[derive(Args, Debug)]
 pub struct Arguments {
     #[command(subcommand)]
-    verb: Verb,
+    command: TopicCommand,
 }
 
 #[derive(Subcommand, Debug)]
-enum Verb {
+enum TopicCommand {
     /// Create a topic
     ///
     /// A topic has its own partitions, deployments, instances, messages and jobs. Clients select it with the `tidemill-topic`
@@ -24,6 +27,28 @@ enum Verb {
     Create(Create),
     /// List topics and their partitions
     List(List),
+    /// Delete a topic and all its data
+    ///
+    /// This deletes the topic's deployments, instances, messages and history on all brokers, including records that sinks
+    /// have not exported yet. It cannot be undone. The name and the tenant can be used for a new topic afterward.
+    Delete(Delete),
+}
+
+#[derive(Args, Debug)]
+struct Delete {
+    /// Name of the topic
+    name: String,
+    /// Show what would be deleted without deleting it
+    #[arg(long)]
+    dry_run: bool,
+    /// Delete the topic even if it has running instances or buffered messages, or if a partition is unavailable
+    #[arg(long)]
+    force: bool,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+    #[command(flatten)]
+    connection: Connection,
 }
 
 #[derive(Args, Debug)]
@@ -54,9 +79,10 @@ struct List {
 
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    match &arguments.verb {
-        Verb::Create(create) => create.run(),
-        Verb::List(list) => list.run(),
+    match &arguments.command {
+        TopicCommand::Create(create) => create.run(),
+        TopicCommand::List(list) => list.run(),
+        TopicCommand::Delete(delete) => delete.run(),
     }
 }
 
@@ -96,13 +122,55 @@ impl Create {
     }
 }
 
-fn partitions_of(topic: &Value) -> String {
-    let partitions = topic["partitions"].as_array().map_or(&[][..], Vec::as_slice);
-    match (partitions.first(), partitions.last()) {
-        (Some(first), Some(last)) if first != last => format!("{first} to {last}"),
-        (Some(first), _) => first.to_string(),
-        _ => String::new(),
+impl Delete {
+    fn run(&self) -> Result<(), CliError> {
+        check("the topic name", &self.name)?;
+        let Self { name, force, .. } = self;
+        let request = |dry_run: bool| {
+            let path = format!("/topics?name={name}&dry_run={dry_run}&force={force}");
+            self.connection.request_json(Method::DELETE, &path, String::new())
+        };
+        let describe = |topic: &Value| {
+            let [instances, messages] = ["runningInstances", "bufferedMessages"].map(|key| {
+                topic[key].as_u64().map_or("an unknown number of".to_owned(), |count| count.to_string())
+            });
+            format!(
+                "topic {name}, with partitions {}, {instances} running instance(s), {messages} buffered message(s), its \
+                 history, and any records that sinks have not exported",
+                partitions_of(topic)
+            )
+        };
+        if !self.dry_run && !self.yes {
+            if !std::io::stdin().is_terminal() {
+                return Err(CliError::Other(
+                    "cannot ask for confirmation without a terminal; use --yes or --dry-run".to_owned(),
+                ));
+            }
+            if !crate::bulk::is_agreed(&format!("delete {}? [y/N] ", describe(&request(true)?))) {
+                return Err(CliError::Other("nothing was deleted".to_owned()));
+            }
+        }
+        let topic = request(self.dry_run)?;
+        if json::is_requested() {
+            json::print(topic);
+        } else {
+            output::line(&format!(
+                "{} {}",
+                if self.dry_run { "would delete" } else { "deleted" },
+                describe(&topic)
+            ));
+        }
+        Ok(())
     }
+}
+
+fn partitions_of(topic: &Value) -> String {
+    let partitions: Vec<u64> = json::items(&topic["partitions"]).iter().filter_map(Value::as_u64).collect();
+    let ranges = partitions.chunk_by(|one, next| one + 1 == *next).map(|range| match range {
+        [first, .., last] => format!("{first} to {last}"),
+        _ => range[0].to_string(),
+    });
+    ranges.collect::<Vec<_>>().join(", ")
 }
 
 impl List {

@@ -166,7 +166,7 @@ def replication_factors():
             first.run("topic", "create", name, "--partitions", 1)
         expect(factors(first)["later"] == 3, "a new topic gets the factor of the default topic")
 
-        for body, code, words in [({"partitions": {"count": 9}}, 501, "count"), ({"broker": {}}, 400, "broker"),
+        for body, code, words in [({"partitions": {"count": 0}}, 409, "cannot be removed"), ({"broker": {}}, 400, "broker"),
                                   ({"partitions": {"replicationFactor": 0}}, 409, "between 1 and"),
                                   ({"brokers": {"count": 2, "add": [1]}}, 400, "combined")]:
             status, response = patch(first, body)

@@ -18,8 +18,8 @@ class Compacted(AssertionError):
 class Copy:
     """One broker's copy of a partition, read as far as it was committed there."""
 
-    def __init__(self, broker, partition, first=0, each=None):
-        self.broker, self.partition, self.each = broker, partition, each
+    def __init__(self, broker, partition, first=0, each=None, topic="default"):
+        self.broker, self.partition, self.each, self.topic = broker, partition, each, topic
         self.next, self.count, self.first, self.error = first, 0, None, None
         self.digest = hashlib.blake2b(digest_size=16)
 
@@ -42,7 +42,7 @@ class Copy:
     def page(self):
         connection = http.client.HTTPConnection(self.broker.http, timeout=60)
         try:
-            connection.request("GET", f"/records?partition={self.partition}&from={self.next}&wait_ms=0")
+            connection.request("GET", f"/records?topic={self.topic}&partition={self.partition}&from={self.next}&wait_ms=0")
             answer = connection.getresponse()
             body = answer.read()
         finally:

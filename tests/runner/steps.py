@@ -158,6 +158,7 @@ def broker_suites() -> Iterator[Step]:
     yield suite("features/camunda_surface", "broker/camunda_surface.py", after=["install/camunda-schemas"])
     yield suite("cluster/growth", "cluster/growth.py", needs=["openssl"], cores=1)
     yield suite("cluster/failover", "cluster/regions.py", "disconnected", needs=["root", "ip"], cores=0.7)
+    yield suite("cluster/partitions", "cluster/partitions.py", cores=1)
     yield suite("features/mcp", "broker/mcp.py", after=["install/mcp-clients"], needs=["node"])
     yield suite("cluster/identities", "cluster/identities.py")
     yield suite("cluster/health", "cluster/health.py", needs=["root"])
@@ -238,6 +239,8 @@ def simulations() -> Iterator[Step]:
     yield Step("seeds/engine", ALL, engine, ["build-tests"], environment={"SEEDS": "25"})
     processes = ["nice", *module("cargo", "run", "engine", "--test", "engine", "random_processes::")]
     yield Step("seeds/processes", RELEASE, processes, ["build-tests"], environment={"SEEDS": "20000"})
+    growth = ["nice", *module("cargo", "run", "engine", "--test", "engine", "growth::messages")]
+    yield Step("seeds/growth", RELEASE, growth, ["build-tests"], environment={"SEEDS": "500"})
     replicas = ["nice", *module("cargo", "run", "partition", "--test", "replicas")]
     yield Step("seeds/replicas", ALL, replicas, ["build-tests"], environment={"TIDEMILL_SEEDS": "120"})
 

@@ -34,6 +34,9 @@ pub struct Change {
     /// Node IDs of brokers to remove
     #[arg(long, value_name = "NODE,...", value_delimiter = ',', group = "what")]
     remove: Vec<u32>,
+    /// New number of partitions of the topic given by --topic, or of the default topic. It can only be raised
+    #[arg(long, value_name = "N", group = "what")]
+    partitions: Option<u32>,
     /// New number of replicas of each partition
     #[arg(long, value_name = "N", group = "what")]
     replication_factor: Option<u32>,
@@ -83,12 +86,12 @@ pub fn change_one(verb: &str, Arguments { node, options }: &Arguments) -> Result
 
 /// Runs `change`.
 pub fn change(arguments: &Change) -> Result<(), CliError> {
-    let Change { add, remove, replication_factor, prefer_zones, options } = arguments;
+    let Change { add, remove, partitions, replication_factor, prefer_zones, options } = arguments;
     let zones =
         prefer_zones.as_ref().map(|list| list.split_terminator(',').map(str::trim).collect::<Vec<_>>());
     let request = json!({
         "add": add, "remove": remove, "replicationFactor": replication_factor, "topic": options.connection.topic,
-        "preferredZones": zones, "dryRun": options.dry_run,
+        "partitions": partitions, "preferredZones": zones, "dryRun": options.dry_run,
     });
     finish(options.connection.post_body("/cluster/change", &request)?, options)
 }
@@ -128,6 +131,11 @@ fn finish(mut done: Value, arguments: &Options) -> Result<(), CliError> {
             .collect()
     };
     output::line(&format!("brokers: {}", output::cell(&done["brokers"])));
+    if let added @ [_, ..] = json::items(&done["newPartitions"]) {
+        output::line(if waits { "partitions added:" } else { "partitions to add:" });
+        let cells = |it: &Value| ["partition", "replicas"].map(|key| output::cell(&it[key])).to_vec();
+        output::table(&["PARTITION", "REPLICAS"], &added.iter().map(cells).collect::<Vec<_>>());
+    }
     output::line(if waits { "partitions moved:" } else { "partitions to move:" });
     output::table(&["PARTITION", "FROM", "TO"], &rows(&planned));
     if arguments.dry_run {
@@ -138,6 +146,26 @@ fn finish(mut done: Value, arguments: &Options) -> Result<(), CliError> {
         output::table(&["PARTITION", "FROM", "TO"], &rows(&done["leaders"]["moved"]));
     }
     Ok(())
+}
+
+/// Describes the remaining work. Empty if there is none.
+fn progress(cluster: &Value) -> String {
+    let growing = json::items(&cluster["growing"]).iter().map(|partition| {
+        let work = match partition["stage"].as_str() {
+            Some("CREATING" | "ANNOUNCING") => "starting",
+            Some("COPYING") => "copying deployments to",
+            _ => "moving messages to",
+        };
+        format!("{work} the new partitions of the topic '{}'", output::cell(&partition["topic"]))
+    });
+    let moves = json::items(&cluster["moves"]).len();
+    let mut parts: Vec<String> = (moves > 0)
+        .then(|| format!("{moves} partition(s) left to move"))
+        .into_iter()
+        .chain(growing)
+        .collect();
+    parts.dedup();
+    parts.join("; ")
 }
 
 /// Describes the moves that are blocked, and why. Empty if there are none.
@@ -156,13 +184,16 @@ fn wait(arguments: &Options) -> Result<(), CliError> {
     loop {
         // The asked broker may stop meanwhile, so errors are retried; the cluster goes on.
         let failed = match arguments.connection.get_json("/cluster") {
-            Ok(cluster) if cluster["moves"] == json!([]) => return Ok(()),
             Ok(cluster) => {
-                let left = json::items(&cluster["moves"]).len();
-                if reported.replace(left) != Some(left) && !json::is_requested() {
-                    output::line(&format!("{left} partition(s) left to move"));
+                let progress = progress(&cluster);
+                if progress.is_empty() {
+                    return Ok(());
                 }
-                let now = held_up(&cluster["moves"]);
+                if reported.as_ref() != Some(&progress) && !json::is_requested() {
+                    output::line(reported.insert(progress));
+                }
+                let now =
+                    held_up(&["moves", "growing"].map(|key| json::items(&cluster[key])).concat().into());
                 if now != held {
                     (held, since_ns) = (now, clock.monotonic_ns());
                 }

@@ -73,5 +73,11 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         output::line("pending moves:");
         output::table(&["PARTITION", "FROM", "TO", "WAITING FOR"], &moves);
     }
+    let growing = rows(&document, "growing", &["partition", "topic", "stage", "lacks"]);
+    if !growing.is_empty() {
+        output::line("");
+        output::line("partitions being added:");
+        output::table(&["PARTITION", "TOPIC", "STAGE", "WAITING FOR"], &growing);
+    }
     Ok(())
 }

@@ -93,6 +93,7 @@ pub const EXAMPLES: &[Example] = &[
     ("Preview the recovery after losing brokers 1 and 2", "tidemill cluster force --lost 1,2 --data-dir /var/lib/tidemill"),
     ("Create a topic for a tenant", "tidemill topic create billing --partitions 4 --tenant acme"),
     ("List topics", "tidemill topic list"),
+    ("Delete a topic", "tidemill topic delete billing"),
     ("Show the global task listeners", "tidemill listeners"),
     ("List the global task listeners as JSON", "tidemill listeners list --output json"),
     ("Create a job for every event of every user task", "tidemill listeners add audit --type audit-task --events all"),

@@ -153,6 +153,14 @@ impl Registry {
         family.series.len() < before
     }
 
+    /// Removes all series that have a label with this value.
+    pub fn remove_labeled(&self, label: &str, value: &str) {
+        let pair = render::labels(&[(label, value)]);
+        for family in self.lock().iter_mut() {
+            family.series.retain(|series| series.labels.split(',').all(|other| other != pair));
+        }
+    }
+
     /// Appends all metrics to `text`, in the Prometheus text format 0.0.4.
     pub fn render(&self, text: &mut String) {
         for family in self.lock().iter() {

@@ -88,6 +88,14 @@ impl Journal {
         !is_busy && !self.is_writing()
     }
 
+    /// Drops the journal without writing anything, and unregisters its buffers from the ring.
+    pub fn close(self, io: &mut dyn Io) {
+        let Self { shared, buffers, closed_batches, open_batch, .. } = self;
+        let mut memory: Vec<_> = shared.lock_tail().drain(..).map(|block| block.buffer).collect();
+        memory.extend(closed_batches.into_iter().chain(open_batch).map(super::Batch::into_buffer));
+        buffers.release(io, memory);
+    }
+
     /// Replaces `former`, whose files were moved away. Readers that hold handles of `former` see this journal from now
     /// on.
     ///
@@ -96,10 +104,8 @@ impl Journal {
     pub fn replace(&mut self, former: Self, io: &mut dyn Io) {
         assert!(former.is_at_rest(), "the former journal has operations in flight");
         assert!(former.options.identity == self.options.identity, "both journals have the same identity");
-        let Self { shared, buffers, closed_batches, open_batch, .. } = former;
-        let mut memory: Vec<_> = shared.lock_tail().drain(..).map(|block| block.buffer).collect();
-        memory.extend(closed_batches.into_iter().chain(open_batch).map(super::Batch::into_buffer));
-        buffers.release(io, memory);
+        let shared = former.shared.clone();
+        former.close(io);
         shared.backlog.clear();
         // Readers see no entries during the change.
         shared.committed_index.store(0, Ordering::Release);

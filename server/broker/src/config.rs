@@ -124,7 +124,8 @@ pub struct Settings {
     /// Serve the Model Context Protocol (MCP) for AI agents at `/mcp/cluster` on the HTTP addresses [default: false]
     #[arg(long, env = "TIDEMILL_MCP", num_args = 0..=1, default_missing_value = "true", help_heading = NETWORK)]
     pub mcp: Option<bool>,
-    /// Number of partitions in the default topic. It cannot be changed after the first start [default: one per core]
+    /// Initial number of partitions in the default topic. To add more later, use `tidemill cluster change`
+    /// [default: one per core]
     #[arg(long, env = "TIDEMILL_PARTITIONS", value_name = "N", help_heading = RESOURCES)]
     pub partitions: Option<u32>,
     /// Number of shard threads. Each is pinned to a core, and the leaders and replicas of all topics are spread evenly

@@ -3,7 +3,7 @@
 //! sends them to the others. A separate thread brings up new partitions, in order.
 //!
 //! Invariant: only committed rows are added. The list therefore only grows, and the lists of all brokers share a
-//! prefix.
+//! prefix. Only the stage of a row changes, and it never decreases.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -24,6 +24,7 @@ pub struct Catalog {
     known: Mutex<Known>,
     grown: Condvar,
     count: AtomicUsize,
+    topic_revision: AtomicU64,
     change: AtomicU64,
     is_confirmed: AtomicBool,
 }
@@ -47,6 +48,7 @@ impl Catalog {
             known: Mutex::new(known),
             grown: Condvar::new(),
             count: AtomicUsize::new(0),
+            topic_revision: AtomicU64::new(0),
             change,
             is_confirmed: AtomicBool::new(false),
         }
@@ -93,7 +95,12 @@ impl Catalog {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Number of known topics besides the default one.
+    /// A number that grows with each new range and each change of a stage. Equal catalogs have equal revisions.
+    pub fn topic_revision(&self) -> u64 {
+        self.topic_revision.load(Ordering::Acquire)
+    }
+
+    /// The number of [`Catalog::topics`].
     pub fn len(&self) -> usize {
         self.count.load(Ordering::Acquire)
     }
@@ -105,10 +112,13 @@ impl Catalog {
 
     /// Adds committed topics. `topics` contains all of them from the first one on, or fewer than are known.
     pub fn learn(&self, topics: impl Iterator<Item = Topic>) {
-        let mut known = self.locked();
+        let mut guard = self.locked();
+        let known = &mut *guard;
         for (place, topic) in topics.enumerate() {
-            match known.topics.get(place) {
-                Some(other) if *other == topic => {}
+            match known.topics.get_mut(place) {
+                Some(other) if *other == Topic { stage: other.stage, ..topic.clone() } => {
+                    other.stage = other.stage.max(topic.stage);
+                }
                 Some(other) => {
                     let (other, topic) = (&other.name, &topic.name);
                     tracing::error!(%other, %topic, "two topic catalogs conflict; keeping the one that was received first");
@@ -125,27 +135,26 @@ impl Catalog {
             }
         }
         self.count.store(known.topics.len(), Ordering::Release);
-        drop(known);
+        self.topic_revision.store(known.topics.iter().map(|it| 1 + it.stage as u64).sum(), Ordering::Release);
+        drop(guard);
         self.grown.notify_all();
     }
 
-    /// All known topics.
+    /// The id that the next partition will get.
+    pub fn next_partition(&self) -> u32 {
+        self.locked().end
+    }
+
+    /// All partition ranges except the initial one of the default topic, including added and deleted ones.
     pub fn topics(&self) -> Vec<Topic> {
         self.locked().topics.clone()
     }
 
-    /// Waits until there are more than `count` topics or another placement. Returns the topics, or `None` when the
-    /// broker stops.
-    pub fn wait_beyond(
-        &self,
-        count: usize,
-        placement: &ReplicaPlacement,
-    ) -> Option<(Vec<Topic>, ReplicaPlacement)> {
-        let idle = |known: &mut Known| {
-            !known.is_closed && known.topics.len() <= count && known.placement == *placement
-        };
-        let known = self.grown.wait_while(self.locked(), idle).unwrap_or_else(PoisonError::into_inner);
-        (!known.is_closed).then(|| (known.topics.clone(), known.placement.clone()))
+    /// Waits until the catalog differs from these topics or this placement. Returns `false` if the broker stops instead.
+    pub fn wait_for_change(&self, topics: &[Topic], placement: &ReplicaPlacement) -> bool {
+        let idle =
+            |known: &mut Known| !known.is_closed && known.topics == topics && known.placement == *placement;
+        !self.grown.wait_while(self.locked(), idle).unwrap_or_else(PoisonError::into_inner).is_closed
     }
 
     /// Sleeps for `time`; `true` when the broker stops meanwhile.
@@ -169,7 +178,7 @@ impl Catalog {
             put_behind_length(&mut bytes, CLUSTER_CHANGE_FLAG, |bytes| row.put(bytes));
         }
         for topic in &known.topics {
-            put_behind_length(&mut bytes, 0, |bytes| record_of(topic).put(bytes));
+            put_behind_length(&mut bytes, 0, |bytes| topic.to_record().put(bytes));
         }
         bytes
     }
@@ -200,17 +209,6 @@ fn put_behind_length(bytes: &mut Vec<u8>, flag: u32, put: impl FnOnce(&mut Vec<u
     bytes[start..start + 4].copy_from_slice(&length.to_le_bytes());
 }
 
-fn record_of(topic: &Topic) -> TopicValue<'_> {
-    TopicValue {
-        name: &topic.name,
-        first_partition: topic.first_partition as i32,
-        partition_count: topic.partition_count as i32,
-        replication_factor: topic.replication_factor as i32,
-        tenant_id: &topic.tenant,
-        placement: topic.placement.map_or("", crate::Policy::name),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -234,10 +232,14 @@ mod tests {
         catalog.learn([topic("c", 3, 2), b.clone(), topic("d", 6, 1)].into_iter());
         catalog.learn([a.clone(), b.clone(), topic("e", 5, 1)].into_iter());
         assert_eq!(catalog.len(), 2, "another history changes nothing");
-        assert_eq!(catalog.wait_beyond(1, &founded), Some((vec![a, b], founded.clone())));
+        let deleted = Topic { stage: tidemill_record::TopicStage::Deleted, ..a.clone() };
+        catalog.learn([deleted.clone()].into_iter());
+        catalog.learn([a.clone()].into_iter());
+        assert_eq!(catalog.topics(), [deleted, b.clone()], "a stage never decreases");
+        assert!(catalog.wait_for_change(&[a, b], &founded));
         assert!(!catalog.pause(Duration::ZERO));
         catalog.close();
-        assert!(catalog.wait_beyond(0, &founded).is_none() && catalog.pause(Duration::from_secs(60)));
+        assert!(!catalog.wait_for_change(&[], &founded) && catalog.pause(Duration::from_secs(60)));
     }
 
     #[test]

@@ -17,7 +17,9 @@ pub struct ChangeRequest {
     pub remove: Vec<u32>,
     /// The new replication factor.
     pub replication_factor: Option<u32>,
-    /// The topic that gets the new replication factor; all topics if it is not set.
+    /// The new number of partitions.
+    pub partitions: Option<u32>,
+    /// The topic to change. If it is not set, all topics get the replication factor, and the default topic the partitions.
     pub topic: Option<String>,
     /// The zones in which leaders should be, best first.
     pub preferred_zones: Option<Vec<String>>,
@@ -69,6 +71,8 @@ impl ClusterView {
         if brokers == placement.brokers() && layout == *placement.layout() {
             return Ok(None);
         }
+        let deleted: Vec<Topic> = self.catalog().topics().into_iter().filter(Topic::is_deleted).collect();
+        layout.factors.retain(|(first, ..)| !deleted.iter().any(|topic| topic.contains(*first)));
         let is_growing_from_one = self.map().distribution().broker_count() == 1;
         if self.level().get() < Level::RELEASE_0_3 && (is_growing_from_one || !layout.is_default()) {
             return Err(
@@ -133,11 +137,11 @@ impl ClusterView {
         warnings
     }
 
-    /// All topics, with the replication factors that they were created with.
-    fn created_topics(&self) -> Vec<Topic> {
+    /// The partition ranges of all existing topics, with the replication factors that they were created with.
+    pub fn created_topics(&self) -> Vec<Topic> {
         let initial = self.map().distribution();
         let default = Topic::default_one(initial.partition_count(), initial.replication_factor());
-        std::iter::once(default).chain(self.catalog().topics()).collect()
+        std::iter::once(default).chain(self.catalog().topics()).filter(|it| !it.is_deleted()).collect()
     }
 
     fn changed_brokers(
@@ -183,7 +187,7 @@ impl ClusterView {
         Ok(brokers)
     }
 
-    fn is_alive(&self, broker: u32) -> bool {
+    pub(crate) fn is_alive(&self, broker: u32) -> bool {
         let is_it = |node: u32| node == broker + 1;
         is_it(self.node())
             || self

@@ -15,6 +15,7 @@ mod distribution;
 mod following;
 mod foreign_brokers;
 mod gossip;
+mod growth;
 mod host_names;
 mod hub_metrics;
 mod layout;

@@ -1,6 +1,6 @@
 //! The partitions of the cluster from the perspective of one broker: which ones have a local replica, and which shard
 //! serves each one. The serving shard owns the local replica, or forwards frames to the leader. Threads share the map.
-//! New topics extend it. The serving shard of a partition never changes, but its replica may move.
+//! Topics add and remove partitions. The serving shard of a partition never changes, but its replica may move.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError, RwLock, RwLockReadGuard};
@@ -30,6 +30,8 @@ pub struct PartitionMap {
     shard_count: usize,
     /// Flags, replication factor and shard of each partition; 0 for none.
     words: Vec<AtomicU64>,
+    /// For each added partition, the first partition of its topic; otherwise 0.
+    extended: Vec<AtomicU32>,
     last_partition: AtomicU32,
     held_count: AtomicU32,
     shard_assignment: Mutex<ShardAssignment>,
@@ -57,6 +59,7 @@ impl PartitionMap {
             node_id,
             shard_count,
             words: (0..=PARTITION_COUNT_MAX).map(|_| AtomicU64::new(0)).collect(),
+            extended: (0..=PARTITION_COUNT_MAX).map(|_| AtomicU32::new(0)).collect(),
             last_partition: AtomicU32::new(0),
             held_count: AtomicU32::new(0),
             shard_assignment: Mutex::default(),
@@ -65,12 +68,30 @@ impl PartitionMap {
         map
     }
 
-    /// Adds the partitions of a topic, unless they are known. The shards share the partitions that this broker should
+    /// Adds a range, unless it is known or deleted. The shards share the partitions that this broker should
     /// lead, and all its replicas, evenly ([`ShardAssignment`]). Only one thread may call this at a time.
     pub fn add(&self, topic: &Topic) {
-        if !self.contains(topic.first_partition) {
+        if !self.contains(topic.first_partition) && !topic.is_deleted() {
+            topic.range().for_each(|id| {
+                self.extended[id as usize].store(topic.extends.unwrap_or(0), Ordering::Release)
+            });
             self.extend(topic.first_partition, topic.partition_count, topic.replication_factor);
         }
+    }
+
+    /// Removes a partition of a deleted topic. Its serving shard and its members can still be looked up, because other
+    /// threads may have listed the partition just before.
+    pub fn remove(&self, partition: u32) {
+        if self.contains(partition) {
+            self.hold(partition, false);
+            self.words[partition as usize].fetch_and(!KNOWN, Ordering::AcqRel);
+        }
+    }
+
+    /// One of the partitions that the topic of a partition was created with.
+    pub fn initial_partition(&self, partition: u32) -> u32 {
+        let first = self.extended.get(partition as usize).map(|first| first.load(Ordering::Acquire));
+        first.filter(|first| *first > 0).unwrap_or(partition)
     }
 
     fn extend(&self, first: u32, count: u32, factor: u32) {
@@ -182,7 +203,7 @@ impl PartitionMap {
 
     /// Whether the partition exists.
     pub fn contains(&self, partition: u32) -> bool {
-        self.word(partition) != 0
+        self.word(partition) & KNOWN != 0
     }
 
     /// The shard that serves a partition; the first one when it does not exist.

@@ -1,11 +1,11 @@
 //! The topics of the cluster as seen by gateway threads, and the policy for placing new instances.
 //!
-//! A topic has consecutive partitions of its own, and all its data stays in them. The broker adds a topic to the
-//! directory when its partitions are reachable. Gateway threads check for new topics with one atomic load per call.
+//! A topic has partitions of its own, and all its data stays in them. The broker adds a topic to the directory when its
+//! partitions are reachable. Gateway threads check for changes with one atomic load per call.
 //!
-//! Invariant: the directory only grows, in the order of partition numbers. The index of a topic thus identifies it for
-//! the lifetime of the process.
+//! Invariant: partition ids are never reused, so the first partition identifies a topic even if its name is reused.
 
+use std::ops::Range;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -13,6 +13,7 @@ use tidemill_core::ids::PartitionId;
 use tidemill_core::level::{AgreedLevel, Level};
 use tidemill_core::limits::PARTITION_COUNT_MAX;
 use tidemill_record::value::TopicValue;
+use tidemill_record::{TopicStage, slots};
 
 /// The topic for clients that name none.
 pub const DEFAULT_TOPIC: &str = "default";
@@ -48,7 +49,8 @@ impl Policy {
     }
 }
 
-/// A topic.
+/// A range of consecutive partitions: those that a topic was created with, or those that were added to it. The catalog is a
+/// flat list of them. In the directory, added ranges are nested in their topics.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Topic {
     /// Name of the topic.
@@ -66,6 +68,12 @@ pub struct Topic {
     /// The local shard that serves each partition, in order. Empty for the default topic, for which gateway threads
     /// have this information already.
     pub shards: Vec<u16>,
+    /// For added partitions: the first partition of their topic.
+    pub extends: Option<u32>,
+    /// The stage of this range.
+    pub stage: TopicStage,
+    /// In the directory: the ranges that were added to the topic, in order.
+    pub added: Vec<Topic>,
 }
 
 impl Topic {
@@ -86,12 +94,54 @@ impl Topic {
             tenant: value.tenant_id.to_owned(),
             placement: Policy::named(value.placement),
             shards: Vec::new(),
+            extends: number(value.extends),
+            stage: value.stage,
+            added: Vec::new(),
         };
         let end = topic.first_partition.checked_add(topic.partition_count)?;
         (end <= PARTITION_COUNT_MAX as u32 + 1).then_some(topic)
     }
 
-    /// Number after the last partition.
+    /// The value of a record for this range.
+    pub fn to_record(&self) -> TopicValue<'_> {
+        TopicValue {
+            name: &self.name,
+            first_partition: self.first_partition as i32,
+            partition_count: self.partition_count as i32,
+            replication_factor: self.replication_factor as i32,
+            tenant_id: &self.tenant,
+            placement: self.placement.map_or("", Policy::name),
+            extends: self.extends.unwrap_or(0) as i32,
+            stage: self.stage,
+        }
+    }
+
+    /// Whether the topic was deleted.
+    pub fn is_deleted(&self) -> bool {
+        self.stage == TopicStage::Deleted
+    }
+
+    /// The ids of this range.
+    pub fn range(&self) -> Range<u32> {
+        self.first_partition..self.end()
+    }
+
+    /// This range, and the added ones that have reached a stage.
+    pub fn ranges(&self, stage: TopicStage) -> impl Iterator<Item = Range<u32>> {
+        std::iter::once(self).chain(self.added.iter().filter(move |it| it.stage >= stage)).map(Self::range)
+    }
+
+    /// The partition for a message with this hash. While slots move, it is the previous owner, which redirects the message.
+    pub fn message_partition(&self, hash: i32) -> u32 {
+        slots::owner_of(slots::slot_of(hash, self.partition_count), self.ranges(TopicStage::Settling))
+    }
+
+    /// The partition that keeps a business id with this hash unique.
+    pub fn business_id_partition(&self, hash: i32) -> u32 {
+        slots::owner_of(slots::slot_of(hash, self.partition_count), Some(self.range()))
+    }
+
+    /// The id after the last one of this range.
     pub fn end(&self) -> u32 {
         self.first_partition + self.partition_count
     }
@@ -101,14 +151,18 @@ impl Topic {
         PartitionId::new(self.first_partition).expect("the catalog assigns valid partitions")
     }
 
-    /// All partitions, in order.
+    /// The partitions that respond to requests, in order.
     pub fn partitions(&self) -> impl Iterator<Item = PartitionId> + use<> {
-        (self.first_partition..self.end()).filter_map(PartitionId::new)
+        self.ranges(TopicStage::Announcing)
+            .flatten()
+            .filter_map(PartitionId::new)
+            .collect::<Vec<_>>()
+            .into_iter()
     }
 
-    /// Whether a partition belongs to the topic.
+    /// Whether a partition belongs to this range or to an added one.
     pub fn contains(&self, partition: u32) -> bool {
-        (self.first_partition..self.end()).contains(&partition)
+        self.ranges(TopicStage::Creating).any(|range| range.contains(&partition))
     }
 }
 
@@ -168,19 +222,40 @@ impl TopicDirectory {
         (self.broker_count.load(Ordering::Relaxed), self.partition_count_max)
     }
 
-    /// Adds a topic. Returns `false` for a known one, or one that is not after all others.
-    pub fn put(&self, topic: Topic) -> bool {
+    /// Adds or updates a range, or removes its topic if it is deleted. New ranges must be passed in order. Returns whether
+    /// the directory has changed.
+    pub fn put(&self, mut range: Topic) -> bool {
+        assert!(range.end() <= PARTITION_COUNT_MAX as u32 + 1, "partition ids are limited");
         let mut topics = self.topics.lock().unwrap_or_else(PoisonError::into_inner);
-        let end = topics.last().map_or(1, Topic::end);
-        let is_new = topic.first_partition >= end && topics.iter().all(|other| other.name != topic.name);
-        if is_new {
-            assert!(topic.end() <= PARTITION_COUNT_MAX as u32 + 1, "a topic beyond the last partition");
-            let mut grown = Vec::clone(&topics);
-            grown.push(topic);
-            *topics = Arc::new(grown);
+        let mut changed = Vec::clone(&topics);
+        let siblings = match range.extends {
+            None => &mut changed,
+            Some(first) => match changed.iter_mut().find(|topic| topic.first_partition == first) {
+                Some(topic) => &mut topic.added,
+                None => return false,
+            },
+        };
+        match siblings.iter().position(|other| other.first_partition == range.first_partition) {
+            Some(index) if range.is_deleted() => drop(siblings.remove(index)),
+            Some(index) => {
+                range.added = std::mem::take(&mut siblings[index].added);
+                siblings[index] = range;
+            }
+            None if range.is_deleted() => {}
+            None => {
+                assert!(
+                    siblings.last().is_none_or(|last| last.end() <= range.first_partition),
+                    "ranges are in order"
+                );
+                siblings.push(range);
+            }
+        }
+        let has_changed = changed != **topics;
+        if has_changed {
+            *topics = Arc::new(changed);
             self.version.fetch_add(1, Ordering::AcqRel);
         }
-        is_new
+        has_changed
     }
 
     /// Updates the replication factors. `factor` returns the one of a partition.
@@ -222,25 +297,35 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_directory_grows_only_at_its_end() {
-        let topic_directory = TopicDirectory::new(Topic::default_one(3, 1));
-        let topic = |name: &str, first_partition| {
-            let name = name.to_owned();
-            Topic { name, first_partition, partition_count: 2, ..Topic::default() }
+    fn the_directory_nests_added_ranges_and_omits_deleted_topics() {
+        let directory = TopicDirectory::new(Topic::default_one(3, 1));
+        let range = |first_partition, extends, stage| Topic {
+            first_partition,
+            partition_count: 2,
+            extends,
+            stage,
+            ..Topic::default()
         };
-        assert!(!topic_directory.put(topic("inside", 3)) && !topic_directory.put(topic("default", 4)));
+        let partitions = || -> Vec<Vec<u32>> {
+            directory
+                .topics()
+                .iter()
+                .map(|topic| topic.partitions().map(PartitionId::get).collect())
+                .collect()
+        };
         assert!(
-            topic_directory.put(topic("a", 4))
-                && !topic_directory.put(topic("a", 6))
-                && topic_directory.put(topic("b", 6))
+            directory.put(range(4, None, TopicStage::Active))
+                && !directory.put(range(4, None, TopicStage::Active))
         );
-        assert_eq!(topic_directory.version(), 3);
-        let topics = topic_directory.topics();
-        let host_names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
-        assert_eq!(host_names, ["default", "a", "b"]);
-        let owner =
-            |partition| topics.iter().find(|topic| topic.contains(partition)).map(|topic| &*topic.name);
-        assert_eq!([3, 4, 5, 6, 8].map(owner), [Some("default"), Some("a"), Some("a"), Some("b"), None]);
+        assert!(directory.put(range(6, Some(1), TopicStage::Creating)) && directory.topics()[0].contains(7));
+        assert_eq!(partitions(), [vec![1, 2, 3], vec![4, 5]]);
+        assert!(
+            directory.put(range(6, Some(1), TopicStage::Moving))
+                && directory.put(range(4, None, TopicStage::Deleted))
+        );
+        assert_eq!(partitions(), [vec![1, 2, 3, 6, 7]]);
+        assert!(!directory.put(range(8, Some(4), TopicStage::Deleted)));
+        assert_eq!(directory.version(), 5);
     }
 
     #[test]

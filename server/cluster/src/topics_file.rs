@@ -9,6 +9,7 @@ use std::path::Path;
 use crate::{Policy, Topic};
 use serde::{Deserialize, Serialize};
 use tidemill_core::limits::PARTITION_COUNT_MAX;
+use tidemill_record::TopicStage;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Contents {
@@ -27,6 +28,11 @@ struct Known {
     tenant: String,
     #[serde(default)]
     placement: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    extends: Option<u32>,
+    /// The name of the stage, unless it is active.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    stage: Option<String>,
 }
 
 /// Loads the topics. Returns none when the file is missing. An unusable file is logged, and written again once the
@@ -42,6 +48,11 @@ pub fn load(directory: &Path, default_partition_count: u32, broker_count: u32) -
     for known in contents.topic {
         let last = known.first_partition.saturating_add(known.partitions);
         let fits = known.first_partition >= end && last <= PARTITION_COUNT_MAX as u32 + 1;
+        let stage = known.stage.as_deref().map_or(Some(TopicStage::Active), TopicStage::from_name);
+        let is_topic = |first| {
+            first == 1 || topics.iter().any(|it: &Topic| (it.first_partition, it.extends) == (first, None))
+        };
+        let fits = fits && stage.is_some() && known.extends.is_none_or(is_topic);
         if !fits || known.partitions == 0 || !(1..=broker_count).contains(&known.replication_factor) {
             tracing::warn!(topic = %known.name, "topics.toml contains an invalid topic; it will be reloaded from the catalog");
             break;
@@ -54,7 +65,9 @@ pub fn load(directory: &Path, default_partition_count: u32, broker_count: u32) -
             replication_factor: known.replication_factor,
             tenant: known.tenant,
             placement: Policy::named(&known.placement),
-            shards: Vec::new(),
+            extends: known.extends,
+            stage: stage.unwrap_or_default(),
+            ..Topic::default()
         });
     }
     topics
@@ -72,6 +85,8 @@ pub fn save(directory: &Path, topics: &[Topic]) -> io::Result<()> {
         replication_factor: topic.replication_factor,
         tenant: topic.tenant.clone(),
         placement: topic.placement.map_or("", Policy::name).to_owned(),
+        extends: topic.extends,
+        stage: (topic.stage != TopicStage::Active).then(|| topic.stage.name().to_owned()),
     });
     let text = toml::to_string(&Contents { topic: topic.collect() }).map_err(io::Error::other)?;
     let aside = directory.join("topics.new");
@@ -98,9 +113,10 @@ mod tests {
             replication_factor,
             tenant: "acme".to_owned(),
             placement: Some(Policy::LeastLoaded),
-            shards: Vec::new(),
+            ..Topic::default()
         };
-        let topics = [topic("a", 3, 1), topic("b", 5, 3)];
+        let topics =
+            [topic("a", 3, 1), Topic { extends: Some(3), stage: TopicStage::Moving, ..topic("a", 5, 3) }];
         save(&directory, &topics).unwrap();
         assert_eq!(load(&directory, 2, 3), topics);
         assert_eq!(load(&directory, 2, 2), topics[..1], "more copies than brokers");

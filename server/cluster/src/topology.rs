@@ -33,10 +33,11 @@ impl Topology {
     /// The same with only the partitions of one topic.
     #[must_use]
     pub fn of_topic(mut self, topic: &Topic) -> Self {
+        let partitions: Vec<u32> = topic.partitions().map(|id| id.get()).collect();
         for broker in &mut self.brokers {
-            broker.partitions.retain(|replica| topic.contains(replica.partition_id));
+            broker.partitions.retain(|replica| partitions.binary_search(&replica.partition_id).is_ok());
         }
-        self.partition_count = topic.partition_count;
+        self.partition_count = partitions.len() as u32;
         if topic.replication_factor > 0 {
             self.replication_factor = topic.replication_factor;
         }

@@ -350,7 +350,7 @@ impl TopologySource for ViewTopology {
         Topology {
             brokers,
             cluster_size: placement.brokers().len() as u32,
-            partition_count: distribution.partition_count(),
+            partition_count: view.topic_directory.topics()[0].partitions().count() as u32,
             replication_factor: placement.layout().factor(1, distribution.replication_factor()),
             cluster_id: view.cluster_id.clone(),
         }

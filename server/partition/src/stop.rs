@@ -71,6 +71,17 @@ impl Partition {
         is_written && self.state.pending.is_empty() && self.hard_state.is_idle()
     }
 
+    /// Whether the log, the snapshots and the spill file have no operations in progress.
+    pub fn is_at_rest(&self) -> bool {
+        self.log.journal().is_at_rest() && self.snapshots.snapshots.is_at_rest() && self.spill.is_at_rest()
+    }
+
+    /// Drops a replica whose files will be removed. Operations that are still in flight own their buffers and files, so
+    /// their completions can be ignored.
+    pub fn close(self, io: &mut dyn Io) {
+        self.log.into_journal().close(io);
+    }
+
     /// The group has gone on without this replica (see `recovery/mod.rs`). Once the disk knows that, and nothing is
     /// under way any more, the replica starts again in the same process, as one that lost its disk.
     #[cold]
@@ -83,10 +94,7 @@ impl Partition {
         }
         let state = self.hard_state.status().state;
         let is_known = self.hard_state.is_idle() && state == ReplicaState::Superseded;
-        let is_at_rest = self.log.journal().is_at_rest()
-            && self.snapshots.snapshots.is_at_rest()
-            && self.spill.is_at_rest()
-            && self.state.pending.is_empty();
+        let is_at_rest = self.is_at_rest() && self.state.pending.is_empty();
         if !is_known || !is_at_rest || self.leaving_since_ns.is_some() {
             return Ok(());
         }

@@ -110,6 +110,16 @@ pub async fn call(command: impl Command, context: &RequestContext) -> Result<Eve
     call_attempt(command, context, &mut Attempt::default()).await
 }
 
+/// Like [`call`], for a blocking task of a gateway thread whose caller is already authorized.
+///
+/// # Errors
+/// As for [`call`].
+pub fn call_blocking(command: impl Command + Send + Sync + 'static) -> Result<Event, ApiError> {
+    let runtime = tokio::runtime::Handle::current();
+    let task = runtime.spawn(async move { call(command, &RequestContext::unrestricted()).await });
+    runtime.block_on(task).unwrap_or_else(|_| Err(crate::error::shutting_down()))
+}
+
 /// Like [`call`]; `attempt` records where the command was sent.
 pub(crate) async fn call_attempt(
     command: impl Command,

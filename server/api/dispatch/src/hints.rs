@@ -4,22 +4,24 @@
 use serde::Deserialize;
 use tidemill_auth::Principal;
 use tidemill_core::ids::PartitionId;
-use tidemill_record::ListBuffer;
 use tidemill_record::frame::QueryFrame;
+use tidemill_record::{ListBuffer, TopicStage};
 
 use crate::authorization::PAGE_COUNT_MAX;
 use crate::call::call_attempt;
 use crate::commands::{ActivateJobs, Command, CreateProcessInstance, PublishMessage};
 use crate::requests::Attempt;
-use crate::route::{correlation_hash, partition_of_hash};
+use crate::route::correlation_hash;
 use crate::{ApiError, ErrorCode, Event, RequestContext, query, topics};
 
 /// Whether no instance waits for a message and no process starts with it. Call this before publishing the message.
 pub async fn is_message_unknown(message: &PublishMessage, context: &RequestContext) -> bool {
     let Ok(topic) = topics::choose(context, message.tenants(), 0) else { return false };
-    let index = partition_of_hash(correlation_hash(&message.correlation_key), topic.partition_count) - 1;
-    let partition =
-        topic.partitions().nth(index as usize).expect("the hash selects one of the topic's partitions");
+    if topic.added.iter().any(|range| range.stage == TopicStage::Moving) {
+        return false;
+    }
+    let partition = topic.message_partition(correlation_hash(&message.correlation_key));
+    let partition = PartitionId::new(partition).expect("the catalog assigns valid partitions");
     is_known(&context.principal, partition, "message", &[&message.name, &message.correlation_key]).await
         == Some(false)
 }

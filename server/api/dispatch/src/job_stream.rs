@@ -70,7 +70,13 @@ impl JobStream {
             Some(job) => Some(Ok(job)),
             None => {
                 self.is_finished = true;
-                Some(Err(error::shutting_down()))
+                Some(Err(match thread_local::with(|requests| requests.is_draining()) {
+                    true => error::shutting_down(),
+                    false => ApiError::new(
+                        crate::ErrorCode::Unavailable,
+                        "The topic of the job stream was deleted",
+                    ),
+                }))
             }
         })
     }

@@ -56,7 +56,7 @@ pub mod tenant;
 pub mod topics;
 pub mod variables;
 
-pub use call::call;
+pub use call::{call, call_blocking};
 pub use context::{CallOptions, HINTS_HEADER, PLACEMENT_HEADER, RequestContext, TOPIC_HEADER};
 pub use error::{ApiError, ErrorCode};
 pub use event::{Event, JobBatch, activated_job_keys};

@@ -91,7 +91,7 @@ pub fn check_new(topic: &Topic) -> Result<(), ApiError> {
     }
     let (brokers, partitions_max) = thread_local::with(|requests| requests.topic_limits());
     let (factor, taken) =
-        (topic.replication_factor, existing.iter().map(|it| it.partition_count).sum::<u32>());
+        (topic.replication_factor, existing.iter().flat_map(Topic::partitions).count() as u32);
     if !(1..=brokers).contains(&factor) {
         return Err(invalid(format!(
             "the replication factor must be between 1 and the number of brokers ({brokers}), but was {factor}"

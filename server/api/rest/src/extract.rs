@@ -40,6 +40,15 @@ impl<S: Sync> FromRequestParts<S> for Context {
 pub struct QueryParams(Vec<(String, String)>);
 
 impl QueryParams {
+    /// A boolean parameter. It is false if it is missing.
+    ///
+    /// # Errors
+    /// Status 400 for any other value than `true` or `false`.
+    pub fn flag(&self, name: &str) -> Result<bool, HttpResponse> {
+        let text = self.text(name).unwrap_or("false");
+        text.parse().map_err(|_| HttpResponse::error(400, format_args!("{name} must be true or false")))
+    }
+
     /// Parses a query string.
     pub fn parse(query: &str) -> Self {
         Self(form_urlencoded::parse(query.as_bytes()).into_owned().collect())

@@ -132,6 +132,7 @@ impl ClusterRoutes {
             "brokers": brokers.collect::<Vec<_>>(), "partitions": partitions.collect::<Vec<_>>(),
             "preferredZones": decided.layout().preferred_zones,
             "formats": self.formats(), "change": decided.change(), "moves": self.moves_left(&decided),
+            "growing": self.growing(),
         })
     }
 
@@ -276,7 +277,7 @@ impl ClusterRoutes {
             Full(SystemChange),
             Some(Update),
             change,
-            "Change the brokers, replication factors or preferred zones",
+            "Change the brokers, partitions, replication factors or preferred zones",
         );
         let topology: Handler = |cluster, _| respond(Ok(cluster.scaling_topology()));
         add(
@@ -291,7 +292,7 @@ impl ClusterRoutes {
             Full(SystemChange),
             Some(Update),
             Self::scale,
-            "Change the brokers or the replication factor",
+            "Change the brokers, the partition count or the replication factor",
         );
         let add_node: Handler = |cluster, request| cluster.change_one(request, true);
         add(

@@ -51,7 +51,7 @@ impl ClusterRoutes {
             FailoverPhase::Checking => Err("the checks are still running; repeat the command".to_owned()),
             FailoverPhase::Failed => Err(status.reason.unwrap_or_default()),
             _ => {
-                let (Change { before, after }, mut response) = (change, json!(status));
+                let (Change { before, after, .. }, mut response) = (change, json!(status));
                 response["brokers"] = json!(after.brokers());
                 response["moves"] = self.moves_left(&after);
                 response["warnings"] = json!(self.view().change_warnings(&before, &after));

@@ -20,9 +20,8 @@ use tidemill_cluster::{ClusterView, ViewTopology};
 /// created and this broker has not opened yet.
 fn leaderless(view: &ClusterView) -> (Vec<u32>, usize) {
     let led = view.live_leaders();
-    let (open, created) = (view.topic_directory().topics(), view.catalog().topics());
-    let end = open.iter().chain(&created).map(|topic| topic.end()).max().unwrap_or(1);
-    let all = || 1..end;
+    let ranges = view.created_topics();
+    let all = || ranges.iter().flat_map(|range| range.range());
     (all().filter(|partition| !led.contains_key(partition)).collect(), all().count())
 }
 

@@ -5,8 +5,10 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tidemill_cluster::{ChangeRequest, ClusterRow, ReplicaPlacement};
+use tidemill_cluster::{ChangeRequest, ClusterRow, ReplicaPlacement, Topic};
 use tidemill_core::time::Clock;
+use tidemill_dispatch::call_blocking;
+use tidemill_dispatch::commands::ExtendTopic;
 
 use super::ClusterRoutes;
 use crate::shard::ClusterRequest;
@@ -23,6 +25,8 @@ pub(super) const CATALOG_PARTITION: u32 = 1;
 pub(super) struct Change {
     pub(super) before: ReplicaPlacement,
     pub(super) after: ReplicaPlacement,
+    /// The partitions that the change adds.
+    pub(super) added: Option<Topic>,
 }
 
 impl ClusterRoutes {
@@ -43,21 +47,76 @@ impl ClusterRoutes {
         told.collect()
     }
 
+    /// The added partitions that are not active yet, with their stages.
+    pub(super) fn growing(&self) -> Value {
+        let (ranges, led) = (self.view().growing_ranges(), self.view().live_leaders());
+        let topics = self.view().created_topics();
+        let rows = ranges.iter().flat_map(|range| {
+            let mut partitions = topics.iter().filter(|it| it.name == range.name).flat_map(Topic::range);
+            let lacks = partitions.find(|id| !led.contains_key(id)).map(|id| format!("a leader of partition {id}"));
+            range.range().map(move |id| json!({"partition": id, "topic": range.name, "stage": range.stage.name(), "lacks": lacks}))
+        });
+        rows.collect()
+    }
+
     /// Makes a change, and describes the moves that it causes.
     pub(super) fn change(&self, request: &ChangeRequest) -> Result<Value, String> {
         Ok(self.describe_change(&self.commit(request)?, request.dry_run))
     }
 
-    pub(super) fn describe_change(&self, Change { before, after }: &Change, dry_run: bool) -> Value {
+    pub(super) fn describe_change(&self, Change { before, after, added }: &Change, dry_run: bool) -> Value {
+        let new_partitions = added.iter().flat_map(|added| {
+            added
+                .range()
+                .map(|id| json!({"partition": id, "replicas": after.founders(id, added.replication_factor)}))
+        });
         json!({
             "brokers": after.brokers(), "change": after.change(), "moves": self.moves_left(after),
             "warnings": self.view().change_warnings(before, after), "dryRun": dry_run,
+            "newPartitions": new_partitions.collect::<Value>(),
         })
     }
 
     /// Commits a change to the catalog, unless it is a dry run.
     pub(super) fn commit(&self, request: &ChangeRequest) -> Result<Change, String> {
-        self.commit_planned(request.dry_run, |placement| self.view().plan_change(placement, request))
+        if self.is_alone() && (request.partitions.is_none() || !request.add.is_empty()) {
+            return Err(
+                "this broker does not accept other brokers; restart it with --accept-peers".to_owned()
+            );
+        }
+        let plan = |placement: &ReplicaPlacement| self.view().plan_change(placement, request);
+        let mut change = self.commit_planned(true, plan)?;
+        change.added = self.view().plan_growth(&change.after, request)?;
+        if !request.dry_run {
+            // New partitions are created on the new brokers, so they do not have to move.
+            change.after = self.commit_planned(false, plan)?.after;
+            if let Some((added, total)) = change.added.as_ref().zip(request.partitions) {
+                self.commit_growth(added, total)?;
+            }
+        }
+        Ok(change)
+    }
+
+    /// Adds partitions, and waits until this broker can report their progress.
+    fn commit_growth(&self, added: &Topic, partition_count: u32) -> Result<(), String> {
+        let (view, clock) = (self.view(), Clock::system());
+        let (name, tenant) = (added.name.clone(), added.tenant.clone());
+        let default_factor = view.map().distribution().replication_factor();
+        call_blocking(ExtendTopic { name, tenant, partition_count, default_factor })
+            .map_err(|error| format!("cannot add the partitions: {error}"))?;
+        let deadline_ns = clock.monotonic_ns() + CHANGE_TIME.as_nanos() as u64;
+        let is_added =
+            |range: &Topic| range.extends == added.extends && range.first_partition >= added.first_partition;
+        while !view.catalog().topics().iter().any(is_added) {
+            if clock.monotonic_ns() >= deadline_ns {
+                return Err(
+                    "the partitions are being added, but this broker has not received the change yet"
+                        .to_owned(),
+                );
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        Ok(())
     }
 
     /// Commits the changes that `plan` returns for the current placement, until it returns none.
@@ -66,21 +125,16 @@ impl ClusterRoutes {
         dry_run: bool,
         plan: impl Fn(&ReplicaPlacement) -> Result<Option<ClusterRow>, String>,
     ) -> Result<Change, String> {
-        if self.is_alone() {
-            return Err(
-                "this broker does not accept other brokers; restart it with --accept-peers".to_owned()
-            );
-        }
         let (view, clock) = (self.view(), Clock::system());
         let (before, began_ns) = (view.catalog().placement(), clock.monotonic_ns());
         let passed = |since_ns: u64| Duration::from_nanos(clock.monotonic_ns() - since_ns);
         let mut sent_ns: Option<u64> = None;
         loop {
             let mut after = view.catalog().placement();
-            let Some(row) = plan(&after)? else { return Ok(Change { before, after }) };
+            let Some(row) = plan(&after)? else { return Ok(Change { before, after, added: None }) };
             if dry_run {
-                after.preview(row, view.map().last_partition() + 1);
-                return Ok(Change { before, after });
+                after.preview(row, view.catalog().next_partition());
+                return Ok(Change { before, after, added: None });
             }
             if passed(began_ns) >= CHANGE_TIME {
                 return Err(format!(

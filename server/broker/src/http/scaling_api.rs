@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tidemill_cluster::{BROKER_COUNT_MAX, ChangeRequest, ReplicaPlacement};
+use tidemill_cluster::{BROKER_COUNT_MAX, ChangeRequest, ReplicaPlacement, Topic};
 use tidemill_rest::{AdminRequest, HttpResponse, HttpResult};
 
 use super::ClusterRoutes;
@@ -34,23 +34,15 @@ fn invalid(reason: impl std::fmt::Display) -> HttpResponse {
     HttpResponse::error(400, reason)
 }
 
-/// A boolean query parameter. It is false if it is missing.
-fn flag(request: &AdminRequest, name: &str) -> Result<bool, HttpResponse> {
-    request
-        .query
-        .text(name)
-        .unwrap_or("false")
-        .parse()
-        .map_err(|_| invalid(format!("{name} must be true or false")))
-}
-
 impl ClusterRoutes {
     pub(super) fn scaling_topology(&self) -> Value {
         let placement = self.view().catalog().placement();
-        let (change, pending) = (placement.change(), self.operations(&placement));
+        let (change, ranges) = (placement.change(), self.view().created_topics());
+        let pending =
+            [self.operations(&placement), bootstraps(&placement, &self.view().growing_ranges())].concat();
         let mut topology =
-            json!({"version": change, "brokers": self.brokers_of(&placement, ReplicaPlacement::members)});
-        if let Some(id) = placement.last_layout_change() {
+            json!({"version": change, "brokers": brokers_of(&placement, &ranges, ReplicaPlacement::members)});
+        if let id @ 1.. = self.change_id(&placement) {
             if pending.is_empty() {
                 topology["lastChange"] = json!({"id": id, "status": "COMPLETED"});
             } else {
@@ -61,17 +53,11 @@ impl ClusterRoutes {
     }
 
     pub(super) fn scale(&self, request: &AdminRequest) -> HttpResult {
-        if flag(request, "force")? {
+        if request.query.flag("force")? {
             return Err(HttpResponse::error(501, "force is not supported; use `tidemill cluster force`"));
         }
         let patch: Patch = serde_json::from_slice(&request.body).map_err(invalid)?;
         let (brokers, partitions) = (patch.brokers.unwrap_or_default(), patch.partitions.unwrap_or_default());
-        if partitions.count.is_some_and(|count| count != self.view().map().distribution().partition_count()) {
-            return Err(HttpResponse::error(
-                501,
-                "partitions.count cannot be changed; create another topic instead",
-            ));
-        }
         let (add, remove) = match brokers {
             BrokersPatch { count: None, add, remove } => {
                 (add.unwrap_or_default(), remove.unwrap_or_default())
@@ -86,9 +72,17 @@ impl ClusterRoutes {
                 )));
             }
         };
-        let (replication_factor, dry_run) = (partitions.replication_factor, flag(request, "dryRun")?);
-        let change = ChangeRequest { add, remove, replication_factor, dry_run, ..ChangeRequest::default() };
-        let Change { before, after } =
+        let (replication_factor, dry_run) = (partitions.replication_factor, request.query.flag("dryRun")?);
+        let change = ChangeRequest {
+            add,
+            remove,
+            replication_factor,
+            partitions: partitions.count,
+            dry_run,
+            ..ChangeRequest::default()
+        };
+        let mut ranges = self.view().created_topics();
+        let Change { before, after, added: new_range } =
             self.commit(&change).map_err(|reason| HttpResponse::error(409, reason))?;
         let missing_in = |one: &ReplicaPlacement, other: &ReplicaPlacement, operation: &str| -> Vec<Value> {
             let missing = one.brokers().iter().filter(|broker| !other.brokers().contains(broker));
@@ -96,34 +90,21 @@ impl ClusterRoutes {
         };
         let (added, removed) =
             (missing_in(&after, &before, "BROKER_ADD"), missing_in(&before, &after, "BROKER_REMOVE"));
+        let current = brokers_of(&before, &ranges, ReplicaPlacement::members);
+        ranges.extend(new_range.clone());
         let response = json!({
-            "changeId": after.last_layout_change().unwrap_or(0),
-            "currentTopology": self.brokers_of(&before, ReplicaPlacement::members),
-            "plannedChanges": ([added, self.operations(&after), removed].concat()),
-            "expectedTopology": self.brokers_of(&after, ReplicaPlacement::wanted),
+            "changeId": self.change_id(&after),
+            "currentTopology": current,
+            "plannedChanges": ([added, self.operations(&after), bootstraps(&after, new_range.as_slice()), removed].concat()),
+            "expectedTopology": brokers_of(&after, &ranges, ReplicaPlacement::wanted),
         });
         Ok(HttpResponse::json(&response).with_status(202))
     }
 
-    /// The brokers, each with its partitions according to `members`.
-    fn brokers_of(
-        &self,
-        placement: &ReplicaPlacement,
-        members: fn(&ReplicaPlacement, u32, u32) -> Vec<u32>,
-    ) -> Value {
-        let mut brokers: std::collections::BTreeMap<u32, Vec<Value>> =
-            placement.brokers().iter().map(|broker| (*broker, Vec::new())).collect();
-        for (partition, factor) in self.view().map().factors() {
-            for (priority, broker) in (1..).zip(members(placement, partition, factor).into_iter().rev()) {
-                let replica = json!({"id": partition, "state": "ACTIVE", "priority": priority});
-                brokers.entry(broker).or_default().push(replica);
-            }
-        }
-        let state = |id: u32| if placement.brokers().contains(&id) { "ACTIVE" } else { "LEAVING" };
-        brokers
-            .into_iter()
-            .map(|(id, partitions)| json!({"id": id, "state": state(id), "partitions": partitions}))
-            .collect()
+    /// A number that grows with each change of the brokers, replication factors or partition counts.
+    fn change_id(&self, placement: &ReplicaPlacement) -> u64 {
+        let growths = self.view().catalog().topics().iter().filter(|range| range.extends.is_some()).count();
+        placement.last_layout_change().unwrap_or(0) + growths as u64
     }
 
     /// The remaining moves, as operations on single replicas.
@@ -143,4 +124,32 @@ impl ClusterRoutes {
         }
         operations
     }
+}
+
+/// The brokers, each with its partitions according to `members`.
+fn brokers_of(
+    placement: &ReplicaPlacement,
+    ranges: &[Topic],
+    members: fn(&ReplicaPlacement, u32, u32) -> Vec<u32>,
+) -> Value {
+    let mut brokers: std::collections::BTreeMap<u32, Vec<Value>> =
+        placement.brokers().iter().map(|broker| (*broker, Vec::new())).collect();
+    for (partition, factor) in ranges.iter().flat_map(|it| it.range().map(|id| (id, it.replication_factor))) {
+        for (priority, broker) in (1..).zip(members(placement, partition, factor).into_iter().rev()) {
+            let replica = json!({"id": partition, "state": "ACTIVE", "priority": priority});
+            brokers.entry(broker).or_default().push(replica);
+        }
+    }
+    let state = |id: u32| if placement.brokers().contains(&id) { "ACTIVE" } else { "LEAVING" };
+    brokers
+        .into_iter()
+        .map(|(id, partitions)| json!({"id": id, "state": state(id), "partitions": partitions}))
+        .collect()
+}
+
+/// The operations that create added partitions.
+fn bootstraps(placement: &ReplicaPlacement, added: &[Topic]) -> Vec<Value> {
+    let partitions =
+        added.iter().flat_map(|it| it.range().map(|id| (id, placement.founders(id, it.replication_factor))));
+    partitions.map(|(id, members)| json!({"operation": "PARTITION_BOOTSTRAP", "brokerId": members[0], "partitionId": id})).collect()
 }

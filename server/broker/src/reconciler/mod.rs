@@ -7,6 +7,7 @@
 //! Invariant: a change is durable in the data directory before the broker acts on it. Every step can be repeated, and
 //! the catalog is learned again after a restart, so the next process finishes what a crash interrupts.
 
+mod deletion;
 mod founding;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,6 +41,8 @@ pub trait Environment {
     fn attach(&mut self, partition: u32, journal: JournalHandle);
     /// Disconnects sinks and record readers from a replica that is about to be retired.
     fn detach(&mut self, partition: u32);
+    /// Removes the files of a partition whose topic was deleted, if there are any.
+    fn delete_files(&mut self, partition: u32) -> Result<(), String>;
     /// The disk space that the journals of the current replicas need, in bytes.
     fn reserved_bytes(&self) -> u64;
 }
@@ -82,6 +85,8 @@ pub struct Reconciler {
     /// Replicas that are open, or that the broker loads as part of its startup.
     open: BTreeSet<u32>,
     opening: BTreeMap<u32, Receiver<Result<OpenedLog, Fatal>>>,
+    /// Deleted partitions that may still have files. The channel is disconnected when the shard has closed the replica.
+    deleting: BTreeMap<u32, Receiver<()>>,
     /// The partitions that each shard has opened since startup, indexed by [`ReplicaSpec::tenant`].
     tenants: Vec<Vec<u32>>,
     /// Whether the set of replicas has changed since the shards and gossip were notified.
@@ -90,9 +95,7 @@ pub struct Reconciler {
 
 /// The engine settings of a partition that follow from the catalog.
 pub fn engine_config(view: &ClusterView, partition: u32) -> EngineConfig {
-    let topic = view.catalog().topics().into_iter().find(|topic| topic.contains(partition));
-    let default = (1, view.map().distribution().partition_count());
-    let (first, count) = topic.map_or(default, |it| (it.first_partition, it.partition_count));
+    let Topic { first_partition: first, partition_count: count, .. } = view.initial_range(partition);
     EngineConfig { level: view.level().clone(), ..EngineConfig::in_topic(partition, first, count) }
 }
 
@@ -115,10 +118,11 @@ impl Reconciler {
             published_count: 0,
             open: tenants.iter().flatten().copied().filter(|it| founding.may_open(&view, *it)).collect(),
             opening: BTreeMap::new(),
+            deleting: deletion::interrupted(&view.catalog().topics()),
             tenants,
             has_changed_replicas: false,
         };
-        reconciler.publish_topics();
+        reconciler.publish_topics(reconciler.topics.len());
         let replicas = reconciler.open.iter().map(|it| reconciler.spec(*it)).collect();
         (reconciler, replicas)
     }
@@ -139,17 +143,27 @@ impl Reconciler {
             self.store_placement(placement, environment)?;
             return Ok(Progress::Advanced);
         }
+        if topics[..self.topics.len()] != self.topics {
+            topics.truncate(self.topics.len());
+            environment.save_topics(&topics)?;
+            self.topics = topics;
+            self.publish_topics(self.published_count);
+            return Ok(Progress::Advanced);
+        }
+        self.delete_replicas(environment)?;
         if !self.adjust_replicas(environment)? {
             return Ok(Progress::Waiting);
         }
         self.announce_replicas(environment)?;
-        for topic in &self.topics[self.published_count..] {
+        for topic in self.topics[self.published_count..].iter().filter(|topic| !topic.is_deleted()) {
             tracing::info!(topic = %topic.name, first_partition = topic.first_partition,
                 partitions = topic.partition_count, "topic started");
         }
-        self.publish_topics();
+        if self.published_count < self.topics.len() {
+            self.publish_topics(self.topics.len());
+        }
         if topics.len() == self.topics.len() {
-            return Ok(Progress::Idle);
+            return Ok(if self.deleting.is_empty() { Progress::Idle } else { Progress::Waiting });
         }
         if !may_start_topics {
             return Ok(Progress::Waiting);
@@ -157,13 +171,14 @@ impl Reconciler {
         topics.truncate(self.topics.len() + 1);
         environment.save_topics(&topics)?;
         self.view.map().add(&topics[self.topics.len()]);
+        self.deleting.extend(deletion::interrupted(&topics[self.topics.len()..]));
         self.topics = topics;
         Ok(Progress::Advanced)
     }
 
     /// Blocks after [`Progress::Idle`] until the catalog changes. Returns `false` if the broker stops instead.
     pub fn wait(&self) -> bool {
-        self.view.catalog().wait_beyond(self.topics.len(), &self.placement).is_some()
+        self.view.catalog().wait_for_change(&self.topics, &self.placement)
     }
 
     fn store_placement(
@@ -219,13 +234,17 @@ impl Reconciler {
         let shard = self.view.map().shard_of(partition);
         let tenants = &mut self.tenants[shard];
         if !tenants.contains(&partition) {
-            if tenants.len() >= SHARD_PARTITION_COUNT_MAX as usize {
+            let is_free = |id: &&mut u32| !self.view.map().contains(**id) && !self.deleting.contains_key(id);
+            if tenants.len() < SHARD_PARTITION_COUNT_MAX as usize {
+                tenants.push(partition);
+            } else if let Some(oldest) = tenants.iter_mut().filter(is_free).min() {
+                *oldest = partition;
+            } else {
                 return Err(format!(
                     "shard {shard} has reached its limit of {SHARD_PARTITION_COUNT_MAX} partitions opened since startup; \
                      restart the broker, with more --shards if necessary"
                 ));
             }
-            tenants.push(partition);
         }
         let settings = environment.prepare(self.spec(partition))?;
         let (sender, receiver) = channel();
@@ -276,15 +295,15 @@ impl Reconciler {
         Ok(())
     }
 
-    /// Makes the stored topics available to the gateway.
-    fn publish_topics(&mut self) {
+    /// Makes the first `count` stored topics available to the gateway, or updates them.
+    fn publish_topics(&mut self, count: usize) {
         let map = self.view.map();
-        for topic in &self.topics[self.published_count..] {
+        for topic in &self.topics[..count] {
             let shards = topic.partitions().map(|partition| map.shard_of(partition.get()) as u16).collect();
             let replication_factor =
                 self.placement.layout().factor(topic.first_partition, topic.replication_factor);
             self.view.topic_directory().put(Topic { shards, replication_factor, ..topic.clone() });
         }
-        self.published_count = self.topics.len();
+        self.published_count = count;
     }
 }

@@ -181,8 +181,14 @@ impl BrokerShard {
         for (gateway, request_id) in part.lost.drain(..) {
             let message = "The partition's leader was lost after the command was forwarded to it, so its outcome is unknown";
             self.encoded.clear();
-            RefusalFrame { request_id, code: tidemill_partition::aborted(), message, transient: false }
-                .put(&mut self.encoded);
+            RefusalFrame {
+                request_id,
+                code: tidemill_partition::aborted(),
+                message,
+                transient: false,
+                moved_to: 0,
+            }
+            .put(&mut self.encoded);
             self.outbound.pass_to_gateway(gateway, FrameKind::Refusal as u32, &self.encoded);
         }
     }

@@ -49,11 +49,13 @@ impl BrokerShard {
     pub(super) fn on_stream_open(&mut self, origin: RequestOrigin, bytes: &[u8]) {
         let frame = StreamOpenFrame::take(bytes).expect("gateway threads encode frames");
         let mut partitions = self.partitions_in_charge();
-        partitions.retain(|partition| frame.covers(*partition));
+        partitions.retain(|partition| frame.covers(self.view.map().initial_partition(*partition)));
         let credit = stream_credits::share(frame.credit, partitions.len());
         let frame = StreamOpenFrame { stream_id: origin.global_id(frame.stream_id), credit, ..frame };
         self.credits.open(frame.stream_id);
-        for partition in self.partitions.iter_mut().filter(|partition| frame.covers(partition.id())) {
+        for partition in
+            self.partitions.iter_mut().filter(|it| frame.covers(self.view.map().initial_partition(it.id())))
+        {
             if !partition.engine_mut().open_stream(&frame) {
                 tracing::warn!(
                     partition = partition.id(),
@@ -87,7 +89,7 @@ impl BrokerShard {
         for encoded in self.own_streams.values() {
             let frame = StreamOpenFrame::take(encoded).expect("encoded by this shard");
             let id = partition.id();
-            if frame.covers(id) {
+            if frame.covers(self.view.map().initial_partition(id)) {
                 let engine = partition.engine_mut();
                 engine.close_stream(frame.stream_id);
                 let under_way = self.credits.pushed_by(frame.stream_id, id);
@@ -148,7 +150,7 @@ impl BrokerShard {
         let Some(node) = self.outbound.leads_elsewhere(partition) else { return };
         let Some(encoded) = self.own_streams.get(&stream_id) else { return };
         let frame = StreamOpenFrame::take(encoded).expect("encoded by this shard");
-        if !frame.covers(partition) {
+        if !frame.covers(self.view.map().initial_partition(partition)) {
             return;
         }
         let under_way = self.credits.pushed_by(stream_id, partition);

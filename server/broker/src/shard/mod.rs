@@ -7,6 +7,7 @@
 mod cluster;
 mod coalesced_heartbeats;
 mod cut;
+mod deletions;
 mod failover;
 mod forwarded_requests;
 mod job_streams;
@@ -94,6 +95,7 @@ pub struct BrokerShard {
     held: cut::HeldCommands,
     /// Replicas that moved away: they do nothing more, until they are needed again or the process ends.
     retired: Vec<Partition>,
+    deletions: deletions::Deletions,
 }
 
 impl BrokerShard {
@@ -127,6 +129,7 @@ impl BrokerShard {
             moves: partition_moves::PartitionMoves::default(),
             held: cut::HeldCommands::default(),
             retired: Vec::new(),
+            deletions: deletions::Deletions::default(),
         }
     }
 
@@ -184,7 +187,7 @@ impl BrokerShard {
 
     fn refuse_busy(&mut self, origin: RequestOrigin, partition_id: i32, request_id: i64, refusal: Refusal) {
         let Refusal { message, transient } = refusal;
-        let frame = RefusalFrame { request_id, code: RESOURCE_EXHAUSTED, message, transient };
+        let frame = RefusalFrame { request_id, code: RESOURCE_EXHAUSTED, message, transient, moved_to: 0 };
         self.refuse(origin, partition_id, &frame);
     }
 
@@ -205,7 +208,7 @@ impl BrokerShard {
         };
         // A replica is here, so the partition has a leader again soon, unless too few others are there.
         let transient = why.is_some();
-        let frame = RefusalFrame { request_id, code: UNAVAILABLE, message: &message, transient };
+        let frame = RefusalFrame { request_id, code: UNAVAILABLE, message: &message, transient, moved_to: 0 };
         self.refuse(origin, partition_id, &frame);
     }
 
@@ -220,7 +223,7 @@ impl BrokerShard {
         };
         let Some(intent) = frame.intent() else {
             let message = "the command has an unknown intent";
-            let frame = RefusalFrame { request_id, code: INTERNAL, message, transient: false };
+            let frame = RefusalFrame { request_id, code: INTERNAL, message, transient: false, moved_to: 0 };
             return self.refuse(origin, partition_id, &frame);
         };
         let is_here = origin.node == self.outbound.node();
@@ -479,9 +482,10 @@ impl ShardApp for BrokerShard {
             return self.on_peer_completion(context, completion);
         }
         let mut all = self.partitions.iter_mut().chain(&mut self.retired);
-        let owner = all.find(|partition| partition.owns(&completion));
-        let partition = owner.expect("every operation belongs to a partition");
-        partition.on_completion(context.io, completion, context.clock.monotonic_ns());
+        match all.find(|partition| partition.owns(&completion)) {
+            Some(partition) => partition.on_completion(context.io, completion, context.clock.monotonic_ns()),
+            None => assert!(self.deletions.has_closed, "every operation belongs to a partition"),
+        }
         Ok(())
     }
 

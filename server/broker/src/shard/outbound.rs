@@ -87,7 +87,13 @@ fn too_large(tag: u32, id: i64, bytes: &[u8]) -> Option<Vec<u8>> {
         FrameKind::QueryAnswer => "The response exceeds the maximum message size".to_owned(),
         _ => return None,
     };
-    Some(encoded(&RefusalFrame { request_id: id, code: INTERNAL, message: &message, transient: false }))
+    Some(encoded(&RefusalFrame {
+        request_id: id,
+        code: INTERNAL,
+        message: &message,
+        transient: false,
+        moved_to: 0,
+    }))
 }
 
 fn outbox(producer: Producer) -> Outbox {

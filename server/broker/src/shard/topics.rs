@@ -16,8 +16,8 @@ use tidemill_partition::{Partition, PartitionSettings};
 
 /// The partition that keeps the catalog of topics.
 pub(super) const CATALOG_PARTITION: i64 = 1;
-/// Time between two words of the leader of the catalog to all brokers.
-const TELL_NS: u64 = 5_000_000_000;
+/// The interval at which the leader of the catalog repeats it to all brokers.
+const BROADCAST_INTERVAL_NS: u64 = 5_000_000_000;
 
 /// What a shard is asked to do besides serving.
 pub enum ShardOrder {
@@ -25,6 +25,8 @@ pub enum ShardOrder {
     Open(Box<PartitionSettings>, Sender<Result<OpenedLog, Fatal>>),
     /// Let go of a partition that has moved away.
     Retire(u32),
+    /// Close the replica of a deleted topic, and then drop the sender.
+    Delete(u32, Sender<()>),
     /// More journals share the disk from now on, or fewer.
     Reserve {
         /// Room on the disk that all journals need to go on, bytes.
@@ -43,46 +45,27 @@ pub struct OpenedLog {
     pub hold: LogHold,
 }
 
-/// What the tables of partition 1 hold of the catalog: how many topics, and the last change of the cluster.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Extent {
-    topic_count: usize,
-    change: u64,
+/// The numbers of changes to the topics and to the cluster.
+type Revision = (u64, u64);
+
+/// A copy of the catalog in the tables of partition 1, which may not be committed yet.
+#[derive(Debug)]
+struct CatalogCopy {
+    revision: Revision,
+    /// The replica's term and applied index at the time of the copy.
+    term: u64,
+    index: u64,
+    changes: Vec<ClusterRow>,
+    topics: Vec<Topic>,
 }
 
-impl Extent {
-    fn holds(self, other: Self) -> bool {
-        self.topic_count >= other.topic_count && self.change >= other.change
-    }
-}
-
-/// What the shard of partition 1 knows of the catalog there.
+/// The state of the shard that publishes the catalog.
 #[derive(Debug, Default)]
 pub struct CatalogWatch {
-    /// What the tables held ahead of the commit index, and as of which entry.
-    ahead: Option<(Extent, u64)>,
-    told: Extent,
-    next_tell_ns: u64,
-}
-
-impl CatalogWatch {
-    /// How much of what is in the tables is committed for sure, when that is news: tables that hold what is applied,
-    /// while less may be committed, are waited for. A leader under load is always ahead.
-    fn settled(&mut self, extent: Extent, applied: u64, committed: u64) -> Option<Extent> {
-        let settled = match self.ahead {
-            _ if applied <= committed => Some(extent),
-            Some((seen, index)) if index <= committed && extent.holds(seen) => Some(seen),
-            // Not committed yet.
-            Some((seen, _)) if extent.holds(seen) => return None,
-            // The first look, or some were taken back since.
-            _ => {
-                self.ahead = Some((extent, applied));
-                return None;
-            }
-        };
-        self.ahead = None;
-        settled
-    }
+    uncommitted: Option<CatalogCopy>,
+    published: Revision,
+    broadcast: Revision,
+    next_broadcast_ns: u64,
 }
 
 impl BrokerShard {
@@ -94,6 +77,9 @@ impl BrokerShard {
 
     /// Does what it was asked to do since the last turn.
     pub(super) fn take_orders(&mut self, context: &mut Context<'_>) -> Result<(), Fatal> {
+        if self.deletions.is_pending() {
+            self.close_deleted(context);
+        }
         let Some(orders) = &self.orders else { return Ok(()) };
         // One partition a turn: opening one takes milliseconds, and others are served in between.
         let Ok(order) = orders.try_recv() else { return Ok(()) };
@@ -104,7 +90,14 @@ impl BrokerShard {
                 // The client is gone when the broker stops.
                 let _ = done.send(self.open(context, *settings));
             }
-            ShardOrder::Retire(id) => self.retire(id),
+            ShardOrder::Retire(id) => {
+                tracing::info!(partition = id, "the partition has moved to another broker");
+                self.retire(id);
+            }
+            ShardOrder::Delete(id, closed) => {
+                self.retire(id);
+                self.deletions.begin(id, closed, context.now.monotonic_ns);
+            }
             ShardOrder::Cut(step, done) => {
                 // Who has asked may have given up.
                 let _ = done.send(self.on_cut(context, step));
@@ -117,7 +110,6 @@ impl BrokerShard {
     #[inline(never)]
     fn retire(&mut self, id: u32) {
         if let Some(place) = self.place_of(i64::from(id)) {
-            tracing::info!(partition = id, "the partition has moved to another broker");
             let partition = self.partitions.swap_remove(place);
             self.retired.push(partition);
         }
@@ -154,8 +146,8 @@ impl BrokerShard {
         Ok(opened)
     }
 
-    /// Notes committed changes of the cluster and topics. A leader's tables are ahead of what is committed: it counts
-    /// when the entry that they were seen with is.
+    /// Publishes the committed catalog. The tables of a leader under load are always ahead of its commit index, so it takes
+    /// a copy and waits until the last entry in that copy is committed.
     pub(super) fn learn_topics(&mut self) {
         let view = &self.view;
         let Some(place) = self.place_of(CATALOG_PARTITION) else { return };
@@ -165,21 +157,26 @@ impl BrokerShard {
             view.catalog().raise_level(Level::LATEST);
         }
         let state = partition.engine().state();
-        let known = Extent { topic_count: view.catalog().len(), change: view.catalog().change() };
-        let extent = Extent { topic_count: state.topics.len(), change: state.cluster_change() as u64 };
-        if known.holds(extent) {
-            self.catalog_watch.ahead = None;
-            return;
+        let (watch, term) = (&mut self.catalog_watch, partition.leadership().term.get());
+        let revision = (state.topic_change() as u64, state.cluster_change() as u64);
+        // The leader of another term may have replaced the entries.
+        watch.uncommitted.take_if(|copy| copy.term != term);
+        while revision != watch.published {
+            watch.uncommitted.get_or_insert_with(|| CatalogCopy {
+                revision,
+                term,
+                index: partition.applied_index(),
+                changes: state.cluster_rows().filter_map(|row| ClusterRow::of_record(&row)).collect(),
+                topics: state.all_topics().filter_map(|topic| Topic::of_record(&topic)).collect(),
+            });
+            let Some(copy) = watch.uncommitted.take_if(|copy| copy.index <= partition.committed_index())
+            else {
+                return;
+            };
+            view.catalog().learn_changes(copy.changes);
+            view.catalog().learn(copy.topics.into_iter());
+            watch.published = copy.revision;
         }
-        let (applied, committed) = (partition.applied_index(), partition.committed_index());
-        let Some(settled) = self.catalog_watch.settled(extent, applied, committed) else { return };
-        if settled.change > known.change {
-            // Of a row that was changed since, this change is gone; the next one is news again.
-            let rows = state.cluster_rows().filter_map(|row| ClusterRow::of_record(&row));
-            view.catalog().learn_changes(rows.filter(|row| row.change <= settled.change));
-        }
-        let topics = state.all_topics().take(settled.topic_count);
-        view.catalog().learn(topics.filter_map(|topic| Topic::of_record(&topic)));
     }
 
     /// The leader of partition 1 tells the other brokers, of whom some hold no copy of it.
@@ -187,12 +184,11 @@ impl BrokerShard {
         let is_leader = self.serving(CATALOG_PARTITION).is_some();
         let Some(remote) = self.outbound.remote().filter(|_| is_leader) else { return };
         let catalog = remote.view.catalog();
-        let extent = Extent { topic_count: catalog.len(), change: catalog.change() };
-        let watch = &mut self.catalog_watch;
-        if extent == Extent::default() || (extent == watch.told && now_ns < watch.next_tell_ns) {
+        let (revision, watch) = ((catalog.topic_revision(), catalog.change()), &mut self.catalog_watch);
+        if revision == (0, 0) || (revision == watch.broadcast && now_ns < watch.next_broadcast_ns) {
             return;
         }
-        (watch.told, watch.next_tell_ns) = (extent, now_ns + TELL_NS);
+        (watch.broadcast, watch.next_broadcast_ns) = (revision, now_ns + BROADCAST_INTERVAL_NS);
         catalog.confirm();
         let bytes = catalog.encode();
         for node in &remote.reachable {
@@ -213,27 +209,5 @@ impl BrokerShard {
             }
             None => tracing::warn!(broker = from - 1, "cannot decode the topic catalog from another broker"),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn topics_count_when_the_entry_that_made_them_is_committed() {
-        let topics = |topic_count| Extent { topic_count, change: topic_count as u64 };
-        let mut watch = CatalogWatch::default();
-        assert_eq!(watch.settled(topics(2), 5, 5), Some(topics(2)), "nothing is ahead");
-        // A leader under load: tables are ahead of the commit index all the time.
-        assert_eq!(watch.settled(topics(1), 10, 7), None);
-        assert_eq!(watch.settled(topics(1), 12, 9), None, "its entry may be the tenth");
-        assert_eq!(watch.settled(topics(2), 14, 10), Some(topics(1)), "a second one came meanwhile");
-        assert_eq!(watch.settled(topics(2), 15, 12), None);
-        assert_eq!(watch.settled(topics(2), 17, 15), Some(topics(2)));
-        // Taken back, and another one in its place.
-        assert_eq!(watch.settled(topics(3), 20, 17), None);
-        assert_eq!(watch.settled(topics(2), 19, 18), None, "looked at anew");
-        assert_eq!(watch.settled(topics(2), 21, 20), Some(topics(2)));
     }
 }

@@ -451,6 +451,6 @@ fn topic(kept: &KeptTopic) -> Topic {
         replication_factor: kept.replication_factor,
         tenant: kept.tenant.clone(),
         placement: Policy::named(&kept.placement),
-        shards: Vec::new(),
+        ..Topic::default()
     }
 }

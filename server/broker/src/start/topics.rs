@@ -140,6 +140,24 @@ impl Environment for Broker {
         self.receivers.following.sinks.remove_partition(partition);
     }
 
+    fn delete_files(&mut self, partition: u32) -> Result<(), String> {
+        let id = partition.to_string();
+        self.plan.registry.remove_labeled("partition", &id);
+        for path in [
+            self.plan.directory.partition_path(partition),
+            self.plan.path().join(crate::history::HISTORY).join(&id),
+        ] {
+            match std::fs::remove_dir_all(&path) {
+                Ok(()) => {
+                    tracing::info!(partition, path = %path.display(), "removed the files of a deleted topic")
+                }
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+                Err(error) => return Err(format!("{}: {error}", path.display())),
+            }
+        }
+        Ok(())
+    }
+
     fn reserved_bytes(&self) -> u64 {
         self.plan.reserved_bytes()
     }

@@ -220,6 +220,7 @@ fn command(state: &mut State, command: &CommandFrame<'_>) -> Option<(FrameKind, 
             code: *code,
             message: "busy",
             transient: state.transient,
+            moved_to: 0,
         };
         return Some((FrameKind::Refusal, encoded(&frame)));
     }

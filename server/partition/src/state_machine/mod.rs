@@ -248,7 +248,7 @@ impl StateMachine {
             let EffectKind::Frame(tag) = kind else { return };
             let id = Input::new(bytes).take_signed().expect("frames for gateways begin with an id");
             match FrameKind::from_tag(tag) {
-                Some(FrameKind::Answer | FrameKind::QueryAnswer) => refused.push(id),
+                Some(FrameKind::Answer | FrameKind::QueryAnswer | FrameKind::Refusal) => refused.push(id),
                 Some(FrameKind::Push) => engine.add_credit(id, 1),
                 _ => {}
             }
@@ -260,8 +260,13 @@ impl StateMachine {
         let last_kept = if keeps { self.applied.max(committed) } else { committed };
         engine.lose_leadership(last_kept, |request_id| refused.push(request_id));
         for request_id in refused.into_iter().filter(|id| *id >= 0) {
-            let refusal =
-                RefusalFrame { request_id, code: aborted(), message: OUTCOME_UNKNOWN, transient: false };
+            let refusal = RefusalFrame {
+                request_id,
+                code: aborted(),
+                message: OUTCOME_UNKNOWN,
+                transient: false,
+                moved_to: 0,
+            };
             pending.push(committed, EffectKind::Frame(FrameKind::Refusal as u32), &encoded(&refusal));
         }
         self.applied = self.applied.min(committed);

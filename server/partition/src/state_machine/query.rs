@@ -104,7 +104,7 @@ impl StateMachine {
     pub(crate) fn refuse_request(&mut self, request_id: i64, committed: u64) {
         let message = "the leader of the partition changed before the command was processed";
         self.push_refusal(
-            &RefusalFrame { request_id, code: UNAVAILABLE, message, transient: true },
+            &RefusalFrame { request_id, code: UNAVAILABLE, message, transient: true, moved_to: 0 },
             committed,
         );
     }
@@ -113,7 +113,7 @@ impl StateMachine {
     pub(crate) fn refuse_overloaded(&mut self, request_id: i64, refusal: crate::Refusal, committed: u64) {
         let crate::Refusal { message, transient } = refusal;
         self.push_refusal(
-            &RefusalFrame { request_id, code: crate::RESOURCE_EXHAUSTED, message, transient },
+            &RefusalFrame { request_id, code: crate::RESOURCE_EXHAUSTED, message, transient, moved_to: 0 },
             committed,
         );
     }
@@ -145,8 +145,13 @@ impl StateMachine {
     }
 
     fn refuse(&mut self, query: &PendingQuery, index: u64, code: i32, message: &str) {
-        let refusal =
-            RefusalFrame { request_id: query.question().request_id, code, message, transient: false };
+        let refusal = RefusalFrame {
+            request_id: query.question().request_id,
+            code,
+            message,
+            transient: false,
+            moved_to: 0,
+        };
         self.pending.push(index, EffectKind::Frame(FrameKind::Refusal as u32), &encoded(&refusal));
     }
 }

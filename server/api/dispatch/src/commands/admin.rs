@@ -30,6 +30,43 @@ impl Command for CreateTopic {
     }
 }
 
+/// Adds partitions to a topic.
+#[derive(Debug)]
+pub struct ExtendTopic {
+    pub name: String,
+    /// The topic's tenant. Readers of the log see the name only if they have access to it.
+    pub tenant: String,
+    /// The new total.
+    pub partition_count: u32,
+    /// The replication factor that the default topic was created with.
+    pub default_factor: u32,
+}
+
+impl Command for ExtendTopic {
+    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
+        let value = TopicValue {
+            name: &self.name,
+            tenant_id: &self.tenant,
+            partition_count: i32::try_from(self.partition_count).unwrap_or(i32::MAX),
+            replication_factor: self.default_factor as i32,
+            ..TopicValue::default()
+        };
+        put_value(&value, &mut scratch.value);
+        Ok(Header::without_key(ValueType::Topic, TopicIntent::Extend, Route::Catalog))
+    }
+}
+
+/// Deletes a topic and all its data.
+#[derive(Debug)]
+pub struct DeleteTopic(pub Topic);
+
+impl Command for DeleteTopic {
+    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
+        put_value(&self.0.to_record(), &mut scratch.value);
+        Ok(Header::without_key(ValueType::Topic, TopicIntent::Delete, Route::Catalog))
+    }
+}
+
 /// Changes the clock of all partitions of a topic. Times are in milliseconds.
 #[derive(Debug)]
 pub enum SetClock {

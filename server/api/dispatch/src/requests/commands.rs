@@ -13,7 +13,7 @@ use super::open_requests::{OpenRequest, Outcome};
 use super::shard_link::{RESERVED, SendError};
 use super::{Attempt, JobFilter, PendingRequests, Refusal, Reply};
 use crate::commands::{ActivateJobs, Command, Header, Lane, put_value};
-use crate::route::{CATALOG_PARTITION, Route, partition_of_hash};
+use crate::route::{CATALOG_PARTITION, Route};
 use crate::{ApiError, CallOptions, RequestContext, error};
 
 impl PendingRequests {
@@ -44,12 +44,12 @@ impl PendingRequests {
         if let Route::BusinessId(hash) = header.route
             && self.config.placement.has_unique_business_ids
         {
-            header.route = Route::Correlation(hash);
+            header.route = Route::Partition(self.topic(topic).topic.business_id_partition(hash));
         }
         self.check_level(&header)?;
         let timeout_ms = command.timeout_ms().unwrap_or(self.config.request_timeout_ms);
         attempt.is_pinned |= !matches!(header.route, Route::Anywhere | Route::BusinessId(_));
-        attempt.candidate_count = self.topic(topic).partitions.len();
+        attempt.candidate_count = self.topic(topic).placeable().len();
         loop {
             let partition_id = self.target(&header, topic, &context.options, attempt)?;
             // The catalog has no tenant. A caller that gets here may create topics.
@@ -72,7 +72,7 @@ impl PendingRequests {
                     return Ok(id);
                 }
                 // This thread's queue is full, so an immediate retry would not help.
-                Err(error) => attempt.refused(Refusal { error, transient: false })?,
+                Err(error) => attempt.refused(Refusal { error, transient: false, moved_to: 0 })?,
             }
         }
     }
@@ -105,7 +105,10 @@ impl PendingRequests {
         attempt: &mut Attempt,
     ) -> Result<u32, ApiError> {
         let known = self.topic(topic);
-        let (first, count) = (known.topic.first_partition, known.partitions.len());
+        if known.topic.is_deleted() {
+            return Err(error::unknown_topic(&known.topic.name));
+        }
+        let (first, count) = (known.topic.first_partition, known.placeable().len());
         let wanted = match header.route {
             Route::Key(key) => {
                 let partition_id = partition_of_key(key);
@@ -119,9 +122,7 @@ impl PendingRequests {
             Route::Deployment => i64::from(first),
             Route::Catalog => i64::from(CATALOG_PARTITION),
             Route::Partition(id) => i64::from(id),
-            Route::Correlation(hash) => {
-                i64::from(first - 1 + partition_of_hash(hash, known.topic.partition_count))
-            }
+            Route::Correlation(hash) => i64::from(known.topic.message_partition(hash).max(attempt.moved_to)),
             Route::Anywhere | Route::BusinessId(_) if count == 0 => i64::from(first),
             Route::Anywhere | Route::BusinessId(_) => {
                 let start = match attempt.start {
@@ -155,7 +156,8 @@ impl PendingRequests {
         timeout_ms: u64,
         now_ms: u64,
     ) -> Result<i64, ApiError> {
-        let link = self.link_of[partition_id as usize].expect("the partition was looked up");
+        let link = self.link_of[partition_id as usize]
+            .ok_or_else(|| error::unknown_partition(partition_id.into()))?;
         let id = self.register(header.lane, partition_id, link, timeout_ms, now_ms)?;
         let frame = CommandFrame {
             request_id: id,

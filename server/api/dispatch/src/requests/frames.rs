@@ -12,6 +12,7 @@ use crate::{ApiError, ErrorCode, Event, QueryResponse, error};
 
 impl PendingRequests {
     pub(crate) fn receive(&mut self, shard: usize, kind: u32, bytes: &[u8], now_ms: u64) {
+        self.refresh_topics();
         let read = match FrameKind::from_tag(kind) {
             Some(FrameKind::Answer) => AnswerFrame::take(bytes).map(|frame| self.on_response(&frame)),
             Some(FrameKind::Refusal) => RefusalFrame::take(bytes).map(|frame| self.on_refusal(&frame)),
@@ -54,7 +55,9 @@ impl PendingRequests {
         // After these codes, the command may be retried on another partition.
         let failure = match code {
             ErrorCode::ResourceExhausted | ErrorCode::Unavailable => {
-                Failure::Refused(Refusal { error, transient: refusal.transient })
+                let is_known = self.link_of.get(refusal.moved_to as usize).is_some_and(Option::is_some);
+                let moved_to = if is_known { refusal.moved_to as u32 } else { 0 };
+                Failure::Refused(Refusal { error, transient: refusal.transient, moved_to })
             }
             _ => Failure::Failed(error),
         };

@@ -3,6 +3,7 @@
 use std::task::{Context, Poll};
 
 use crate::ApiError;
+use tidemill_record::TopicStage;
 use tidemill_record::frame::{FrameKind, StreamCreditFrame, StreamOpenFrame};
 use tidemill_record::value::Value;
 
@@ -27,7 +28,7 @@ impl PendingRequests {
         if self.draining {
             return Err(error::shutting_down());
         }
-        let partition_count = self.topic(place).topic.partition_count;
+        let partition_count = self.topic(place).topic.ranges(TopicStage::Creating).flatten().count() as u32;
         let Some(id) = self.streams.open(self.links.len(), partition_count, encoder) else {
             return Err(error::exhausted("Too many job streams are open"));
         };
@@ -60,12 +61,28 @@ impl PendingRequests {
             ..frame
         };
         let stream = self.streams.slab.get_mut(id).expect("opened just now");
+        stream.topic = place;
         frame.put(&mut stream.opening);
         if !self.send_open(id, self.streams.credit_max) {
             self.close_stream(id);
             return Err(error::exhausted("A partition is overloaded; open the job stream later"));
         }
         Ok(id)
+    }
+
+    /// Adapts the streams of a topic that has grown or was deleted.
+    pub(super) fn update_streams(&mut self, topic: usize) {
+        let partition_count = self.topic(topic).topic.ranges(TopicStage::Creating).flatten().count() as u32;
+        for id in self.streams.slab.ids(|stream| stream.topic == topic) {
+            let stream = self.streams.slab.get_mut(id).expect("listed above");
+            stream.wake();
+            if stream.set_partition_count(partition_count).is_some_and(|credit| !self.send_open(id, credit)) {
+                tracing::warn!(
+                    stream_id = id,
+                    "failed to divide the credit of a job stream among new partitions"
+                );
+            }
+        }
     }
 
     /// Opens or reopens a stream on every shard. Returns `false` if a send fails.
@@ -104,7 +121,7 @@ impl PendingRequests {
     ) -> Poll<Option<PushedJob>> {
         let credit_max = self.streams.credit_max;
         let stream = self.streams.slab.get_mut(id).expect("a stream is open until its task closes it");
-        let next = stream.take(context, now_ms);
+        let (next, topic) = (stream.take(context, now_ms), stream.topic);
         let changed_credit = stream.changed_credit(credit_max);
         if let Some(blocks_at_ms) = stream.blocks_at_ms() {
             self.note_deadline(blocks_at_ms);
@@ -116,7 +133,7 @@ impl PendingRequests {
         }
         self.return_credit(id);
         match next {
-            Poll::Pending if self.draining => Poll::Ready(None),
+            Poll::Pending if self.draining || self.topic(topic).topic.is_deleted() => Poll::Ready(None),
             other => other.map(Some),
         }
     }

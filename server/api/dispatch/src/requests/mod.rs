@@ -120,6 +120,8 @@ pub(crate) struct Attempt {
     pub(crate) last_sent: Option<(u32, i64)>,
     /// At least one refusal was transient.
     transient: bool,
+    /// The partition to which a message was last redirected; 0 for none. Slots only move to higher ids.
+    moved_to: u32,
 }
 
 impl Attempt {
@@ -128,6 +130,10 @@ impl Attempt {
     /// # Errors
     /// No partition is left to try.
     pub(crate) fn refused(&mut self, refusal: Refusal) -> Result<(), ApiError> {
+        if refusal.moved_to > self.moved_to {
+            self.moved_to = refusal.moved_to;
+            return Ok(());
+        }
         self.transient |= refusal.transient;
         self.refusals.push(refusal.error);
         if !self.is_pinned && self.refusals.len() < self.candidate_count {

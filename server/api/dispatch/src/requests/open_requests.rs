@@ -35,6 +35,8 @@ pub(crate) struct Refusal {
     pub(crate) error: ApiError,
     /// Whether a retry may succeed soon.
     pub(crate) transient: bool,
+    /// The partition to which the slot of a message has moved; 0 for none.
+    pub(crate) moved_to: u32,
 }
 
 /// Capacity for [`Lane::Reserved`] when the table is otherwise full.

@@ -50,6 +50,8 @@ pub(crate) struct JobStream {
     queue: VecDeque<(usize, PushedJob)>,
     /// The frame that opened the stream, retained for reopening it.
     pub(crate) opening: Vec<u8>,
+    /// The index of its topic in the list of known topics.
+    pub(crate) topic: usize,
     /// The credit of each shard.
     credit: u32,
     /// The most partitions among which a shard divides the credit.
@@ -81,6 +83,7 @@ impl Streams {
             encoder,
             queue: VecDeque::new(),
             opening: Vec::new(),
+            topic: 0,
             credit: self.credit_max,
             partition_count: partition_count.max(1),
             owed: vec![0; shard_count],
@@ -157,6 +160,14 @@ impl JobStream {
         self.taken_count = 0;
         self.owed.fill(0);
         Some(self.credit)
+    }
+
+    /// Sets the number of partitions. Returns the credit if the stream has to be reopened, so that shards divide it again.
+    pub(crate) fn set_partition_count(&mut self, count: u32) -> Option<u32> {
+        (std::mem::replace(&mut self.partition_count, count) != count && !self.is_blocked).then(|| {
+            self.owed.fill(0);
+            self.credit
+        })
     }
 
     /// Removes all undelivered jobs.

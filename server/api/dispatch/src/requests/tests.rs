@@ -179,7 +179,13 @@ fn only_refused_commands_go_to_the_next_partition() {
                 Err(error) => break error,
             };
             tries += 1;
-            let refusal = RefusalFrame { request_id: id, code: code as i32, message: "no", transient: false };
+            let refusal = RefusalFrame {
+                request_id: id,
+                code: code as i32,
+                message: "no",
+                transient: false,
+                moved_to: 0,
+            };
             requests.receive(0, FrameKind::Refusal as u32, &encoded(&refusal), 0);
             match outcome(&mut requests, id) {
                 Some(Err(Failure::Refused(refusal))) => match attempt.refused(refusal) {

@@ -204,7 +204,11 @@ fn new_instances_are_placed_by_the_topics_policy() {
         assert_eq!(partitions(&mut ends), [9], "97 modulo 3 is 1");
         // A refused command is not retried on another partition.
         requests.abandon(id);
-        assert!(attempt.refused(Refusal { error: error::exhausted("full"), transient: false }).is_err());
+        assert!(
+            attempt
+                .refused(Refusal { error: error::exhausted("full"), transient: false, moved_to: 0 })
+                .is_err()
+        );
     }
     requests.config.placement = PlacementSettings { policy: Policy::LeastLoaded, ..Default::default() };
     requests.config.topics.set_load(4, 3);

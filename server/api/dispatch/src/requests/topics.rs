@@ -6,9 +6,9 @@ use std::sync::Arc;
 use tidemill_auth::Principal;
 use tidemill_cluster::{Policy, Topic, TopicDirectory};
 use tidemill_core::limits::MESSAGE_BYTES_MAX;
-use tidemill_record::{DEFAULT_TENANT, partition_of_key};
+use tidemill_record::{DEFAULT_TENANT, TopicStage, partition_of_key};
 
-use super::PendingRequests;
+use super::{Failure, PendingRequests};
 use crate::RequestContext;
 use crate::commands::{ActivateJobs, Command};
 use crate::error::{ApiError, foreign_tenant, invalid, unknown_topic};
@@ -22,7 +22,21 @@ pub(crate) struct KnownTopic {
     pub(crate) topic: Topic,
     /// Its reachable partitions, in order.
     pub(crate) partitions: Vec<u32>,
+    /// The number of partitions at the end of the list that do not have the deployed resources yet.
+    unready_count: usize,
     pub(crate) placement: Placement,
+}
+
+impl KnownTopic {
+    /// The partitions that take new instances.
+    pub(crate) fn placeable(&self) -> &[u32] {
+        &self.partitions[..self.partitions.len() - self.unready_count]
+    }
+
+    /// The index in [`Self::placeable`] of the partition that gets the messages with this hash.
+    fn index_of_hash(&self, hash: i32) -> usize {
+        self.placeable().binary_search(&self.topic.message_partition(hash)).unwrap_or(0)
+    }
 }
 
 /// Placement of new instances in topics without their own policy.
@@ -41,6 +55,7 @@ pub(crate) struct KnownTopics {
     topic_directory: Arc<TopicDirectory>,
     version: u64,
     thread: usize,
+    /// Deleted topics stay in the list, because open requests refer to topics by index.
     pub(crate) list: Vec<KnownTopic>,
     /// The index in `list` of each partition's topic.
     of_partition: Vec<u16>,
@@ -49,9 +64,9 @@ pub(crate) struct KnownTopics {
 impl KnownTopics {
     /// Starts with the default topic and the linked partitions.
     pub(crate) fn new(topic_directory: Arc<TopicDirectory>, reachable: Vec<u32>, thread: usize) -> Self {
-        let topic = topic_directory.topics()[0].clone();
+        let topic = Topic { added: Vec::new(), ..topic_directory.topics()[0].clone() };
         let placement = Placement::starting_at(thread);
-        let default = KnownTopic { topic, partitions: reachable, placement };
+        let default = KnownTopic { topic, partitions: reachable, unready_count: 0, placement };
         Self { topic_directory, version: 0, thread, list: vec![default], of_partition: Vec::new() }
     }
 
@@ -65,36 +80,78 @@ impl KnownTopics {
     }
 
     fn position(&self, is_it: impl Fn(&Topic) -> bool) -> Option<usize> {
-        self.list.iter().position(|known| is_it(&known.topic))
+        self.list.iter().position(|known| !known.topic.is_deleted() && is_it(&known.topic))
     }
 }
 
 impl PendingRequests {
-    /// Loads new topics from the topic directory.
+    /// Applies changes of the topic directory.
+    #[inline]
     pub(crate) fn refresh_topics(&mut self) {
         let version = self.topics.topic_directory.version();
-        if version == self.topics.version {
-            return;
+        if version != self.topics.version {
+            self.topics.version = version;
+            self.reload_topics();
         }
-        self.topics.version = version;
+    }
+
+    #[cold]
+    fn reload_topics(&mut self) {
         let all = self.topics.topic_directory.topics();
-        for (known, topic) in self.topics.list.iter_mut().zip(all.iter()) {
-            known.topic.replication_factor = topic.replication_factor;
+        while let Some(index) = self.topics.position(|known| all.iter().all(|it| it.first() != known.first()))
+        {
+            self.remove_topic(index);
         }
-        for topic in &all[self.topics.list.len()..] {
-            let index = self.topics.list.len() as u16;
-            self.link_of.resize(self.link_of.len().max(topic.end() as usize), None);
-            self.topics.of_partition.resize(topic.end() as usize, 0);
-            assert_eq!(topic.shards.len(), topic.partition_count as usize, "each partition has its shard");
-            for (partition, shard) in (topic.first_partition..topic.end()).zip(&topic.shards) {
-                assert!(usize::from(*shard) < self.links.len(), "a shard that there is");
-                self.link_of[partition as usize] = Some(usize::from(*shard));
-                self.topics.of_partition[partition as usize] = index;
+        for topic in all.iter() {
+            let index = self.topics.position(|known| known.first() == topic.first()).unwrap_or_else(|| {
+                let (partitions, placement) =
+                    (topic.range().collect(), Placement::starting_at(self.topics.thread));
+                self.topics.list.push(KnownTopic {
+                    topic: topic.clone(),
+                    partitions,
+                    unready_count: 0,
+                    placement,
+                });
+                self.link_range(topic, self.topics.list.len() - 1);
+                self.topics.list.len() - 1
+            });
+            topic.added.iter().for_each(|range| self.link_range(range, index));
+            let known = &mut self.topics.list[index];
+            known.topic.clone_from(topic);
+            if !topic.added.is_empty() {
+                known.partitions = topic.partitions().map(|id| id.get()).collect();
+                known.unready_count =
+                    known.partitions.len() - topic.ranges(TopicStage::Moving).flatten().count();
+                self.update_streams(index);
             }
-            let partitions = (topic.first_partition..topic.end()).collect();
-            let placement = Placement::starting_at(self.topics.thread);
-            self.topics.list.push(KnownTopic { topic: topic.clone(), partitions, placement });
         }
+    }
+
+    fn link_range(&mut self, range: &Topic, topic: usize) {
+        self.link_of.resize(self.link_of.len().max(range.end() as usize), None);
+        self.topics.of_partition.resize(self.link_of.len(), 0);
+        assert_eq!(range.shards.len(), range.partition_count as usize, "each partition has its shard");
+        for (partition, shard) in range.range().zip(&range.shards) {
+            assert!(usize::from(*shard) < self.links.len(), "the shard exists");
+            self.link_of[partition as usize] = Some(usize::from(*shard));
+            self.topics.of_partition[partition as usize] = topic as u16;
+        }
+    }
+
+    /// Fails the open requests of a deleted topic, and ends its job streams.
+    fn remove_topic(&mut self, index: usize) {
+        let known = &mut self.topics.list[index];
+        (known.topic.stage, known.partitions, known.unready_count) = (TopicStage::Deleted, Vec::new(), 0);
+        known.topic.ranges(TopicStage::Creating).flatten().for_each(|id| self.link_of[id as usize] = None);
+        for open in self
+            .open
+            .slab
+            .iter_mut()
+            .filter(|it| it.outcome.is_none() && known.topic.contains(it.partition_id))
+        {
+            open.finish(Err(Failure::Failed(unknown_topic(&known.topic.name))));
+        }
+        self.update_streams(index);
     }
 
     pub(crate) fn topic(&self, index: usize) -> &KnownTopic {
@@ -109,7 +166,7 @@ impl PendingRequests {
     /// All topics, after a refresh.
     pub(crate) fn topics(&mut self) -> impl Iterator<Item = &Topic> {
         self.refresh_topics();
-        self.topics.list.iter().map(|known| &known.topic)
+        self.topics.list.iter().map(|known| &known.topic).filter(|topic| !topic.is_deleted())
     }
 
     /// See [`crate::topics::default_replication_factor`].
@@ -183,7 +240,9 @@ impl PendingRequests {
             return Ok(index);
         }
         let partition = u32::try_from(partition_of_key(key)).unwrap_or(0);
-        Ok(if key > 0 { self.topic_of(partition) } else { 0 })
+        Ok(Some(self.topic_of(partition))
+            .filter(|index| key > 0 && !self.topic(*index).topic.is_deleted())
+            .unwrap_or(0))
     }
 
     /// Like [`Self::choose`], and checks that the caller may use the topic.
@@ -226,8 +285,10 @@ impl PendingRequests {
         }
         if request.uses_assigned_tenants {
             // The default tenant's topic is the first one. Other topics without a tenant are reached only by name.
+            self.refresh_topics();
+            let all = self.topics.list.iter().map(|known| &known.topic).enumerate();
             let of_tenants =
-                self.topics().enumerate().filter(|(index, topic)| *index == 0 || !topic.tenant.is_empty());
+                all.filter(|(index, topic)| *index == 0 || !(topic.tenant.is_empty() || topic.is_deleted()));
             topics.extend(
                 of_tenants.filter(|(_, topic)| context.principal.may_act_for(&topic.tenant)).map(|it| it.0),
             );
@@ -254,7 +315,7 @@ impl PendingRequests {
 
     /// Whether a partition's topic has reached its share of open requests: half, if there are several topics.
     pub(crate) fn is_topic_full(&self, partition: u32) -> bool {
-        if self.topics.list.len() < 2 {
+        if self.topics.list[1..].iter().rev().all(|known| known.topic.is_deleted()) {
             return false;
         }
         let partitions = &self.topics.list[self.topic_of(partition)].partitions;
@@ -270,6 +331,7 @@ impl PendingRequests {
         (key, business_id_hash): (Option<&str>, Option<i32>),
     ) -> (usize, bool) {
         let known = &mut self.topics.list[topic];
+        let count = known.placeable().len();
         let policy = known.topic.placement.unwrap_or(self.config.placement.policy);
         match policy {
             _ if !is_creation => {}
@@ -279,7 +341,7 @@ impl PendingRequests {
                 let load = |partition: u32| {
                     u64::from(topic_directory.load(partition)) + u64::from(open.count_at(partition))
                 };
-                return (known.placement.least_loaded(&known.partitions, load), false);
+                return (known.placement.least_loaded(&known.partitions[..count], load), false);
             }
             Policy::ByKey => {
                 let variable = self.config.placement.variable.as_deref();
@@ -287,14 +349,12 @@ impl PendingRequests {
                 let hash = hash
                     .or_else(|| variable.and_then(|name| hash_of_variable(self.scratch.document(), name)));
                 if let Some(hash) = hash {
-                    let count = known.partitions.len() as i32;
-                    return ((hash % count).unsigned_abs() as usize, true);
+                    return (known.index_of_hash(hash), true);
                 }
             }
         }
-        // If uniqueness is turned on later, the partition of the id already knows the instance.
-        let count = known.partitions.len();
-        let of_id = business_id_hash.map(|hash| (hash % count as i32).unsigned_abs() as usize);
+        // If uniqueness is turned on later, the partition of the id already knows the instance, unless the topic grew.
+        let of_id = business_id_hash.map(|hash| known.index_of_hash(hash));
         (of_id.unwrap_or_else(|| known.placement.next(count)), false)
     }
 }

@@ -66,7 +66,7 @@ async fn purge(
         }
     };
     for topic in std::iter::repeat_n(&topics, round_count).flatten() {
-        for partition_id in topic.first_partition..topic.first_partition + topic.partition_count {
+        for partition_id in topic.partitions().map(|id| id.get()) {
             call(Purge { partition_id, tenant: topic.tenant.clone() }, &context).await?;
         }
     }

@@ -1,17 +1,18 @@
-//! Lists and creates topics.
+//! Lists, creates and deletes topics.
 
 use std::time::Duration;
 
+use serde::Deserialize;
 use serde_json::{Value, json};
 use tidemill_auth::Principal;
 use tidemill_auth::declare::*;
-use tidemill_cluster::{Policy, Topic};
+use tidemill_cluster::{DEFAULT_TOPIC, Policy, Topic};
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
-use tidemill_dispatch::commands::{CopyClusterVariables, CreateTopic};
+use tidemill_dispatch::commands::{CopyClusterVariables, CreateTopic, DeleteTopic};
 use tidemill_dispatch::error::{excerpt, foreign_tenant, unreadable};
 use tidemill_dispatch::{
-    CallOptions, ErrorCode, RequestContext, call, global_listeners, query, thread_local, topics,
+    ApiError, CallOptions, ErrorCode, RequestContext, call, global_listeners, query, thread_local, topics,
 };
 
 use super::state::frame;
@@ -27,6 +28,9 @@ pub(super) fn routes(routes: &mut Routes) {
     routes
         .add_undocumented("POST /topics", Full(TopicCreate), create, "Create a topic")
         .audit(AuditKind::admin(Create));
+    routes
+        .add_undocumented("DELETE /topics", Full(SystemChange), delete, "Delete a topic and all its data")
+        .audit(AuditKind::admin(Delete));
 }
 
 /// Checks that a partition belongs to one of the caller's topics.
@@ -46,7 +50,7 @@ pub(super) fn check_partition(
 
 fn describe(topic: &Topic) -> Value {
     json!({
-        "name": topic.name, "partitions": (topic.first_partition..topic.end()).collect::<Vec<_>>(),
+        "name": topic.name, "partitions": topic.partitions().map(PartitionId::get).collect::<Vec<_>>(),
         "replicationFactor": topic.replication_factor, "tenant": topic.tenant,
         "placement": topic.placement.map(Policy::name),
     })
@@ -107,5 +111,71 @@ async fn create(Caller(principal): Caller, params: QueryParams) -> HttpResult {
             format!("topic '{name}' was created without the global task listeners; create it again: {error}");
         return Err(HttpResponse::error(503, text));
     }
-    Ok(HttpResponse::json(&describe(&topic)))
+    Ok(HttpResponse::json(&describe(&topics::named(&context.principal, name).unwrap_or(topic))))
+}
+
+/// `?name=N&dry_run=true&force=true`. Without `force`, the topic must have no running instances and no buffered messages.
+async fn delete(Caller(principal): Caller, params: QueryParams) -> HttpResult {
+    // A misspelled dry run must not delete anything.
+    if let Some(unknown) = params.names().find(|name| !["name", "dry_run", "force"].contains(name)) {
+        return Err(HttpResponse::error(
+            400,
+            format_args!("'{}' is not a parameter of this request", excerpt(unknown)),
+        ));
+    }
+    let name = params.text("name").ok_or_else(|| HttpResponse::error(400, "'name' is missing"))?;
+    let (is_dry_run, is_forced, topic) =
+        (params.flag("dry_run")?, params.flag("force")?, topics::named(&principal, name)?);
+    let refuse = |reason: &str| {
+        Err(HttpResponse::error(409, format_args!("cannot delete the topic '{name}': {reason}")))
+    };
+    if name == DEFAULT_TOPIC {
+        return refuse("it stores the list of topics and brokers");
+    }
+    if topics::agreed_level() < Level::RELEASE_0_3 {
+        return refuse("this needs the formats of release 0.3; run `tidemill cluster upgrade --finish`");
+    }
+    let contents = count_contents(&principal, &topic).await;
+    match &contents {
+        _ if is_forced || is_dry_run => {}
+        Ok((0, 0)) => {}
+        Ok((instances, messages)) => {
+            return refuse(&format!(
+                "it has {instances} running instance(s) and {messages} buffered message(s); use --force to delete them too"
+            ));
+        }
+        Err(error) => {
+            return refuse(&format!("its contents are unknown ({error}); use --force to delete it anyway"));
+        }
+    }
+    let (mut response, (instances, messages)) = (describe(&topic), contents.ok().unzip());
+    (response["runningInstances"], response["bufferedMessages"]) = (instances.into(), messages.into());
+    response["dryRun"] = is_dry_run.into();
+    if !is_dry_run {
+        call(DeleteTopic(topic.clone()), &RequestContext { principal, options: CallOptions::default() })
+            .await?;
+        let deadline_ms = thread_local::now_ms() + READY_TIMEOUT_MS;
+        while topics::all().iter().any(|it| it.first() == topic.first())
+            && thread_local::now_ms() < deadline_ms
+        {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+    Ok(HttpResponse::json(&response))
+}
+
+/// The numbers of running instances and of buffered messages.
+async fn count_contents(principal: &Principal, topic: &Topic) -> Result<(u64, u64), ApiError> {
+    #[derive(Deserialize)]
+    struct Contents {
+        instances: u64,
+        messages: u64,
+    }
+    let mut total = (0, 0);
+    for partition in topic.partitions() {
+        let contents: Option<Contents> = query(principal, partition, frame("contents", -1)).await?.parse()?;
+        let Contents { instances, messages } = contents.ok_or_else(|| unreadable("it is empty"))?;
+        total = (total.0 + instances, total.1 + messages);
+    }
+    Ok(total)
 }

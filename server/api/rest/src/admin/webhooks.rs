@@ -88,7 +88,8 @@ async fn list(Caller(principal): Caller, params: QueryParams) -> HttpResult {
     // The first partition processes deployments, so it decides which version is the latest. The others may have
     // instances of older versions.
     let (mut all, mut bytes) = (Vec::new(), 0);
-    for partition in topic.partitions() {
+    for partition in topic.ranges(tidemill_record::TopicStage::Moving).flatten().filter_map(PartitionId::new)
+    {
         let found = list_partition(&request.principal, partition, context, &mut bytes).await?;
         if partition.get() == topic.first_partition {
             all = select(found);
