@@ -17,7 +17,9 @@ pub fn apply(context: &mut ApplierContext<'_, '_>) {
     let number = NumberRow { number: key };
     state.decision_versions.put(&mut state.undo, (id, value.version.into()), &number);
     state.decisions_of_deployment.put(&mut state.undo, (value.deployment_key, id), &number);
-    if !value.version_tag.is_empty() {
+    if !value.version_tag.is_empty()
+        && state.tagged_decision(value.decision_id, value.version_tag) < Some(key)
+    {
         let tagged = texts_hash(&[value.decision_id, value.version_tag]);
         state.tagged_decisions.put(&mut state.undo, tagged, &number);
     }

@@ -14,12 +14,17 @@ pub fn apply(context: &mut ApplierContext<'_, '_>) {
     state.form_versions.put(&mut state.undo, (id, value.version.into()), &NumberRow { number: key });
     let number = NumberRow { number: key };
     state.forms_of_deployment.put(&mut state.undo, (value.deployment_key, id), &number);
-    if !value.version_tag.is_empty() {
+    if !value.version_tag.is_empty() && state.tagged_form(value.form_id, value.version_tag) < Some(key) {
         let tagged = texts_hash(&[value.form_id, value.version_tag]);
         state.tagged_forms.put(&mut state.undo, tagged, &number);
     }
-    let highest = state.latest_form(value.form_id).map_or(0, |latest| latest.highest_version);
-    let highest_version = highest.max(value.version);
-    let row = LatestFormRow { form_id: value.form_id, highest_version, form_key: key };
+    // Distributed deployments can arrive in any order.
+    let (version, form_key) =
+        state.latest_form(value.form_id).map_or((0, -1), |it| (it.highest_version, it.form_key));
+    let row = LatestFormRow {
+        form_id: value.form_id,
+        highest_version: version.max(value.version),
+        form_key: form_key.max(key),
+    };
     state.latest_forms.put(&mut state.undo, id, &row);
 }

@@ -15,7 +15,9 @@ pub fn apply(context: &mut ApplierContext<'_, '_>) {
     state.process_versions.put(&mut state.undo, (id, i64::from(value.version)), &NumberRow { number: key });
     let number = NumberRow { number: key };
     state.processes_of_deployment.put(&mut state.undo, (value.deployment_key, id), &number);
-    if !value.version_tag.is_empty() {
+    if !value.version_tag.is_empty()
+        && state.tagged_process(value.bpmn_process_id, value.version_tag) < Some(key)
+    {
         let tagged = texts_hash(&[value.bpmn_process_id, value.version_tag]);
         state.tagged_processes.put(&mut state.undo, tagged, &number);
     }

@@ -177,7 +177,7 @@ fn run(seed: u64) {
             }
             5 | 6 => receivers.push(create(network, "once", key)),
             7 if round % 4 == 0 && subscribed.insert(key) => instances.push(create(network, "many", key)),
-            8 if round % 2 == 0 => receivers.pop().into_iter().for_each(|key| cancel(network, key)),
+            8 if round % 2 == 0 => receivers.last().into_iter().for_each(|key| cancel(network, *key)),
             9 | 10 => _ = network.at(partition).complete_jobs("work"),
             11 => {
                 let value = json!({"name": "awaited", "correlationKey": key});

@@ -42,7 +42,10 @@ fn added_partitions_get_what_is_deployed_before_and_during_the_growth() {
             let resource = match network.random.below(4) {
                 0 => file("p", &[path("start a"), task("a", ""), padding]),
                 1 => ("discount.dmn".to_owned(), decision),
-                2 => ("f.form".to_owned(), format!(r#"{{"id": "f", "components": []}}{padding}"#).into()),
+                2 => (
+                    "f.form".to_owned(),
+                    format!(r#"{{"id": "f", "versionTag": "t", "components": []}}{padding}"#).into(),
+                ),
                 _ => ("notes.txt".to_owned(), format!("notes{padding}").into()),
             };
             assert!(find(&network.first().deploy_bytes(&[resource]), "DEPLOYMENT", "CREATED").is_some());
