@@ -3,11 +3,12 @@
 use tidemill_broker::reconciler::{Environment, Progress, ReplicaSpec};
 use tidemill_broker::shard::ShardOrder;
 use tidemill_cluster::{ReplicaPlacement, Topic};
+use tidemill_core::io::sim::SimDisk;
 use tidemill_core::level::Level;
 use tidemill_journal::JournalHandle;
 use tidemill_partition::PartitionSettings;
 
-use super::{Host, ShardRun, partition_settings};
+use super::{Host, ShardRun, partition_settings, remove_replica};
 use crate::site::Site;
 use crate::swarm::{MS_NS, Swarm};
 use crate::world::World;
@@ -15,6 +16,7 @@ use crate::world::World;
 struct Machine<'a> {
     swarm: &'a Swarm,
     site: &'a mut Site,
+    disk: &'a SimDisk,
     shards: &'a mut [ShardRun],
     seed: u64,
     now_ns: u64,
@@ -36,7 +38,7 @@ impl World {
         }
         let (swarm, now_ns, seed) = (&self.swarm, self.now_ns, process.seed);
         let mut machine =
-            Machine { swarm, site, shards: &mut process.shards, seed, now_ns, steps: Vec::new() };
+            Machine { swarm, site, disk, shards: &mut process.shards, seed, now_ns, steps: Vec::new() };
         let progress = process.reconciler.step(&mut machine).map_err(|it| format!("machine {host}: {it}"))?;
         let pause_ms_max = if progress == Progress::Idle { 100 } else { 20 };
         process.reconciler_ns = now_ns + self.rng.between(1, pause_ms_max * MS_NS);
@@ -82,6 +84,11 @@ impl Environment for Machine<'_> {
 
     fn detach(&mut self, partition: u32) {
         self.steps.push(("replica retired", partition));
+    }
+
+    fn delete_files(&mut self, partition: u32) -> Result<(), String> {
+        remove_replica(self.disk, partition);
+        Ok(())
     }
 
     fn reserved_bytes(&self) -> u64 {
