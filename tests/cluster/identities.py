@@ -115,6 +115,7 @@ def new_cluster(folder, files, **options):
 def revocations(cluster):
     a, b, c = brokers = cluster.brokers
     user_command(a, "add", "ann", "--role", "reader", password="planted first")
+    await_user(brokers, "ann")
     expect("ann" in user_command(b, "list"), "the new user is not listed")
     first, second = sign_in(b, "ann", "planted first"), sign_in(c, "ann", "planted first")
     for login in (first, second, basic("ann", "planted first")):
