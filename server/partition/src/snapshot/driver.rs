@@ -107,7 +107,6 @@ impl SnapshotDriver {
                 SnapshotEvent::Finished { to } => self.on_finished(raft, is_leader, to),
                 SnapshotEvent::Write { index, offset, .. } => self.write_piece(raft, index, offset, payload),
                 SnapshotEvent::Install { last_included } => {
-                    self.snapshots.status.received_from = Some(self.sender);
                     self.is_installing = self.snapshots.install(last_included.index.get());
                     if !self.is_installing {
                         raft.snapshot_refused();
@@ -162,6 +161,9 @@ impl SnapshotDriver {
     fn write_piece(&mut self, raft: &mut Raft, index: Index, offset: u64, payload: &[u8]) {
         let piece = self.piece.expect("a piece came with the message");
         assert!(piece.last_included.index == index && piece.offset == offset, "the piece at hand");
+        if offset == 0 {
+            self.snapshots.status.received_from = Some(self.sender);
+        }
         let what = Arriving {
             index: index.get(),
             term: piece.last_included.term.get(),

@@ -145,7 +145,7 @@ pub struct SnapshotStatus {
     pub wrong_count: u64,
     /// Snapshots installed from elsewhere.
     pub installed_count: u64,
-    /// The replica that sent the last snapshot that was received in full.
+    /// The replica that last started to send a snapshot to this one.
     pub received_from: Option<tidemill_raft::NodeId>,
     /// Entry of the newest proven one; 0 without one.
     pub newest_index: u64,

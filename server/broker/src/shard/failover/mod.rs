@@ -32,7 +32,7 @@ struct QueryId {
 enum Message {
     /// For the replica of the frame's partition. With partition 0, it only tests whether the broker responds.
     Query { id: QueryId, order: Option<FailoverOrder> },
-    /// For the coordinator. There is no report if the broker has no open replica.
+    /// For the coordinator. There is no report while the replica is loading.
     Response { id: QueryId, partition: u32, report: Option<ReplicaReport> },
 }
 
@@ -93,6 +93,9 @@ impl BrokerShard {
                     }
                     replica.report()
                 });
+                // A broker with an empty disk cannot learn of its partitions while the catalog has no leader.
+                let report =
+                    report.or_else(|| (!self.view.map().is_held(partition)).then(ReplicaReport::default));
                 let response = Message::Response { id, partition, report };
                 self.send_failover_message(context, from, CATALOG_PARTITION as u32, &response);
             }
