@@ -89,3 +89,41 @@ fn factor_of(layout: &Layout, topic: &Topic) -> u32 {
 fn set_factor(layout: &mut Layout, topic: &Topic, factor: u32) {
     layout.set_factor((topic.first_partition, topic.end() - 1), topic.replication_factor, factor);
 }
+
+#[cfg(test)]
+mod tests {
+    use tidemill_core::level::Level;
+    use tidemill_net::gossip::MemberState;
+
+    use super::*;
+    use crate::{Distribution, PartitionMap, test_peer};
+
+    #[test]
+    fn a_failback_restores_only_what_the_operator_has_not_changed() {
+        let map = PartitionMap::new(Distribution::new(4, 1, 4).unwrap(), 0, 1);
+        let view = ClusterView::new(1, "h0:26500".into(), map);
+        view.level().raise(Level::LATEST);
+        view.set_peers((2..=4).map(|node| test_peer(node, MemberState::Alive, Vec::new())).collect());
+        let names = |text: &str| text.chars().map(String::from).collect::<Vec<_>>();
+        let layout = Layout { zones: names("aabb"), preferred_zones: names("ba"), ..Layout::default() };
+        let mut placement = ReplicaPlacement::founded_by(4);
+        placement.preview(
+            ClusterRow { brokers: vec![0, 1, 2, 3], layout: layout.clone(), ..ClusterRow::default() },
+            2,
+        );
+        assert_eq!(view.plan_failback(&placement, "b"), Ok(None));
+
+        placement.preview(view.plan_failover(&placement, "b").unwrap().unwrap(), 2);
+        assert_eq!((placement.wanted(1, 4), view.plan_failover(&placement, "b")), (vec![0, 1], Ok(None)));
+        assert_eq!(view.plan_failback(&placement, "b").unwrap().unwrap().layout, layout);
+
+        let request = ChangeRequest {
+            replication_factor: Some(1),
+            preferred_zones: Some(Vec::new()),
+            ..ChangeRequest::default()
+        };
+        placement.preview(view.plan_change(&placement, &request).unwrap().unwrap(), 2);
+        let row = view.plan_failback(&placement, "b").unwrap().unwrap();
+        assert_eq!((row.brokers.len(), row.layout.factor(1, 4), row.layout.preferred_zones.len()), (4, 1, 0));
+    }
+}
