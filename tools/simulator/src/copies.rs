@@ -1,4 +1,5 @@
-//! Checks that an entry is committed only when a majority of its group's voters has stored it.
+//! Checks that an entry is committed only when a majority of its group's voters has stored it, or half of them during a
+//! failover.
 
 use std::collections::BTreeMap;
 
@@ -19,16 +20,16 @@ pub struct Copies {
     /// Last recorded entry, by machine and partition.
     noted: BTreeMap<(usize, u32), u64>,
     /// The group's configuration as each replica knows it, now and before its latest turn, in which it may have
-    /// changed.
-    groups: BTreeMap<(usize, u32), [Configuration; 2]>,
+    /// changed. The flag is set while the replica is recovering and accepts no commands.
+    groups: BTreeMap<(usize, u32), [(Configuration, bool); 2]>,
 }
 
 impl Copies {
     /// Records the durable entries of a machine after the first `known` ones, which are committed.
     pub fn note(&mut self, host: usize, partition: &Partition, known: u64) {
-        let now = partition.configuration();
-        let group = self.groups.entry((host, partition.id())).or_insert_with(|| [*now; 2]);
-        group[0] = std::mem::replace(&mut group[1], *now);
+        let now = (*partition.configuration(), partition.is_recovering());
+        let group = self.groups.entry((host, partition.id())).or_insert_with(|| [now; 2]);
+        group[0] = std::mem::replace(&mut group[1], now);
         let durable = partition.journal().durable_index().get();
         let noted = self.noted.insert((host, partition.id()), durable).unwrap_or(0);
         for index in noted.max(known) + 1..=durable {
@@ -60,15 +61,15 @@ impl Copies {
         Err(format!(
             "partition {}: entry {index} is committed, and of {:?} only these machines have had it: {copies:?}",
             partition.id(),
-            groups[1]
+            groups[1].0
         ))
     }
 }
 
 /// Whether a majority has it, in each half of a joint configuration.
-fn is_quorum(group: &Configuration, has: impl Fn(NodeId) -> bool) -> bool {
+fn is_quorum((group, is_recovering): &(Configuration, bool), has: impl Fn(NodeId) -> bool) -> bool {
     [&group.voters, &group.outgoing].into_iter().all(|half| {
         let count = half.iter().filter(|node| has(*node)).count();
-        half.is_empty() || 2 * count > half.len()
+        half.is_empty() || 2 * count + usize::from(*is_recovering) > half.len()
     })
 }

@@ -6,9 +6,11 @@
 
 mod aimed_faults;
 mod expected;
+pub mod failover;
 mod operations;
 mod operator;
 mod steps;
+mod zone_steps;
 
 use crate::rng::Rng;
 use crate::site::CLUSTER_ID;

@@ -161,9 +161,17 @@ fn prefer_zone(operator: &mut Operator<'_>) -> Result<(), String> {
 }
 
 fn create_topic(operator: &mut Operator<'_>) -> Result<(), String> {
-    let name = format!("topic-{}", operator.world.now_ns / 1_000_000);
     let partition_count = operator.world.rng.pick(&[1, 2]);
     let factor = operator.world.rng.pick(&[1, 2, 3, 3, 3, 3]).min(operator.broker_count());
+    create_topic_with(operator, partition_count, factor)
+}
+
+pub fn create_topic_with(
+    operator: &mut Operator<'_>,
+    partition_count: u32,
+    factor: u32,
+) -> Result<(), String> {
+    let name = format!("topic-{}", operator.world.now_ns / 1_000_000);
     let topic = Topic { name: name.clone(), ..Topic::default_one(partition_count, factor) };
     operator.send_until(
         || CreateTopic(topic.clone()).into(),

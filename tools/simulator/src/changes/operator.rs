@@ -18,11 +18,18 @@ pub struct Operator<'w> {
     pub world: &'w mut World,
     pub expected: Expected,
     pub faults: AimedFaults,
+    /// Detects the additional steps of a scenario.
+    pub after_event: Box<dyn FnMut(&mut World)>,
 }
 
 impl<'w> Operator<'w> {
     pub fn new(world: &'w mut World) -> Self {
-        Self { expected: Expected::new(&world.swarm), faults: AimedFaults::default(), world }
+        Self {
+            expected: Expected::new(&world.swarm),
+            faults: AimedFaults::default(),
+            after_event: Box::new(|_| {}),
+            world,
+        }
     }
 
     /// Lets time pass.
@@ -30,6 +37,7 @@ impl<'w> Operator<'w> {
         let end_ns = self.world.now_ns + duration_ns;
         while self.world.now_ns < end_ns {
             self.world.step(end_ns)?;
+            (self.after_event)(self.world);
             self.faults.inject(self.world);
         }
         Ok(())
@@ -116,11 +124,18 @@ impl<'w> Operator<'w> {
                 && view.topic_directory().topics().len() == catalog.topics.len();
             return if is_current { Ok(()) } else { Err(format!("machine {host} has an old catalog")) };
         };
-        let shard = view.map().shard_of(1);
-        let membership = process.membership.as_ref().ok_or("the broker has no peer port")?;
-        membership.changes[shard].try_send(ClusterRequest::Change(row)).map_err(|error| error.to_string())?;
-        process.shards[shard].next_ns = world.now_ns;
+        self.submit(host, ClusterRequest::Change(row))?;
         Err(format!("{request:?} is not committed"))
+    }
+
+    /// Passes a request to a broker, as its HTTP routes do.
+    pub fn submit(&mut self, host: usize, request: ClusterRequest) -> Result<(), String> {
+        let process = self.world.hosts[host].process.as_mut().ok_or("the broker is down")?;
+        let shard = process.view.map().shard_of(1);
+        let membership = process.membership.as_ref().ok_or("the broker has no peer port")?;
+        membership.changes[shard].try_send(request).map_err(|error| error.to_string())?;
+        process.shards[shard].next_ns = self.world.now_ns;
+        Ok(())
     }
 
     /// Sends a command through the gateways of random brokers until its effect is committed.

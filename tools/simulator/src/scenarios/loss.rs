@@ -9,7 +9,7 @@ use crate::world::World;
 use crate::{Counts, Outcome, Plan, run_world};
 
 /// Names and descriptions of the scenarios.
-pub const LOSS_SCENARIOS: [(&str, &str); 15] = [
+pub const LOSS_SCENARIOS: [(&str, &str); 16] = [
     (
         "snapshots",
         "a broker is partitioned until the log that it needs is compacted: it gets snapshots in small pieces",
@@ -50,6 +50,10 @@ pub const LOSS_SCENARIOS: [(&str, &str); 15] = [
     (
         "cluster-changes",
         "an operator changes brokers, replication factors, zones and topics, with faults at each step",
+    ),
+    (
+        "zone-failover",
+        "one of two zones is lost, and an operator fails over and back, with faults at each step",
     ),
     ("forgotten-votes", "replicas lose power directly after a vote, and restart at once"),
 ];
@@ -116,6 +120,7 @@ pub fn run(name: &str, plan: &Plan, swarm: Swarm, trace: Trace) -> Option<Outcom
             return Some(super::backup_restore::run(plan, trace).with(name, |counts| counts.restores));
         }
         "cluster-changes" => return Some(crate::changes::run(plan, trace)),
+        "zone-failover" => return Some(crate::changes::failover::run(plan, trace)),
         "forgotten-votes" => {
             swarm.new_term_crash_permille = 500;
             swarm.network.delay_ns_max = 20 * MS_NS;
