@@ -6,7 +6,7 @@
 //! 1. On an operator's order, a survivor counts the unanimous votes and acknowledgments of the survivors as a quorum. The
 //!    voters need no order, and the usual rules for their logs and disks apply. The order is not stored, and it expires.
 //! 2. The leader appends a [`Transition::Failover`](crate::Transition::Failover) entry, which makes the survivors the
-//!    only members. Whoever leads, this entry commits only when every survivor has stored it.
+//!    only members. Whoever leads, this entry commits only when every intact survivor has stored it.
 //! 3. A survivor enters the next generation when it applies the entry. One that has only stored it follows the others
 //!    there. Any other replica is superseded, as after a forced recovery.
 //!
@@ -88,8 +88,10 @@ impl Raft {
     /// The index that may be committed, if a majority has stored the log up to `by_majority`.
     pub(crate) fn committable(&self, by_majority: u64) -> u64 {
         let stored_by_all = |members: &MemberSet| {
-            let stored = |id| self.progress_index(id).map_or(0, |at| self.progress[at].matched.get());
-            members.iter().map(stored).min().unwrap_or(0)
+            // A survivor that has lost its disk since has no log to protect, and gets no snapshot while it is a voter.
+            let all = members.iter().map(|id| self.progress_index(id).map(|at| &self.progress[at]));
+            let intact = all.filter(|member| member.is_none_or(|it| !it.amnesiac));
+            intact.map(|member| member.map_or(0, |it| it.matched.get())).min().unwrap_or(0)
         };
         let survivors = self.survivors().filter(|_| self.all_survivors(|member| !member.amnesiac));
         let by_quorum = by_majority.max(survivors.map_or(0, stored_by_all));

@@ -23,10 +23,10 @@ impl ClusterView {
         if brokers.is_empty() {
             return Err(format!("all brokers of the cluster are in the zone '{zone}'"));
         }
-        let mut layout = Layout { zones, ..placement.layout().clone() };
+        let mut layout = Layout { zones, factors: Vec::new(), ..placement.layout().clone() };
         layout.preferred_zones.retain(|other| other != zone);
-        for topic in self.all_topics() {
-            let factor = factor_of(&layout, &topic).min(brokers.len() as u32);
+        for topic in self.created_topics() {
+            let factor = factor_of(placement.layout(), &topic).min(brokers.len() as u32);
             set_factor(&mut layout, &topic, factor);
         }
         Ok(Some(ClusterRow { change: placement.change(), brokers, layout, ..ClusterRow::default() }))
@@ -64,21 +64,17 @@ impl ClusterView {
             layout.preferred_zones.clone_from(&before.layout.preferred_zones);
             layout.preferred_zones.retain(|zone| layout.zones.contains(zone));
         }
-        let topics = self.all_topics();
+        let topics = self.created_topics();
         for topic in &topics {
-            // A topic that was created since the failover follows the default topic, whose factor it has inherited.
-            let model = if topic.first_partition < after.first_partition { topic } else { &topics[0] };
+            // Added partitions follow their topic. A topic that was created since the failover follows the default topic,
+            // whose factor it has inherited.
+            let existed = |it: &&Topic| it.name == topic.name && it.first_partition < after.first_partition;
+            let model = topics.iter().find(existed).unwrap_or(&topics[0]);
             if factor_of(layout, topic) == factor_of(&after.layout, model) {
                 set_factor(layout, topic, factor_of(&before.layout, model).min(row.brokers.len() as u32));
             }
         }
         Ok(Some(row))
-    }
-
-    fn all_topics(&self) -> Vec<Topic> {
-        let initial = self.map().distribution();
-        let default = Topic::default_one(initial.partition_count(), initial.replication_factor());
-        std::iter::once(default).chain(self.catalog().topics()).collect()
     }
 }
 
@@ -98,8 +94,8 @@ mod tests {
     use super::*;
     use crate::{Distribution, PartitionMap, test_peer};
 
-    #[test]
-    fn a_failback_restores_only_what_the_operator_has_not_changed() {
+    /// Two zones, `a` and `b`, with a default topic of four replicas.
+    fn two_zones() -> (ClusterView, ReplicaPlacement, Layout) {
         let map = PartitionMap::new(Distribution::new(4, 1, 4).unwrap(), 0, 1);
         let view = ClusterView::new(1, "h0:26500".into(), map);
         view.level().raise(Level::LATEST);
@@ -111,6 +107,34 @@ mod tests {
             ClusterRow { brokers: vec![0, 1, 2, 3], layout: layout.clone(), ..ClusterRow::default() },
             2,
         );
+        (view, placement, layout)
+    }
+
+    #[test]
+    fn partitions_that_are_added_during_an_outage_follow_their_topic() {
+        let (view, mut placement, _) = two_zones();
+        let topic = |name: &str, first_partition, extends| Topic {
+            name: name.into(),
+            first_partition,
+            extends,
+            ..Topic::default_one(1, 2)
+        };
+        let topics = [
+            topic("small", 2, None),
+            topic("small", 3, Some(2)),
+            topic("default", 4, Some(1)),
+            topic("new", 5, None),
+        ];
+        view.catalog().learn(topics.iter().take(1).cloned());
+        placement.preview(view.plan_failover(&placement, "b").unwrap().unwrap(), 3);
+        view.catalog().learn(topics.iter().cloned());
+        let layout = view.plan_failback(&placement, "b").unwrap().unwrap().layout;
+        assert_eq!(topics.map(|topic| factor_of(&layout, &topic)), [2, 2, 4, 4]);
+    }
+
+    #[test]
+    fn a_failback_restores_only_what_the_operator_has_not_changed() {
+        let (view, mut placement, layout) = two_zones();
         assert_eq!(view.plan_failback(&placement, "b"), Ok(None));
 
         placement.preview(view.plan_failover(&placement, "b").unwrap().unwrap(), 2);

@@ -203,6 +203,25 @@ fn a_second_failover_replaces_the_disk_of_one_of_two_survivors() {
     check_acknowledged(&mut world);
 }
 
+#[test]
+fn a_failover_entry_does_not_wait_for_a_survivor_that_has_lost_its_disk() {
+    let mut world = two_zones(1, (2, 2), COURSE);
+    compact_past(&mut world, 0, 1);
+    world.heal();
+    (0..2).for_each(|node| world.crash(node));
+    until(&mut world, "the entry", |world| {
+        coordinate(world, 2);
+        world.leader().is_some_and(|leader| partition(world, leader).report().voter_sets.len() > 1)
+    });
+    let leader = world.leader().expect("it has appended the entry");
+    world.wipe(5 - leader);
+    [0, 1, 5 - leader].into_iter().for_each(|node| world.start(node));
+    until(&mut world, "its commit", |world| partition(world, leader).report().generation == 1);
+    until(&mut world, "another failover", |world| coordinate(world, 2));
+    until_complete(&mut world);
+    check_acknowledged(&mut world);
+}
+
 /// Three replicas in the leader's zone, and two in the other. The `absent` ones are down and need a snapshot.
 fn left_behind(seed: u64, absent: &[usize]) -> World {
     let mut world = two_zones(seed, (3, 2), COURSE);
