@@ -6,15 +6,20 @@
 Both run on one broker, in alternating rounds. The connector calls a mock on loopback. The plain worker is that of
 `tidemill load`, which completes each job at once and makes no call. It uses long polling, as the connector and most clients
 do, or a job stream with --worker-mode stream. The exit status is 1 if the ratio is below --ratio-min.
+
+Each round also prints the CPU time per instance, which depends less on other work on the machine.
 """
 
 from __future__ import annotations
 
 import argparse
-import asyncio
+import collections
 import contextlib
 import json
+import os
 import pathlib
+import resource
+import select
 import socket
 import statistics
 import subprocess
@@ -32,26 +37,50 @@ MODEL = """<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" xmln
     <z:ioMapping><z:input source="GET" target="method"/><z:input source="http://{mock}/" target="url"/></z:ioMapping>
     <z:taskHeaders><z:header key="resultExpression" value="={{ok: body.ok}}"/></z:taskHeaders></extensionElements></serviceTask>
   <sequenceFlow id="b" sourceRef="call" targetRef="end"/><endEvent id="end"/></process></definitions>"""
+WARMUP_SECONDS = 1
 JOB_TYPES = {"worker": "bench", "connector": "io.camunda:http-json:1"}
 
 
-class Mock(asyncio.Protocol):
-    """Responds to requests without a body."""
-
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        assert isinstance(transport, asyncio.Transport)
-        self.transport, self.pending = transport, b""
-
-    def data_received(self, data: bytes) -> None:
-        *requests, self.pending = (self.pending + data).split(b"\r\n\r\n")
-        self.transport.write(RESPONSE * len(requests))
+def serve_mock(listener: socket.socket) -> None:
+    """Responds to requests without a body. It shares the cores with the broker, so it does as little as possible."""
+    poller = select.epoll()
+    poller.register(listener, select.EPOLLIN)
+    pending: dict[int, bytes] = {}
+    while True:
+        for descriptor, _ in poller.poll():
+            if descriptor not in pending:
+                accepted = listener.accept()[0].detach()
+                pending[accepted] = b""
+                poller.register(accepted, select.EPOLLIN)
+                continue
+            try:
+                data = os.read(descriptor, 400)
+                _, end, rest = (pending[descriptor] + data).rpartition(b"\r\n\r\n")
+                pending[descriptor] = rest
+                if end:
+                    os.write(descriptor, RESPONSE)
+            except ConnectionError:
+                data = b""
+            if not data:
+                del pending[descriptor]
+                os.close(descriptor)
 
 
 def start_mock() -> str:
-    loop = asyncio.new_event_loop()
-    server = loop.run_until_complete(loop.create_server(Mock, "127.0.0.1", 0, backlog=1024))
-    threading.Thread(target=loop.run_forever, daemon=True).start()
-    return f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
+    listener = socket.create_server(("127.0.0.1", 0), backlog=1024)
+    threading.Thread(target=serve_mock, args=(listener,), daemon=True).start()
+    return f"127.0.0.1:{listener.getsockname()[1]}"
+
+
+def cpu_microseconds(broker: int) -> collections.Counter[str]:
+    """The CPU time so far of each kind of broker thread, of the mock, and of the finished load generators."""
+    load = resource.getrusage(resource.RUSAGE_CHILDREN)
+    times = collections.Counter(mock=time.process_time_ns() // 1000, load=int((load.ru_utime + load.ru_stime) * 1e6))
+    for thread in pathlib.Path(f"/proc/{broker}/task").iterdir():
+        with contextlib.suppress(OSError):
+            name = (thread / "comm").read_text().rstrip("\n-0123456789")
+            times[name] += int((thread / "schedstat").read_text().split()[0]) // 1000
+    return times
 
 
 def free_addresses(count: int) -> list[str]:
@@ -66,7 +95,7 @@ def measure(options: argparse.Namespace, folder: pathlib.Path, grpc: str, mock: 
     model = folder / f"{name}.bpmn"
     model.write_text(MODEL.format(name=name, job_type=job_type, mock=mock))
     command = [options.binary, "load", "--address", grpc, "--bpmn", model, "--worker-mode", mode, "--json", "--quiet"]
-    command += ["--duration", str(options.seconds), "--warmup", "1", "--concurrency", str(options.concurrency)]
+    command += ["--duration", str(options.seconds), "--warmup", str(WARMUP_SECONDS), "--concurrency", str(options.concurrency)]
     report = json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout)
     return float(report["completed_per_s"])
 
@@ -93,8 +122,12 @@ def main() -> int:
                         return 2
                     time.sleep(0.1)
                 for name in list(JOB_TYPES) * options.rounds:
+                    before = cpu_microseconds(broker.pid)
                     rates[name].append(measure(options, pathlib.Path(folder), grpc, mock, name))
-                    print(f"{name:10} {rates[name][-1]:9.0f} instances/s", flush=True)
+                    used = cpu_microseconds(broker.pid) - before
+                    count = max(1, rates[name][-1] * (options.seconds + WARMUP_SECONDS))
+                    parts = ", ".join(f"{part} {spent / count:.0f}" for part, spent in used.most_common() if spent >= count)
+                    print(f"{name:10} {rates[name][-1]:7.0f} instances/s, {used.total() / count:4.0f} µs of CPU ({parts})", flush=True)
             finally:
                 broker.terminate()
     ratio = statistics.median(rates["connector"]) / statistics.median(rates["worker"])

@@ -17,6 +17,7 @@ use crate::connection::{Connection, block_on};
 
 /// Command-line options.
 #[derive(Args, Debug)]
+#[command(mut_arg("connectors", |flag| flag.help("Connectors to run [default: rest]")))]
 pub struct Arguments {
     /// Listen address for `/metrics` and `/health` [default: disabled]
     #[arg(long, env = "TIDEMILL_METRICS_ADDR", value_name = "ADDR")]

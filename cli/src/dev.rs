@@ -11,7 +11,6 @@ use tempfile::TempDir;
 use tidemill_broker::config::{ConnectorKind, HistoryChoice, Settings};
 use tidemill_broker::start::Endpoints;
 use tidemill_connectors::WebhookConfig;
-use tidemill_core::address::Address;
 
 use super::login::Login;
 use super::{CliError, deploy, environment, output};
@@ -61,14 +60,13 @@ fn apply_defaults(settings: &mut Settings) -> Result<Option<TempDir>, CliError> 
     settings.history = settings.history.or(file.history).or(Some(HistoryChoice::Full));
     settings.controlled_clock = settings.controlled_clock.or(file.controlled_clock).or(Some(true));
     settings.allow_purge = settings.allow_purge.or(file.allow_purge).or(Some(true));
-    settings.connectors = settings
-        .connectors
-        .take()
-        .or(file.connectors)
-        .or_else(|| Some(vec![ConnectorKind::Rest, ConnectorKind::Webhook]));
-    settings.webhook_addr = settings.webhook_addr.take().or(file.webhook_addr).or_else(spare_webhook_address);
-    let destinations = || Some(["public", "private", "loopback"].map(str::to_owned).to_vec());
-    settings.connector_allow = settings.connector_allow.take().or(file.connector_allow).or_else(destinations);
+    let defaults = tidemill_connectors::Settings {
+        connectors: Some(vec![ConnectorKind::Rest, ConnectorKind::Webhook]),
+        connector_allow: Some(["public", "private", "loopback"].map(str::to_owned).to_vec()),
+        ..Default::default()
+    };
+    settings.connectors = settings.connectors.clone().or(file.connectors).or(defaults);
+    settings.connectors.webhook_addr = settings.connectors.webhook_addr.take().or_else(spare_webhook_address);
     settings.log = settings.log.take().or(file.log).or_else(|| Some("warn".to_owned()));
     settings.data_dir = settings.data_dir.take().or(file.data_dir);
     if settings.data_dir.is_some() {
@@ -83,11 +81,11 @@ fn apply_defaults(settings: &mut Settings) -> Result<Option<TempDir>, CliError> 
 }
 
 /// A free address if the default one is in use, for example by another development broker.
-fn spare_webhook_address() -> Option<Address> {
+fn spare_webhook_address() -> Option<String> {
     let default = WebhookConfig::DEFAULT_ADDRESS;
     TcpListener::bind(default).err()?;
     let spare = TcpListener::bind((default.ip(), 0)).and_then(|listener| listener.local_addr()).ok()?;
-    spare.to_string().parse().ok()
+    Some(spare.to_string())
 }
 
 fn summary(endpoints: &Endpoints, data: &str) -> String {

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The REST connector, against HTTP servers on loopback that this suite starts.
 
-  rest_connector.py [--kills N] [WORD...]
+  rest_connector.py [--kills N] [--models N] [WORD...]
 """
 
 import argparse
@@ -27,6 +27,7 @@ import time
 import urllib.parse
 from xml.sax.saxutils import quoteattr
 
+import tainted_inputs
 from certificates import Authority
 from checks import Suite, eventually, expect
 from common import PATIENCE_SECONDS, ROOT, TIDEMILL, Broker
@@ -43,6 +44,7 @@ TOKEN = "s3cret-t0ken-value"
 Request = collections.namedtuple("Request", "method path headers body")
 numbers = itertools.count()
 kill_count = 3
+model_count = 24
 
 
 class Mock(http.server.ThreadingHTTPServer):
@@ -99,14 +101,14 @@ def copy(source, target):
             target.sendall(data)
 
 
-def model(process_id, inputs, headers=None, retries=3, job_type=JOB_TYPE):
+def model(process_id, inputs, headers=None, retries=3, job_type=JOB_TYPE, extensions=""):
     """One task. A BPMN error with the code `CAUGHT` ends the instance with the variable `caught`."""
     inputs = "".join(f"<z:input source={quoteattr(source)} target={quoteattr(target)}/>" for target, source in inputs.items())
     headers = "".join(f"<z:header key={quoteattr(key)} value={quoteattr(value)}/>" for key, value in (headers or {}).items())
     return f"""<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" xmlns:z="http://camunda.org/schema/zeebe/1.0"
       id="d" targetNamespace="t"><error id="e" errorCode="CAUGHT"/><process id="{process_id}" isExecutable="true">
       <startEvent id="start"/><sequenceFlow id="f" sourceRef="start" targetRef="call"/>
-      <serviceTask id="call"><extensionElements><z:taskDefinition type="{job_type}" retries="{retries}"/>
+      <serviceTask id="call"><extensionElements><z:taskDefinition type="{job_type}" retries="{retries}"/>{extensions}
         <z:ioMapping>{inputs}</z:ioMapping><z:taskHeaders>{headers}</z:taskHeaders></extensionElements></serviceTask>
       <boundaryEvent id="error" attachedToRef="call"><extensionElements><z:ioMapping><z:output source="=why" target="caught"/>
         </z:ioMapping></extensionElements><outgoing>g</outgoing><errorEventDefinition errorRef="e"/></boundaryEvent>
@@ -301,6 +303,69 @@ def check_data(tasks):
     same(len(mock.requests), 1)
     tasks.run({"url": mock.url, "headers.Accept": "a/b"}, variables=variables)
     same([mock.requests[-1].headers[name] for name in ("accept", "x-added")], ["a/b", None])
+    tasks.run({"url": f'="{mock.url}/" + camunda.secrets.QUERY + q'}, variables={"q": "1&b", "camunda": {"secrets": {"QUERY": "?a"}}})
+    same(mock.requests[-1].path, "/?key=1%26b")
+    oauth = f'={{type: "oauth-refresh-token", oauthTokenEndpoint: "{mock.url}/" + id, clientId: "a", refreshToken: "b"}}'
+    tasks.incident({"url": mock.url, "authentication": oauth}, variables=variables, retries=1)
+    same(mock.requests[-1].path, "/1%3Fadmin=1%23")
+    for name in ("headers", "queryParameters"):
+        contains(tasks.incident({"url": mock.url, name: r'="{\"a\": " + n + "}"'}, variables={"n": '1, "b": 2'}), f"'{name}'")
+
+
+def check_branches(tasks):
+    mock, placeholder = Mock(), "{{secrets.TOKEN}}"
+    # The mapping for `key` hides the variable that its condition has read.
+    inputs = {"url": f'="{mock.url}/?a=" + a + (if b != null then "&b=" + b else "")',
+              "key": f'=if key = null then "{placeholder}" else key', "headers": "={key: key}"}
+    process_id = tasks.deploy(inputs)
+    for variables, expected in [({"a": "1", "b": "x"}, ("/?a=1&b=x", TOKEN)),
+                                ({"a": "1&b=x", "key": placeholder}, ("/?a=1%26b%3Dx", placeholder))]:
+        tasks.finish(process_id, variables)
+        same((mock.requests[-1].path, mock.requests[-1].headers["key"]), expected)
+    # After a start listener, the job has no record of the branches.
+    listener = '<z:executionListeners><z:executionListener eventType="start" type="before"/></z:executionListeners>'
+    process_id = tasks.deploy(inputs, extensions=listener)
+    for variables, field in [({"a": "1&b=x", "key": "k"}, "'url'"), ({"a": "1", "key": placeholder}, "'headers.key'")]:
+        tasks.start(process_id, variables)
+        (job,) = tasks.json("POST", "/v2/jobs/activation", {"type": "before", "timeout": 60_000, "maxJobsToActivate": 1})[1]["jobs"]
+        same(job["customHeaders"], {})
+        tasks.json("POST", f"/v2/jobs/{job['jobKey']}/completion", {})
+        eventually("the incident", lambda field=field: any(
+            it["bpmnProcessId"] == process_id and field in it["errorMessage"] for it in tasks.incidents()))
+    same(len(mock.requests), 2)
+
+
+def check_generated(tasks):
+    """A request has exactly the secrets and separators that the model wrote, or it is not sent."""
+    mock, counts = Mock(), collections.Counter()
+    for seed in range(model_count):
+        rng, is_url, has_functions = random.Random(seed), seed % 2 == 0, seed % 4 >= 2
+        texts = ["&b=", "&c=1", "/x", ""] if is_url else ["{{secrets.TOKEN}}", "camunda.secrets.TOKEN", "-"]
+        inputs, expression = tainted_inputs.mappings(rng, texts, has_functions)
+        if is_url:
+            inputs["url"] = f'="{mock.url}/?a=" + {expression.source}'
+        else:
+            inputs |= {"url": mock.url, "method": "POST", "body": f"={{text: {expression.source}}}"}
+        process_id = tasks.deploy(inputs, {"errorExpression": "=ignoreError({refusal: error.message})"})
+        for is_ordinary in [True] * 2 + [False] * 6:
+            variables = (tainted_inputs.ordinary_variables(rng) if is_ordinary
+                         else tainted_inputs.imitating_variables(rng, expression, texts))
+            if (pieces := expression.evaluate(variables)) is None:
+                continue
+            mock.requests.clear()
+            refusal = tasks.finish(process_id, variables)["refusal"]
+            case = f"seed {seed}: {inputs} with {variables}: {refusal or mock.requests}"
+            counts["refused" if refusal else "sent"] += 1
+            if refusal:
+                expect(not mock.requests and ("'url'" if is_url else "'body.text'") in refusal, case)
+                expect(has_functions or not is_ordinary, case)
+            elif is_url:
+                expected = "".join(text.replace("&", "\n") if is_model else text for text, is_model in pieces)
+                expect([urllib.parse.unquote(it) for it in mock.requests[0].path[4:].split("&")] == expected.split("\n"), case)
+            else:
+                expected = "".join(TOKEN if is_model and "TOKEN" in text else text for text, is_model in pieces)
+                expect(json.loads(mock.requests[0].body) == {"text": expected}, case)
+    return f"{counts['sent']} requests sent, {counts['refused']} refused"
 
 
 def check_documents(tasks):
@@ -349,6 +414,19 @@ def check_tls(tasks):
     expect(tasks.run(redirected, code, variables)["code"], "the client certificate followed a redirect")
     same((len(moved.requests), len(mock.requests)), (1, 1))
 
+    def encrypted(*options, password="pass word"):
+        command = ["openssl", "pkcs8", "-topk8", "-passout", "pass:pass word", *options]
+        text = subprocess.run(command, input=key, capture_output=True, text=True, check=True).stdout
+        return {"inputs": mutual | {"clientTls.privateKeyPassword": password}, "variables": variables | {"key": text}}
+
+    for options in (["-v2", "aes256"], ["-v2", "des3", "-v2prf", "hmacWithSHA1"], ["-scrypt", "-scrypt_N", "16"]):
+        tasks.run(**encrypted(*options))
+    for password in ("wrong", "=null"):
+        contains(tasks.incident(**encrypted(password=password)), "'clientTls.privateKeyPassword'")
+    contains(tasks.incident(**encrypted("-scrypt", "-scrypt_p", "3")), "too long")
+    contains(tasks.incident(**encrypted("-v1", "PBE-SHA1-3DES")), "'clientTls.clientPrivateKey'", "openssl pkcs8")
+    same(len(mock.requests), 4)
+
 
 def check_slow_call(tasks):
     def renewals():
@@ -383,6 +461,7 @@ def in_one_broker(words):
         ("methods, parameters and bodies", check_requests), ("results and their limits", check_results),
         ("authentication types", check_authentication), ("retries and error expressions", check_errors),
         ("invalid input names its field", check_invalid_input), ("variables stay data", check_data),
+        ("a variable cannot imitate a branch", check_branches), ("generated inputs agree with taint tracking", check_generated),
         ("documents", check_documents), ("TLS and client certificates", check_tls),
         ("a slow call keeps its job", check_slow_call), ("a hanging destination blocks no other", check_hanging_destination),
     ]
@@ -390,7 +469,7 @@ def in_one_broker(words):
     flags = connectors("loopback", "--connector-concurrency", "16", "--connector-host-concurrency", "4",
                        "--connector-response-bytes", "2M")
     if checks:
-        with with_environment(Broker(flags=flags), SECRET_TOKEN=TOKEN) as broker:
+        with with_environment(Broker(flags=flags), SECRET_TOKEN=TOKEN, SECRET_QUERY="?key=") as broker:
             for title, function in checks:
                 suite.one(title, function, Tasks(broker))
 
@@ -591,12 +670,13 @@ def cluster():
 
 
 def main():
-    global kill_count
+    global kill_count, model_count
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--kills", type=int, default=kill_count)
+    parser.add_argument("--models", type=int, default=model_count)
     parser.add_argument("words", nargs="*")
     arguments = parser.parse_args()
-    kill_count = arguments.kills
+    kill_count, model_count = arguments.kills, arguments.models
     in_one_broker(arguments.words)
     return suite.main(arguments.words)
 

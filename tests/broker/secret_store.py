@@ -133,6 +133,15 @@ def workers():
     same(json.loads(stored[0]["value"]), {"token": f"Bearer camunda.secrets.FILEx{note}"})
 
 
+@suite.check("a worker gets a secret only if its branch was taken")
+def branches():
+    process_id = setup.models.deploy({"key": "=if own = null then camunda.secrets.FILE else own"}, job_type="branch")
+    for own, expected in [(None, FROM_FILE), ("camunda.secrets.FILE", "camunda.secrets.FILE")]:
+        setup.models.start(process_id, {"own": own})
+        (job,) = setup.activate("branch", fetchVariable=["key"])
+        same((job["variables"], job["customHeaders"]), ({"key": expected}, {}))
+
+
 @suite.check("a missing secret raises an incident, and new values apply without a restart")
 def missing():
     models = setup.models

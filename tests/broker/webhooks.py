@@ -8,6 +8,7 @@ WORDs choose checks by title. Signatures come from Python's hmac module, and tok
 
 import argparse
 import base64
+import contextlib
 import hashlib
 import hmac
 import http.client
@@ -15,6 +16,7 @@ import http.server
 import itertools
 import json
 import pathlib
+import socket
 import ssl
 import subprocess
 import sys
@@ -436,6 +438,29 @@ def topics():
     send(401, "same", {}, {"x-key": KEY}, prefix="/topics/acme")
     listed = json.loads(broker.get("/webhooks?topic=acme")[1])["webhooks"]
     expect([(it["context"], it["processDefinitionId"]) for it in listed] == [("same", "of-acme")], listed)
+
+
+@suite.check("unfinished uploads to one webhook leave memory for the others")
+def slow_uploads():
+    own, body = free_address(), b"x" * (1 << 20)
+    with Broker(partitions=1, flags=[*FLAGS, "--webhook-addr", own]) as single:
+        for name in ("slow", "other"):
+            deploy(starting(name), single)
+
+        def status(context):
+            return request(own, "POST", f"/inbound/{context}", body, {"Content-Type": "text/plain"})[0]
+
+        with contextlib.ExitStack() as uploads:
+
+            def is_full():
+                head = f"POST /inbound/slow HTTP/1.1\r\nHost: h\r\nContent-Length: {len(body)}\r\n\r\n".encode()
+                for _ in range(12):
+                    uploads.enter_context(socket.create_connection(tuple(own.split(":")))).sendall(head + body[1:])
+                return status("slow") == 429
+
+            eventually("the limit of the webhook", is_full)
+            expect(status("other") == 200, "another webhook is refused too")
+        eventually("the release of the memory", lambda: status("slow") == 200)
 
 
 @suite.check("a separate process serves HTTPS, limits the rate, and copes with unchecked models")

@@ -9,6 +9,7 @@ import tempfile
 from released import RELEASES, ArchivedBroker, backup_flags, check_data, check_searches, finish_instances, unpack
 
 import identity  # isort: skip
+import input_branches  # isort: skip
 import newer  # isort: skip
 from checks import Suite  # isort: skip
 
@@ -46,4 +47,5 @@ for release in RELEASES:
     if release != "0.1":
         suite.one(f"the backup of {release} restores", backup_restores, release)
 suite.one("the replicated users of 0.3 open", identity.check)
+suite.one("the recorded input branches of 0.3 apply", input_branches.check)
 sys.exit(suite.tally())

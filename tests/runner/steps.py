@@ -281,6 +281,7 @@ def release_checks() -> Iterator[Step]:
     yield Step("packages", RELEASE, packages, ["release-build"], ["root", "debootstrap", "go"])
     yield optimised(suite("rolling-restart", "packages/rolling_upgrade.py", "--tidemill", RELEASE_BINARY))
     yield optimised(suite("rest-connector-kills", "broker/rest_connector.py", "--kills", "50", "kills"))
+    yield optimised(suite("rest-connector-inputs", "broker/rest_connector.py", "--models", "1000", "generated"))
     yield optimised(suite("idle-memory", "broker/start_stop.py", "restart"))
     yield optimised(history_oracle("history-oracle-long", "--seeds", "0..2000"))
     yield optimised(history_oracle("history-oracle-postgres-long", "--postgres", "--seeds", "0..200"))

@@ -1,7 +1,6 @@
 //! What an operator can set: by flag, by environment (`TIDEMILL_...`), by a TOML file, in that order of precedence.
 
 mod cluster;
-mod connectors;
 mod documents;
 mod global_listeners;
 mod history;
@@ -88,7 +87,6 @@ const CLUSTER: &str = "Cluster";
 const SECURITY: &str = "Authentication and TLS";
 const HISTORY: &str = "History and search";
 const DOCUMENTS: &str = "Documents";
-const SECRETS: &str = "Secrets";
 const CONNECTORS: &str = "Connectors";
 const BACKUP: &str = "Backups";
 const TESTING: &str = "Testing";
@@ -369,49 +367,14 @@ pub struct Settings {
     /// Number of days after which a new document is deleted, unless it specifies its own expiry [default: no limit]
     #[arg(long, env = "TIDEMILL_DOCUMENT_DAYS", value_name = "DAYS", help_heading = DOCUMENTS)]
     pub document_days: Option<u32>,
-    /// Directory with one file per secret. The secrets of a tenant are in a subdirectory with the tenant's ID
-    /// [default: disabled]
-    #[arg(long, env = "TIDEMILL_SECRETS_DIR", value_name = "DIR", help_heading = SECRETS)]
-    pub secrets_dir: Option<PathBuf>,
-    /// Prefix of the environment variables that hold secrets. With an empty prefix, no variables are read
-    /// [default: SECRET_]
-    #[arg(long, env = "TIDEMILL_SECRETS_ENV_PREFIX", value_name = "PREFIX", help_heading = SECRETS)]
-    pub secrets_env_prefix: Option<String>,
-    /// Built-in connectors to run. Leave them off if another connector runtime handles the same types [default: none]
-    #[arg(long, env = "TIDEMILL_CONNECTORS", value_name = "NAME,...", value_delimiter = ',', help_heading = CONNECTORS)]
-    pub connectors: Option<Vec<ConnectorKind>>,
-    /// Destinations that connectors may call: host names such as `api.example.com` or `*.example.com:443`, IP addresses,
-    /// CIDR ranges, or the words `public`, `private` and `loopback`. The REST connector requires this setting
-    #[arg(long, env = "TIDEMILL_CONNECTOR_ALLOW", value_name = "HOST,...", value_delimiter = ',', help_heading = CONNECTORS)]
-    pub connector_allow: Option<Vec<String>>,
-    /// Maximum number of REST connector jobs in progress on this broker [default: 512]
-    #[arg(long, env = "TIDEMILL_CONNECTOR_CONCURRENCY", value_name = "N", help_heading = CONNECTORS)]
-    pub connector_concurrency: Option<usize>,
-    /// Maximum number of concurrent calls to one host and port [default: an eighth of --connector-concurrency]
-    #[arg(long, env = "TIDEMILL_CONNECTOR_HOST_CONCURRENCY", value_name = "N", help_heading = CONNECTORS)]
-    pub connector_host_concurrency: Option<usize>,
-    /// Size limit of a response to the REST connector, at most 48MiB [default: 10MiB]
-    #[arg(long, env = "TIDEMILL_CONNECTOR_RESPONSE_BYTES", value_name = "BYTES", help_heading = CONNECTORS)]
-    pub connector_response_bytes: Option<ByteCount>,
-    /// Listen address of the webhook connector [default: 127.0.0.1:8086]
-    #[arg(long, env = "TIDEMILL_WEBHOOK_ADDR", value_name = "ADDR", help_heading = CONNECTORS)]
-    #[serde(deserialize_with = "parsed", serialize_with = "shown")]
-    pub webhook_addr: Option<Address>,
-    /// Public URL of the webhook connector, for signatures that include the URL [default: from the Host header]
-    #[arg(long, env = "TIDEMILL_WEBHOOK_URL", value_name = "URL", help_heading = CONNECTORS)]
-    pub webhook_url: Option<String>,
-    /// Size limit of the body of a webhook request, at most 16MiB [default: 1MiB]
-    #[arg(long, env = "TIDEMILL_WEBHOOK_BODY_BYTES", value_name = "BYTES", help_heading = CONNECTORS)]
-    pub webhook_body_bytes: Option<ByteCount>,
-    /// Maximum number of requests per second to one webhook [default: 1000]
-    #[arg(long, env = "TIDEMILL_WEBHOOK_RATE", value_name = "N", help_heading = CONNECTORS)]
-    pub webhook_rate: Option<usize>,
-    /// Certificate chain (PEM) with which the webhook connector serves HTTPS
-    #[arg(long, env = "TIDEMILL_WEBHOOK_TLS_CERT", value_name = "FILE", help_heading = CONNECTORS)]
-    pub webhook_tls_cert: Option<PathBuf>,
-    /// Private key (PEM) for --webhook-tls-cert
-    #[arg(long, env = "TIDEMILL_WEBHOOK_TLS_KEY", value_name = "FILE", help_heading = CONNECTORS)]
-    pub webhook_tls_key: Option<PathBuf>,
+    /// The options of the secret store.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub secrets: SecretSettings,
+    /// The options of the built-in connectors.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub connectors: tidemill_connectors::Settings,
     /// Reject deployments with invalid or clashing webhooks. Set it if `tidemill connectors` receives the webhooks
     /// [default: true if this broker runs the webhook connector]
     #[arg(long, env = "TIDEMILL_CHECK_WEBHOOKS", num_args = 0..=1, default_missing_value = "true", help_heading = CONNECTORS)]
@@ -664,6 +627,16 @@ fn unknown_key(name: &str) -> String {
     }
 }
 
+/// The position of the top-level key that causes an error. Serde loses it for flattened and unknown settings.
+fn invalid_key(text: &str, message: &str) -> Option<std::ops::Range<usize>> {
+    let entries: std::collections::BTreeMap<toml::Spanned<String>, toml::Value> =
+        toml::from_str(text).ok()?;
+    entries.into_iter().find_map(|(key, value)| {
+        let error = toml::Table::from_iter([(key.get_ref().clone(), value)]).try_into::<Settings>().err()?;
+        (error.message() == message).then(|| key.span())
+    })
+}
+
 /// Adds the value that was most likely meant to a message like "unknown variant `urng`, expected one of `auto`, ...".
 fn with_nearest_value(message: &str) -> String {
     let mut quoted = message.split('`').skip(1).step_by(2);
@@ -683,7 +656,8 @@ impl Settings {
         let malformed = |message: String| ConfigError::Malformed { path: path.to_path_buf(), message };
         let text = encoding::decode(&bytes).map_err(|error| malformed(error.to_string()))?;
         toml::from_str(&text).map_err(|error| {
-            let span = error.span().unwrap_or_default();
+            let span = error.span().filter(|span| span.start > 0);
+            let span = span.or_else(|| invalid_key(&text, error.message())).unwrap_or_default();
             let line = 1 + text[..span.start].matches('\n').count();
             let message = error.message().lines().next().unwrap_or_default();
             let message = match text.get(span).filter(|_| message.starts_with("unknown field")) {
@@ -747,14 +721,11 @@ impl Settings {
             let (value, range) = ("true".to_owned(), "false without a --backup-store".to_owned());
             return Err(ConfigError::OutOfRange { setting: "backup-log", value, range });
         }
-        let connectors = connectors::resolve(&self, &file)?;
         let history = HistoryConfig::resolve(&self, &file)?;
         let documents = DocumentConfig::resolve(&self, &file)?;
         let security = SecurityConfig::resolve(&self, &file)?;
-        let secrets = SecretSettings {
-            secrets_dir: self.secrets_dir.or(file.secrets_dir),
-            secrets_env_prefix: self.secrets_env_prefix.or(file.secrets_env_prefix),
-        };
+        let connectors = self.connectors.or(file.connectors).resolve().map_err(ConfigError::Connectors)?;
+        let secrets = self.secrets.or(file.secrets);
         tidemill_exporters::validate(&file.sinks).map_err(|message| ConfigError::Malformed {
             path: self.config.clone().unwrap_or_default(),
             message,

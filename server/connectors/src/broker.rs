@@ -119,9 +119,9 @@ impl Broker {
             request = request.header(TOPIC_HEADER, topic);
         }
         let request = match body {
-            Some(body) => {
-                request.header(CONTENT_TYPE, "application/json").body(Bytes::from(body.to_string()))
-            }
+            Some(body) => request
+                .header(CONTENT_TYPE, "application/json")
+                .body(serde_json::to_vec(body).expect("it is JSON").into()),
             None => request.body(Bytes::new()),
         };
         let request = request

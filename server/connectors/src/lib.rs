@@ -23,4 +23,4 @@ pub use broker::{Broker, BrokerError, Topic, Transport, TransportFuture};
 pub use remote::{AuthorizationSource, RemoteTransport};
 pub use runtime::{Connectors, Context, Host};
 pub use settings::{Config, Kind, Settings};
-pub use webhook::{WebhookConfig, WebhookSettings};
+pub use webhook::WebhookConfig;

@@ -71,6 +71,14 @@ pub const REQUEST_DOCUMENT_COUNT_MAX: usize = 100;
 pub const REQUEST_HEADER_COUNT_MAX: usize = 200;
 /// The number of cached OAuth tokens.
 pub const OAUTH_TOKEN_COUNT_MAX: usize = 1_000;
+/// The number of cached sets of TLS certificates and keys.
+pub const CLIENT_TLS_COUNT_MAX: usize = 100;
+/// The number of PBKDF2 iterations of an encrypted private key.
+pub const KEY_ITERATION_COUNT_MAX: u32 = 2_000_000;
+/// The product of the scrypt parameters N, r and p of an encrypted private key. It needs up to 32 MiB of memory.
+pub const KEY_SCRYPT_COST_MAX: u64 = 1 << 18;
+/// The memory for parsed expressions, per thread.
+pub const CACHED_EXPRESSION_BYTES_MAX: usize = 2 << 20;
 /// The number of elements per topic whose analyzed input mappings are cached.
 pub const CACHED_ELEMENT_COUNT_MAX: usize = 1_000;
 /// The number of alternatives in a URL expression that are analyzed separately.
@@ -82,8 +90,8 @@ pub const URL_ANALYSIS_BYTES_MAX: usize = 1 << 20;
 pub const WEBHOOK_BODY_BYTES_DEFAULT: usize = 1 << 20;
 /// The upper bound of that setting.
 pub const WEBHOOK_BODY_BYTES_MAX: usize = 16 << 20;
-/// The size of the bodies of all webhook requests in progress.
-pub const WEBHOOK_BUFFERED_BYTES_MAX: usize = 32 << 20;
+/// The size of the bodies of all webhook requests in progress. One webhook can use at most half of it.
+pub const WEBHOOK_BUFFERED_BYTES_MAX: usize = 64 << 20;
 /// The number of bytes that are read from the body of a refused request before its connection is closed.
 pub const WEBHOOK_DISCARDED_BYTES_MAX: usize = 32 << 20;
 /// The size limit of the request line and the headers of a webhook request.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tidemill_feel::{Expression, Outline};
+use tidemill_model::input_branches;
 use tidemill_model::secret_inputs::{PREFIX, parse_header};
 
 use crate::limits::{SECRET_COPY_BYTES_MAX, SECRET_DEPTH_MAX};
@@ -19,19 +20,20 @@ pub struct References {
 
 impl References {
     /// The references in the variables that input mappings set. Each item is a target and a source, as in the model.
-    pub fn of_inputs<'a>(inputs: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
-        Analysis { has_text_placeholders: true, ..Analysis::default() }.inputs(inputs)
+    /// `branches` is the job's [`input_branches::HEADER`], or empty.
+    pub fn of_inputs<'a>(inputs: impl IntoIterator<Item = (&'a str, &'a str)>, branches: &str) -> Self {
+        Analysis { has_text_placeholders: true, ..Analysis::default() }.inputs(inputs, branches)
     }
 
     /// The `camunda.secrets.NAME` references in the variables of a job, from its [`tidemill_model::secret_inputs::HEADER`].
-    pub fn of_job_header(value: &str) -> Self {
-        Analysis::default().inputs(parse_header(value))
+    pub fn of_job_headers(inputs: &str, branches: &str) -> Self {
+        Analysis::default().inputs(parse_header(inputs), branches)
     }
 
     /// The references in the value of one property, which is static or an expression with a leading `=`.
     pub fn of_text(source: &str) -> Self {
         let mut analysis = Analysis { has_text_placeholders: true, ..Analysis::default() };
-        Self { shape: analysis.property(source), is_too_complex: analysis.is_too_complex }
+        Self { shape: analysis.property(source, &[]), is_too_complex: analysis.is_too_complex }
     }
 
     /// Whether there are no references.
@@ -41,7 +43,7 @@ impl References {
 
     /// Whether the variable that input mappings set under this name has references.
     pub fn are_in(&self, variable: &str) -> bool {
-        self.shape.at(&[variable]).is_some_and(Shape::has_references)
+        self.shape.at(&[variable]).has_references()
     }
 
     /// The names of the secrets.
@@ -58,16 +60,21 @@ struct Analysis {
     has_text_placeholders: bool,
     /// The variables that earlier mappings have set.
     variables: Shape,
-    /// The earlier entries of the enclosing context literals, innermost last.
+    /// The earlier entries of the enclosing context literals and the iterators of loops, innermost last.
     contexts: Vec<BTreeMap<String, Shape>>,
     copied_bytes: usize,
     is_too_complex: bool,
 }
 
 impl Analysis {
-    fn inputs<'a>(mut self, inputs: impl IntoIterator<Item = (&'a str, &'a str)>) -> References {
+    fn inputs<'a>(
+        mut self,
+        inputs: impl IntoIterator<Item = (&'a str, &'a str)>,
+        branches: &str,
+    ) -> References {
         for (target, source) in inputs {
-            let (shape, path) = (self.property(source), target.split('.').collect::<Vec<_>>());
+            let taken = input_branches::taken(branches, target, source);
+            let (shape, path) = (self.property(source, &taken), target.split('.').collect::<Vec<_>>());
             if path.len() <= SECRET_DEPTH_MAX {
                 self.variables.set(&path, if shape.has_references() { shape } else { Shape::Data });
             } else {
@@ -77,11 +84,10 @@ impl Analysis {
         References { shape: self.variables, is_too_complex: self.is_too_complex }
     }
 
-    fn property(&mut self, source: &str) -> Shape {
+    fn property(&mut self, source: &str, taken: &[bool]) -> Shape {
         match source.strip_prefix('=').filter(|expression| !expression.is_empty()) {
-            Some(expression) => {
-                Expression::parse(expression).map_or(Shape::Data, |parsed| self.shape(&parsed.outline()))
-            }
+            Some(expression) => Expression::parse(expression)
+                .map_or(Shape::Data, |parsed| self.shape(&parsed.outline_of(taken))),
             None => self.text(source),
         }
     }
@@ -102,7 +108,7 @@ impl Analysis {
         match outline {
             Outline::Text(text) => self.text(text),
             Outline::Path(path) => self.path(path),
-            Outline::Sum(operands) => Shape::concatenation(self.shapes(operands)),
+            Outline::Sum(operands) => Shape::concatenation(&self.shapes(operands)),
             Outline::List(items) => Shape::List(self.shapes(items)),
             Outline::Context(entries) => {
                 let level = self.contexts.len();
@@ -111,20 +117,21 @@ impl Analysis {
                     let shape = self.shape(value);
                     self.contexts[level].insert((*key).to_owned(), shape);
                 }
-                Shape::Context(self.contexts.remove(level))
+                Shape::Context(self.contexts.remove(level), false)
             }
-            Outline::If { branches, .. } => {
-                self.shapes(branches).into_iter().reduce(Shape::either).unwrap_or_default()
+            Outline::Constant => Shape::Constant,
+            Outline::If { branches, .. } => Shape::choice(self.shapes(branches)),
+            Outline::For { names, sources, body } => {
+                let item = Shape::computed(&[], &self.shapes(sources));
+                let bindings =
+                    names.iter().map(|name| ((*name).to_owned(), self.copy(item.clone()))).collect();
+                self.contexts.push(bindings);
+                let body = self.shape(body);
+                self.contexts.pop();
+                Shape::Repeated(Box::new(body))
             }
-            Outline::For { sources, body } => {
-                let (mut operands, body) = (self.shapes(sources), self.shape(body));
-                if !operands.iter().any(Shape::has_references) {
-                    return Shape::Repeated(Box::new(body));
-                }
-                operands.push(body);
-                Shape::computed(&operands)
-            }
-            Outline::Other(operands) => Shape::computed(&self.shapes(operands)),
+            Outline::Preserving { kept, others } => Shape::computed(&self.shapes(kept), &self.shapes(others)),
+            Outline::Other(operands) => Shape::computed(&[], &self.shapes(operands)),
         }
     }
 
@@ -138,10 +145,17 @@ impl Analysis {
         };
         let local = self.contexts.iter().rev().find_map(|entries| entries.get(*name));
         let found = local.map_or_else(|| self.variables.at(path), |shape| shape.at(rest));
-        let Some(shape) = found.filter(|shape| shape.has_references()) else { return Shape::Data };
+        self.copy(found)
+    }
+
+    /// Counts a shape that is used again against the limits.
+    fn copy(&mut self, shape: Shape) -> Shape {
+        if !shape.has_references() {
+            return Shape::Data;
+        }
         let (bytes, depth) = shape.size();
         self.copied_bytes += bytes;
-        self.is_too_complex = self.copied_bytes > SECRET_COPY_BYTES_MAX || depth > SECRET_DEPTH_MAX;
-        if self.is_too_complex { Shape::Data } else { shape.clone() }
+        self.is_too_complex |= self.copied_bytes > SECRET_COPY_BYTES_MAX || depth > SECRET_DEPTH_MAX;
+        if self.is_too_complex { Shape::Data } else { shape }
     }
 }

@@ -10,7 +10,7 @@ use tidemill_model::PropertyText;
 
 use crate::limits::RESOLVED_SECRET_BYTES_MAX;
 use crate::mask::Mask;
-use crate::shape::{Counts, Part, Reference, Shape};
+use crate::shape::{Counts, Influence, Part, Reference, Shape};
 use crate::{References, Secrets};
 
 /// A secret cannot be resolved. The message names the secret and the input, and never contains a value.
@@ -22,6 +22,12 @@ impl SecretError {
     fn new(name: &str, field: &str, reason: &str) -> Self {
         let field = if field.is_empty() { String::new() } else { format!(" in the input '{field}'") };
         Self(format!("Cannot resolve the secret '{name}'{field}: {reason}"))
+    }
+
+    fn untrusted(reference: &Reference, field: &str) -> Self {
+        let reason = "a variable could have produced its placeholder; keep the secret out of functions, filters and \
+                      loops that choose between it and a variable";
+        Self::new(&reference.name, field, reason)
     }
 
     fn ambiguous(reference: &Reference, field: &str) -> Self {
@@ -71,7 +77,7 @@ impl Resolver {
                 "The input mappings copy or nest references to secrets too often".to_owned(),
             ));
         }
-        self.resolve_shape(&references.shape, value, "")
+        self.resolve_shapes(&[&references.shape], value, "")
     }
 
     /// Returns the text of a property that does not depend on variables, with its secrets resolved.
@@ -124,54 +130,61 @@ impl Resolver {
         Mask::new(self.values.values().chain(&self.derived).map(String::as_str))
     }
 
-    fn resolve_shape(&mut self, shape: &Shape, value: &mut Value, field: &str) -> Result<(), SecretError> {
-        if !shape.has_references() {
+    /// Resolves a value that has one of these shapes. All shapes that match it must agree on the placeholders.
+    fn resolve_shapes(
+        &mut self,
+        shapes: &[&Shape],
+        value: &mut Value,
+        field: &str,
+    ) -> Result<(), SecretError> {
+        if !shapes.iter().any(|shape| shape.has_references()) {
             return Ok(());
         }
-        match (shape, &mut *value) {
-            (Shape::Context(shapes), Value::Object(entries)) => {
-                return shapes.iter().try_for_each(|(key, shape)| {
-                    let field = if field.is_empty() { key.clone() } else { format!("{field}.{key}") };
-                    entries.get_mut(key).map_or(Ok(()), |entry| self.resolve_shape(shape, entry, &field))
+        let shapes: Vec<&Shape> = shapes.iter().flat_map(|shape| shape.alternatives()).collect();
+        match value {
+            _ if shapes.iter().any(|shape| matches!(shape, Shape::Computed(..))) => {
+                let choice = Shape::choice(shapes.into_iter().cloned());
+                self.resolve_computed(Shape::computed(&[choice], &[]), value, field)
+            }
+            Value::Object(entries) => entries.iter_mut().try_for_each(|(key, entry)| {
+                let inner = shapes.iter().filter_map(|shape| match shape {
+                    Shape::Context(known, is_open) => known.get(key).or(is_open.then_some(&Shape::Data)),
+                    _ => matches!(shape, Shape::Data).then_some(*shape),
                 });
-            }
-            (Shape::List(shapes), Value::Array(items)) => {
-                return shapes
-                    .iter()
-                    .zip(items)
-                    .try_for_each(|(shape, item)| self.resolve_shape(shape, item, field));
-            }
-            (Shape::Repeated(shape), Value::Array(items)) => {
-                return items.iter_mut().try_for_each(|item| self.resolve_shape(shape, item, field));
-            }
-            (Shape::Text(parts), Value::String(text)) => {
-                if let Some(positions) = locate(parts, text, field)? {
-                    return self.replace(text, &positions, field);
+                let field = if field.is_empty() { key.clone() } else { format!("{field}.{key}") };
+                self.resolve_shapes(&inner.collect::<Vec<_>>(), entry, &field)
+            }),
+            Value::Array(items) => items.iter_mut().enumerate().try_for_each(|(index, item)| {
+                let inner = shapes.iter().filter_map(|shape| match shape {
+                    Shape::List(known) => known.get(index),
+                    Shape::Repeated(each) => Some(&**each),
+                    _ => matches!(shape, Shape::Data).then_some(*shape),
+                });
+                self.resolve_shapes(&inner.collect::<Vec<_>>(), item, field)
+            }),
+            Value::String(text) => match (agreed_positions(&shapes, text, field)?, shapes.as_slice()) {
+                (Some(positions), _) => self.replace(text, &positions, field),
+                // The mapping cannot have produced this text, so an operator has edited the variable.
+                (None, [shape @ Shape::Text(_)]) => {
+                    self.resolve_computed(Shape::computed(&[(*shape).clone()], &[Shape::Data]), value, field)
                 }
-            }
-            (Shape::Choice(variants), Value::String(text)) => {
-                let mut matches = Vec::new();
-                for parts in variants {
-                    matches.extend(locate(parts, text, field)?);
-                }
-                let covered = |positions: &Positions<'_>| {
-                    positions.iter().map(|(_, it)| it.placeholder.len()).sum::<usize>()
-                };
-                return self.replace(
-                    text,
-                    &matches.into_iter().max_by_key(covered).unwrap_or_default(),
-                    field,
-                );
-            }
-            (Shape::Text(_) | Shape::Computed(_), _) => {}
-            _ => return Ok(()),
+                (None, _) => Ok(()),
+            },
+            _ => Ok(()),
         }
-        // A function has computed the value, or an operator has edited the variable.
-        let counts = shape.counts();
-        self.resolve_anywhere(&counts, &mut counts.clone(), value, field)
     }
 
-    /// Replaces placeholders at unknown positions, each at most as often as the model contains it.
+    fn resolve_computed(&mut self, shape: Shape, value: &mut Value, field: &str) -> Result<(), SecretError> {
+        let Shape::Computed(counts, influence) = shape else { return Ok(()) };
+        let mut allowed = match influence {
+            Influence::None => counts.keys().map(|reference| (reference.clone(), usize::MAX)).collect(),
+            Influence::Adds => counts.clone(),
+            Influence::Replaces => Counts::new(),
+        };
+        self.resolve_anywhere(&counts, &mut allowed, value, field)
+    }
+
+    /// Replaces placeholders at unknown positions, each at most as often as `remaining` allows.
     fn resolve_anywhere(
         &mut self,
         all: &Counts,
@@ -191,7 +204,8 @@ impl Resolver {
                 for (_, reference) in &positions {
                     match remaining.get_mut(*reference) {
                         Some(count) if *count > 0 => *count -= 1,
-                        _ => return Err(SecretError::ambiguous(reference, field)),
+                        Some(_) => return Err(SecretError::ambiguous(reference, field)),
+                        None => return Err(SecretError::untrusted(reference, field)),
                     }
                 }
                 self.replace(text, &positions, field)
@@ -253,6 +267,27 @@ impl<'a> Segment<'a> {
             }
         }
         segment
+    }
+}
+
+/// The placeholders of a text that has one of these shapes. Returns `None` if no shape matches.
+fn agreed_positions<'a>(
+    shapes: &[&'a Shape],
+    text: &str,
+    field: &str,
+) -> Result<Option<Positions<'a>>, SecretError> {
+    let mut readings = Vec::new();
+    for shape in shapes {
+        match shape {
+            Shape::Text(parts) => readings.extend(locate(parts, text, field)?),
+            Shape::Data => readings.push(Vec::new()),
+            _ => {}
+        }
+    }
+    readings.dedup();
+    match readings.iter().flatten().next() {
+        Some((_, reference)) if readings.len() > 1 => Err(SecretError::untrusted(reference, field)),
+        _ => Ok(readings.pop()),
     }
 }
 

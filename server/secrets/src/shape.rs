@@ -25,118 +25,131 @@ pub enum Part {
     Data,
 }
 
+/// How variables can affect the placeholders in the result of a function.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Influence {
+    /// The function has only text from the model.
+    None,
+    /// Variables can add placeholders, which shows in their number.
+    Adds,
+    /// Variables can also remove those of the model, so no placeholder can be trusted.
+    Replaces,
+}
+
 /// The statically known structure of a value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Shape {
-    /// A value without references.
+    /// Any value from a variable.
     #[default]
     Data,
+    /// A literal that has no text, such as null.
+    Constant,
     Text(Vec<Part>),
-    /// The texts that conditions choose from. A value that matches none of them is data.
-    Choice(Vec<Vec<Part>>),
-    Context(BTreeMap<String, Self>),
+    /// One of several shapes, none of which is a choice.
+    Choice(Vec<Self>),
+    /// The known entries, and whether a variable can have supplied further ones.
+    Context(BTreeMap<String, Self>, bool),
     List(Vec<Self>),
     /// A list whose items all have the same shape.
     Repeated(Box<Self>),
     /// A computed value that can have these references anywhere.
-    Computed(Counts),
+    Computed(Counts, Influence),
 }
 
 impl Shape {
-    /// The result of an unknown operation on these operands.
-    pub fn computed(operands: &[Self]) -> Self {
-        let mut counts = Counts::new();
-        for operand in operands {
+    /// The result of an operation that contains the operands in `kept`, and possibly parts of the others.
+    pub fn computed(kept: &[Self], others: &[Self]) -> Self {
+        let (operands, mut counts) = (kept.iter().chain(others), Counts::new());
+        for operand in operands.clone() {
             operand.for_each_reference(&mut |reference, count| {
                 *counts.entry(reference.clone()).or_default() += count
             });
         }
-        if counts.is_empty() { Self::Data } else { Self::Computed(counts) }
+        if !operands.clone().any(Self::has_data) {
+            return Self::Computed(counts, Influence::None);
+        }
+        if counts.is_empty() {
+            return Self::Data;
+        }
+        // If the only operand is null, so is the result.
+        let is_complete = kept.iter().all(|operand| operand.is_complete(kept.len() == 1));
+        let is_counted = is_complete && !others.iter().any(Self::has_references);
+        Self::Computed(counts, if is_counted { Influence::Adds } else { Influence::Replaces })
+    }
+
+    /// Whether the value always has all of its placeholders. With `or_null`, it may be null instead.
+    fn is_complete(&self, or_null: bool) -> bool {
+        match self {
+            Self::Text(parts) if or_null || !parts.contains(&Part::Data) => true,
+            Self::Computed(_, Influence::Adds) => or_null,
+            Self::Context(..) | Self::List(_) => self.children().iter().all(|child| child.is_complete(false)),
+            _ => !self.has_references(),
+        }
     }
 
     /// The result of `+`.
-    pub fn concatenation(operands: Vec<Self>) -> Self {
+    pub fn concatenation(operands: &[Self]) -> Self {
         let mut joined = vec![Vec::new()];
-        for operand in &operands {
-            match operand.variants() {
-                Some(variants) if variants.len() == 1 => {
-                    joined.iter_mut().for_each(|parts| parts.extend_from_slice(&variants[0]))
+        for operand in operands {
+            match operand.alternatives().iter().map(Self::parts).collect::<Option<Vec<_>>>().as_deref() {
+                Some([end]) => joined.iter_mut().for_each(|parts| parts.extend_from_slice(end)),
+                Some(ends) if joined.len() * ends.len() <= SECRET_TEXT_VARIANT_COUNT_MAX => {
+                    joined = joined
+                        .iter()
+                        .flat_map(|start| ends.iter().map(|end| [&start[..], end].concat()))
+                        .collect();
                 }
-                Some(variants) if joined.len() * variants.len() <= SECRET_TEXT_VARIANT_COUNT_MAX => {
-                    let extended = |start: &Vec<Part>| {
-                        variants.iter().map(|end| [&start[..], end].concat()).collect::<Vec<_>>()
+                // One null operand makes the sum null.
+                _ => {
+                    return match Self::computed(operands, &[]) {
+                        Self::Computed(counts, Influence::Replaces)
+                            if operands.iter().all(|it| it.is_complete(true)) =>
+                        {
+                            Self::Computed(counts, Influence::Adds)
+                        }
+                        shape => shape,
                     };
-                    joined = joined.iter().flat_map(extended).collect();
                 }
-                _ => return Self::computed(&operands),
             }
         }
-        if operands.iter().any(|operand| matches!(operand, Self::Choice(_))) {
-            Self::Choice(joined)
-        } else {
-            Self::Text(joined.remove(0))
-        }
+        Self::choice(joined.into_iter().map(Self::Text))
     }
 
-    /// The texts that the value can be, if the positions of its references are known.
-    fn variants(&self) -> Option<Vec<Vec<Part>>> {
+    /// The value as an operand of `+`, if the positions of its references are known.
+    fn parts(&self) -> Option<&[Part]> {
         match self {
-            Self::Text(parts) => Some(vec![parts.clone()]),
-            Self::Choice(variants) => Some(variants.clone()),
-            _ => (!self.has_references()).then(|| vec![vec![Part::Data]]),
+            Self::Text(parts) => Some(parts),
+            _ => (!self.has_references()).then_some(&[Part::Data]),
         }
     }
 
-    /// The shape of a value that a condition may replace with data.
-    fn conditional(self) -> Self {
-        match self {
-            Self::Text(parts) => Self::Choice(vec![parts]),
-            Self::Context(entries) => {
-                Self::Context(entries.into_iter().map(|(key, it)| (key, it.conditional())).collect())
-            }
-            Self::List(items) => Self::List(items.into_iter().map(Self::conditional).collect()),
-            Self::Repeated(item) => Self::Repeated(Box::new(item.conditional())),
-            other => other,
+    /// A value that has one of these shapes.
+    pub fn choice(shapes: impl IntoIterator<Item = Self>) -> Self {
+        let mut all = Vec::new();
+        for shape in shapes {
+            if let Self::Choice(nested) = shape { all.extend(nested) } else { all.push(shape) }
+        }
+        match all.len() {
+            1 => all.remove(0),
+            ..=SECRET_TEXT_VARIANT_COUNT_MAX => Self::Choice(all),
+            _ => Self::computed(&[], &all),
         }
     }
 
-    /// A value that has one of two shapes.
-    pub fn either(self, other: Self) -> Self {
-        if !self.has_references() && !other.has_references() {
-            return Self::Data;
-        }
-        if let (Some(left), Some(right)) = (self.variants(), other.variants())
-            && left.len() + right.len() <= SECRET_TEXT_VARIANT_COUNT_MAX
-        {
-            return Self::Choice([left, right].concat());
-        }
-        match (self.conditional(), other.conditional()) {
-            (left, right) if left == right || !right.has_references() => left,
-            (left, right) if !left.has_references() => right,
-            (Self::Context(mut left), Self::Context(right)) => {
-                for (key, shape) in right {
-                    let entry = left.entry(key).or_default();
-                    *entry = std::mem::take(entry).either(shape);
-                }
-                Self::Context(left)
-            }
-            (left, right) => {
-                let mut counts = left.counts();
-                for (reference, count) in right.counts() {
-                    let entry = counts.entry(reference).or_default();
-                    *entry = count.max(*entry);
-                }
-                Self::Computed(counts)
-            }
-        }
+    pub fn alternatives(&self) -> &[Self] {
+        if let Self::Choice(shapes) = self { shapes } else { std::slice::from_ref(self) }
     }
 
     /// The shape of the property at a path.
-    pub fn at(&self, path: &[&str]) -> Option<&Self> {
+    pub fn at(&self, path: &[&str]) -> Self {
         match (self, path) {
-            (_, []) | (Self::Computed(_), _) => Some(self),
-            (Self::Context(entries), [name, rest @ ..]) => entries.get(*name)?.at(rest),
-            _ => None,
+            (_, []) => self.clone(),
+            (Self::Context(entries, _), [name, rest @ ..]) => {
+                entries.get(*name).map_or(Self::Data, |it| it.at(rest))
+            }
+            (Self::Choice(shapes), _) => Self::choice(shapes.iter().map(|shape| shape.at(path))),
+            (Self::Constant | Self::Text(_), _) => Self::Constant,
+            _ => Self::computed(&[], std::slice::from_ref(self)),
         }
     }
 
@@ -144,21 +157,35 @@ impl Shape {
     pub fn set(&mut self, path: &[&str], shape: Self) {
         match (&mut *self, path) {
             (_, []) => *self = shape,
-            (Self::Context(entries), [name, rest @ ..]) => {
+            (Self::Context(entries, _), [name, rest @ ..]) => {
                 entries.entry((*name).to_owned()).or_default().set(rest, shape)
             }
-            (Self::Computed(_), _) => *self = Self::computed(&[std::mem::take(self), shape]),
+            (previous @ (Self::Computed(..) | Self::Choice(_)), _) if previous.has_references() => {
+                *previous = Self::computed(&[], &[std::mem::take(previous), shape]);
+            }
             _ => {
-                *self = Self::Context(BTreeMap::new());
+                *self = Self::Context(BTreeMap::new(), true);
                 self.set(path, shape);
             }
         }
     }
 
-    pub fn counts(&self) -> Counts {
-        match Self::computed(std::slice::from_ref(self)) {
-            Self::Computed(counts) => counts,
-            _ => Counts::new(),
+    fn children(&self) -> Vec<&Self> {
+        match self {
+            Self::Context(entries, _) => entries.values().collect(),
+            Self::Choice(shapes) | Self::List(shapes) => shapes.iter().collect(),
+            Self::Repeated(item) => vec![item],
+            _ => Vec::new(),
+        }
+    }
+
+    /// Whether the value can contain text from a variable.
+    fn has_data(&self) -> bool {
+        match self {
+            Self::Data | Self::Context(_, true) => true,
+            Self::Text(parts) => parts.contains(&Part::Data),
+            Self::Computed(_, influence) => *influence != Influence::None,
+            _ => self.children().into_iter().any(Self::has_data),
         }
     }
 
@@ -170,7 +197,6 @@ impl Shape {
 
     pub fn for_each_reference<'a>(&'a self, visit: &mut dyn FnMut(&'a Reference, usize)) {
         match self {
-            Self::Data => {}
             Self::Text(parts) => {
                 for part in parts {
                     if let Part::Secret(reference) = part {
@@ -178,25 +204,10 @@ impl Shape {
                     }
                 }
             }
-            Self::Choice(variants) => {
-                let mut most = BTreeMap::new();
-                for parts in variants {
-                    let mut counts = BTreeMap::new();
-                    for part in parts {
-                        if let Part::Secret(reference) = part {
-                            let (count, highest) =
-                                (counts.entry(reference).or_insert(0), most.entry(reference).or_insert(0));
-                            *count += 1;
-                            *highest = usize::max(*highest, *count);
-                        }
-                    }
-                }
-                most.into_iter().for_each(|(reference, count)| visit(reference, count));
+            Self::Computed(counts, _) => {
+                counts.iter().for_each(|(reference, count)| visit(reference, *count))
             }
-            Self::Context(entries) => entries.values().for_each(|shape| shape.for_each_reference(visit)),
-            Self::List(items) => items.iter().for_each(|shape| shape.for_each_reference(visit)),
-            Self::Repeated(item) => item.for_each_reference(visit),
-            Self::Computed(counts) => counts.iter().for_each(|(reference, count)| visit(reference, *count)),
+            _ => self.children().into_iter().for_each(|shape| shape.for_each_reference(visit)),
         }
     }
 
@@ -212,15 +223,16 @@ impl Shape {
             Part::Data => own,
         };
         match self {
-            Self::Data => (own, 0),
+            Self::Data | Self::Constant => (own, 0),
             Self::Text(parts) => (parts.iter().map(part_bytes).sum(), 0),
-            Self::Choice(variants) => (variants.iter().flatten().map(part_bytes).sum(), 0),
-            Self::Context(entries) => {
+            Self::Context(entries, _) => {
                 entries.iter().map(|(key, shape)| (key.len(), shape)).fold((own, 0), nested)
             }
-            Self::List(items) => items.iter().map(|shape| (0, shape)).fold((own, 0), nested),
+            Self::Choice(items) | Self::List(items) => {
+                items.iter().map(|shape| (0, shape)).fold((own, 0), nested)
+            }
             Self::Repeated(item) => nested((own, 0), (0, item)),
-            Self::Computed(counts) => {
+            Self::Computed(counts, _) => {
                 (counts.iter().map(|(it, count)| count * (own + it.placeholder.len())).sum(), 0)
             }
         }

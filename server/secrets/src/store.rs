@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
+use serde::{Deserialize, Serialize};
 use tidemill_model::secret_inputs::is_valid_name;
 use tidemill_record::DEFAULT_TENANT;
 
@@ -19,7 +20,8 @@ const DEFAULT_PREFIX: &str = "SECRET_";
 const TENANT_SEPARATOR: &str = "__";
 
 /// The command-line options of the store.
-#[derive(Args, Clone, Debug, Default)]
+#[derive(Args, Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
 #[command(about = None, long_about = None)]
 pub struct SecretSettings {
     /// Directory with one file per secret. The secrets of a tenant are in a subdirectory with the tenant's ID
@@ -33,6 +35,15 @@ pub struct SecretSettings {
 }
 
 impl SecretSettings {
+    /// Takes the options that are not set from `fallback`.
+    #[must_use]
+    pub fn or(self, fallback: Self) -> Self {
+        Self {
+            secrets_dir: self.secrets_dir.or(fallback.secrets_dir),
+            secrets_env_prefix: self.secrets_env_prefix.or(fallback.secrets_env_prefix),
+        }
+    }
+
     /// Creates the store.
     ///
     /// # Errors

@@ -25,7 +25,7 @@ fn store() -> (TempDir, Secrets) {
 
 fn resolve(inputs: &[(&str, &str)], mut value: Value) -> Result<Value, String> {
     let (_directory, store) = store();
-    let references = References::of_inputs(inputs.iter().copied());
+    let references = References::of_inputs(inputs.iter().copied(), "");
     store.resolver("").resolve(&references, &mut value).map(|()| value).map_err(|error| error.to_string())
 }
 
@@ -91,16 +91,22 @@ fn data_cannot_add_a_reference() {
 }
 
 #[test]
-fn data_in_another_branch_cannot_add_a_reference() {
+fn unknown_branches_must_agree() {
+    let is_refused =
+        |source, value| one(source, value).is_err_and(|error| error.contains("a variable could"));
     let source = "=if c then \"Bearer secrets.A\" else text";
-    assert_eq!(one(source, "Bearer secrets.A"), Ok(json!("Bearer alpha")));
+    assert!(is_refused(source, json!("Bearer secrets.A")));
     assert_eq!(one(source, "x secrets.A"), Ok(json!("x secrets.A")));
-    let source = "=\"?q=\" + q + (if c then \"&key=secrets.A\" else \"\")";
-    assert_eq!(one(source, "?q=secrets.A"), Ok(json!("?q=secrets.A")));
-    assert_eq!(one(source, "?q=secrets.A&key=secrets.A"), Ok(json!("?q=secrets.A&key=alpha")));
-    let source = "=if c then {key: \"secrets.A\"} else other";
-    assert_eq!(one(source, json!({"key": "secrets.A"})), Ok(json!({"key": "alpha"})));
-    assert_eq!(one(source, json!({"key": "x secrets.A"})), Ok(json!({"key": "x secrets.A"})));
+    assert!(is_refused("=if c then {key: \"secrets.A\"} else other", json!({"key": "secrets.A"})));
+    assert!(is_refused("=get or else(text, \"secrets.A\")", json!("secrets.A")));
+    assert_eq!(one("=if c then \"secrets.A\" else null", "secrets.A"), Ok(json!("alpha")));
+    for source in [
+        "=if c then {key: \"secrets.A\"} else {key: \"secrets.A\", note: note}",
+        "=context merge(other, {key: \"secrets.A\"})",
+        "=context put(other, \"key\", \"secrets.A\")",
+    ] {
+        assert_eq!(one(source, json!({"key": "secrets.A"})), Ok(json!({"key": "alpha"})), "{source}");
+    }
     let many = format!("={}", ["(if c then \"secrets.A \" else \"\")"; 40].join(" + "));
     assert_eq!(one(&many, "secrets.A secrets.A "), Ok(json!("alpha alpha ")));
 }

@@ -107,6 +107,8 @@ pub struct Context<'e, 'b, 'm> {
     pub header: CommandHeader,
     /// What the current command activates, if that is known without reading it.
     pub target: Option<Target>,
+    /// An element instance whose inputs the current command has mapped, and the `if` branches to record in its job.
+    pub input_branches: Option<(i64, String)>,
 }
 
 /// The result of processing a command.

@@ -17,6 +17,7 @@ pub mod bpmn;
 pub mod dmn;
 pub mod encoding;
 pub mod graph;
+pub mod input_branches;
 pub mod limits;
 pub mod message_pack;
 pub mod property_text;

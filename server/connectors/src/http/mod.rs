@@ -6,6 +6,7 @@
 mod budget;
 mod connect;
 mod pool;
+mod private_key;
 mod redirect;
 mod spelling;
 mod tls;
@@ -34,6 +35,7 @@ use budget::BodyPermit;
 use connect::{Connection, Dialer};
 use pool::Pool;
 pub use tls::ClientTls;
+pub(crate) use tls::{TlsCache, TlsInput};
 
 /// The options of one request.
 #[derive(Clone, Debug)]
@@ -222,8 +224,19 @@ impl HttpClient {
         let url = Url::parse(&parts.uri.to_string()).map_err(|error| {
             HttpError::new(HttpErrorKind::Protocol, format!("the URL is invalid: {error}"))
         })?;
-        let mut request =
-            Outgoing { method: parts.method, url, headers: parts.headers, body, tls: options.tls.clone() };
+        self.send_to(parts.method, url, parts.headers, body, options).await
+    }
+
+    /// Like [`Self::send`], for a URL that is already parsed.
+    pub(crate) async fn send_to(
+        &self,
+        method: Method,
+        url: Url,
+        headers: HeaderMap,
+        body: Bytes,
+        options: &RequestOptions,
+    ) -> Result<HttpResponse, HttpError> {
+        let mut request = Outgoing { method, url, headers, body, tls: options.tls.clone() };
         let follow = async {
             for _ in 0..=REDIRECT_COUNT_MAX {
                 let response = self.exchange(&request, options).await?;
@@ -261,11 +274,11 @@ impl HttpClient {
             let mut connection = match idle.take() {
                 Some(connection) => connection,
                 None => {
-                    timeout(options.connect_timeout, self.dialer.connect(destination, request.tls.as_ref()))
-                        .await
-                        .map_err(|_| {
-                            HttpError::timed_out("connecting to", destination, options.connect_timeout)
-                        })??
+                    // The state of a TLS handshake is large. Boxing keeps it out of the future of every request.
+                    let connect = Box::pin(self.dialer.connect(destination, request.tls.as_ref()));
+                    timeout(options.connect_timeout, connect).await.map_err(|_| {
+                        HttpError::timed_out("connecting to", destination, options.connect_timeout)
+                    })??
                 }
             };
             let message = request.for_connection(&connection)?;

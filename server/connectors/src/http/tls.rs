@@ -1,12 +1,17 @@
 //! TLS configurations of the client.
 
-use std::sync::{Arc, LazyLock};
+use std::collections::HashMap;
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
 use ring::digest::{SHA256, digest};
 use rustls::client::WantsClientCert;
+use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, ConfigBuilder, RootCertStore};
+use tokio::sync::OnceCell;
+
+use super::private_key;
+use crate::limits::CLIENT_TLS_COUNT_MAX;
 
 /// The system's CA certificates. `SSL_CERT_FILE` and `SSL_CERT_DIR` replace them.
 static SYSTEM_ROOTS: LazyLock<Arc<RootCertStore>> = LazyLock::new(|| {
@@ -25,6 +30,53 @@ pub(super) fn default_config() -> Arc<ClientConfig> {
     Arc::new(builder(SYSTEM_ROOTS.clone()).with_no_client_auth())
 }
 
+/// The PEM texts of the input `clientTls`.
+#[derive(Default)]
+pub(crate) struct TlsInput {
+    /// The client's certificate and key.
+    pub(crate) identity: Option<(String, String)>,
+    pub(crate) password: Option<String>,
+    /// The certificates to trust instead of the system's.
+    pub(crate) trusted: Option<String>,
+}
+
+impl TlsInput {
+    fn fingerprint(&self) -> [u8; 32] {
+        let text = format!("{:?}", (&self.identity, &self.password, &self.trusted));
+        digest(&SHA256, text.as_bytes()).as_ref().try_into().expect("SHA-256 has 32 bytes")
+    }
+}
+
+/// The error names the invalid field and does not quote it.
+type Parsed = Result<ClientTls, String>;
+
+/// Parses each input once, because decrypting a key is slow by design.
+#[derive(Default)]
+pub(crate) struct TlsCache {
+    entries: Mutex<HashMap<[u8; 32], Arc<OnceCell<Parsed>>>>,
+    /// Inputs are parsed one at a time, which bounds the CPU time and memory for decryption.
+    parsing: tokio::sync::Mutex<()>,
+}
+
+impl TlsCache {
+    pub(crate) async fn get(&self, input: TlsInput) -> Parsed {
+        let key = input.fingerprint();
+        let cell = {
+            let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
+            if entries.len() >= CLIENT_TLS_COUNT_MAX && !entries.contains_key(&key) {
+                entries.clear();
+            }
+            entries.entry(key).or_default().clone()
+        };
+        let parse = || async {
+            let _exclusive = self.parsing.lock().await;
+            let parsed = tokio::task::spawn_blocking(move || ClientTls::new(&input)).await;
+            parsed.unwrap_or_else(|_| Err("'clientTls' cannot be read".to_owned()))
+        };
+        cell.get_or_init(parse).await.clone()
+    }
+}
+
 /// The certificates of the input `clientTls`.
 #[derive(Clone, Debug)]
 pub struct ClientTls {
@@ -41,11 +93,8 @@ fn certificates(field: &str, pem: &str) -> Result<Vec<CertificateDer<'static>>, 
 }
 
 impl ClientTls {
-    /// Parses a client certificate with its key, and the certificates to trust instead of the system's. All are PEM texts.
-    ///
-    /// # Errors
-    /// A message that names the invalid field and does not quote it.
-    pub fn new(identity: Option<(&str, &str)>, trusted: Option<&str>) -> Result<Self, String> {
+    fn new(input: &TlsInput) -> Parsed {
+        let trusted = input.trusted.as_deref();
         let roots = match trusted {
             None => SYSTEM_ROOTS.clone(),
             Some(pem) => {
@@ -58,28 +107,25 @@ impl ClientTls {
                 Arc::new(roots)
             }
         };
-        let config = match identity {
+        let config = match &input.identity {
             None => builder(roots).with_no_client_auth(),
             Some((chain, key)) => {
-                let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|_| {
-                    "'clientTls.clientPrivateKey' must be an unencrypted private key in PEM format; to use an encrypted \
-                     key, decrypt it and store it as a secret"
-                })?;
+                let key = private_key::parse(key, input.password.as_deref())?;
                 builder(roots).with_client_auth_cert(certificates("clientCertificate", chain)?, key).map_err(
                     |error| format!("'clientTls.clientCertificate' cannot be used with its key: {error}"),
                 )?
             }
         };
-        let hash = digest(&SHA256, format!("{identity:?}{trusted:?}").as_bytes());
         Ok(Self {
             config: Arc::new(config),
-            fingerprint: hash.as_ref().try_into().expect("SHA-256 has 32 bytes"),
+            fingerprint: input.fingerprint(),
             trusted: trusted.map(Arc::from),
         })
     }
 
     /// Trusts the same servers, but presents no client certificate.
     pub(super) fn without_identity(&self) -> Self {
-        Self::new(None, self.trusted.as_deref()).expect("the certificates were parsed before")
+        Self::new(&TlsInput { trusted: self.trusted.as_deref().map(str::to_owned), ..TlsInput::default() })
+            .expect("the certificates were parsed before")
     }
 }

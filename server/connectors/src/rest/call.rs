@@ -1,7 +1,7 @@
 //! Makes the HTTP call of a job.
 
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
-use http::{HeaderValue, Request, StatusCode};
+use http::{HeaderValue, StatusCode};
 use serde_json::{Value, json};
 use tidemill_secrets::Resolver;
 
@@ -21,7 +21,12 @@ pub(super) async fn call(
     input: Input,
     secrets: &mut Resolver,
 ) -> Result<Value, Failure> {
-    let Input { method, mut url, mut headers, body, ignores_nulls, authentication, options, format } = input;
+    let Input { method, mut url, mut headers, body, ignores_nulls, authentication, mut options, tls, format } =
+        input;
+    if let Some(tls) = tls {
+        let parsed = worker.tls.get(tls).await;
+        options.tls = Some(parsed.map_err(|error| Failure::permanent(format!("Invalid input: {error}")))?);
+    }
     let context = &*worker.context;
     let destination = Destination::of(&url).expect("the URL was validated");
 
@@ -41,23 +46,25 @@ pub(super) async fn call(
         Authentication::Query(name, value) => append_parameters(&mut url, &[(name.clone(), value.clone())]),
         Authentication::None | Authentication::OAuth(_) => {}
     }
-    let uri: http::Uri =
-        url.as_str().parse().map_err(|error| Failure::input("url", format_args!("is not valid: {error}")))?;
+    url.as_str()
+        .parse::<http::Uri>()
+        .map_err(|error| Failure::input("url", format_args!("is not valid: {error}")))?;
 
     let mut rejected = None;
     let mut received = loop {
         let mut cached = None;
         if let Authentication::OAuth(request) = &authentication {
             let (token, is_cached) =
-                worker.tokens.get(context, &job.topic.name, request, &options, rejected.as_ref()).await?;
+                Box::pin(worker.tokens.get(context, &job.topic.name, request, &options, rejected.as_ref()))
+                    .await?;
             secrets.also_mask(&token.text);
             headers.insert(AUTHORIZATION, token.header.clone());
             cached = is_cached.then_some(token);
         }
-        let mut request = Request::new(body.clone());
-        (*request.method_mut(), *request.uri_mut(), *request.headers_mut()) =
-            (method.clone(), uri.clone(), headers.clone());
-        let received = context.http.send(request, &options).await?;
+        let received = context
+            .http
+            .send_to(method.clone(), url.clone(), headers.clone(), body.clone(), &options)
+            .await?;
         // A cached token may have been revoked, so the call is repeated once with a new one.
         if received.status != StatusCode::UNAUTHORIZED || cached.is_none() || rejected.is_some() {
             break received;

@@ -7,10 +7,12 @@ use tidemill_secrets::{References, Resolver};
 use super::failure::Failure;
 use super::input::Field;
 use super::url_secrets;
-use super::url_template::UrlTemplate;
+use super::url_template::{Analysis, UrlTemplate};
 
 /// The entry with which Camunda's models call functions of its connector runtime.
 const FUNCTION_KEY: &str = "camunda.function.type";
+
+const TOKEN_ENDPOINT: &str = "authentication.oauthTokenEndpoint";
 
 /// An input mapping as it is written in the model.
 #[derive(Deserialize)]
@@ -25,19 +27,25 @@ pub(super) struct Element {
     targets: Vec<String>,
     references: References,
     url: UrlTemplate,
+    token_endpoint: UrlTemplate,
+    /// The inputs that can be contexts in JSON text.
+    contexts: [(&'static str, UrlTemplate); 2],
     /// The target of a mapping that contains [`FUNCTION_KEY`].
     function_target: Option<String>,
 }
 
 impl Element {
-    pub(super) fn new(mappings: &[Mapping]) -> Self {
+    pub(super) fn new(mappings: &[Mapping], branches: &str) -> Self {
         let pairs = || mappings.iter().map(|mapping| (mapping.target.as_str(), mapping.source.as_str()));
+        let analysis = Analysis::of_inputs(pairs(), branches);
         Self {
             targets: pairs()
                 .map(|(target, _)| target.split('.').next().unwrap_or_default().to_owned())
                 .collect(),
-            references: References::of_inputs(pairs()),
-            url: UrlTemplate::of_inputs(pairs()),
+            references: References::of_inputs(pairs(), branches),
+            url: analysis.template("url"),
+            token_endpoint: analysis.template(TOKEN_ENDPOINT),
+            contexts: ["headers", "queryParameters"].map(|name| (name, analysis.template(name))),
             function_target: pairs()
                 .find(|(_, source)| source.contains(FUNCTION_KEY))
                 .map(|(target, _)| target.to_owned()),
@@ -57,12 +65,26 @@ impl Element {
         if let Some(entries) = variables.as_object_mut().filter(|_| is_mapped("url")) {
             entries.retain(|name, _| is_mapped(name) || ["method", "body"].contains(&name.as_str()));
         }
-        if !Field::root(&variables).get("skipEncoding").flag()?
-            && let Some(Value::String(url)) = variables.get_mut("url")
-        {
-            let mut resolve = |literal: &str| url_secrets::resolve_literal(literal, secrets);
-            *url =
-                self.url.escape_data(url, &mut resolve).map_err(|problem| Failure::input("url", problem))?;
+        for (name, template) in &self.contexts {
+            if variables[name]
+                .as_str()
+                .is_some_and(|text| !text.trim().is_empty() && !template.has_one_source(text))
+            {
+                return Err(Failure::input(
+                    name,
+                    "is a computed text, to which a variable could add entries; use a context",
+                ));
+            }
+        }
+        if !Field::root(&variables).get("skipEncoding").flag()? {
+            for (path, template) in [("url", &self.url), (TOKEN_ENDPOINT, &self.token_endpoint)] {
+                if let Some(Value::String(url)) = path.split('.').try_fold(&mut variables, Value::get_mut) {
+                    let mut resolve = |literal: &str| url_secrets::resolve_literal(literal, secrets);
+                    *url = template
+                        .escape_data(url, &mut resolve)
+                        .map_err(|problem| Failure::input(path, problem))?;
+                }
+            }
         }
         let written = variables["url"].as_str().unwrap_or_default().to_owned();
         secrets.resolve(&self.references, &mut variables).map_err(Failure::permanent)?;

@@ -1,5 +1,6 @@
 //! Reads and validates the variables of a job. Messages name the field, but never quote its value, which may be a secret.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use encoding_rs::Encoding;
@@ -14,7 +15,7 @@ use super::failure::Failure;
 use super::url_template;
 use crate::destinations::Destination;
 use crate::expression::type_name;
-use crate::http::{ClientTls, RequestOptions};
+use crate::http::{RequestOptions, TlsInput};
 use crate::limits::{HTTP_CALL_TIME_MAX, HTTP_TIMEOUT_DEFAULT, REQUEST_HEADER_COUNT_MAX};
 
 /// The variables that the connector reads.
@@ -42,16 +43,16 @@ pub(super) const COMPONENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'
 /// A value of the input, and its path for messages.
 pub(super) struct Field<'a> {
     value: &'a Value,
-    path: String,
+    path: Cow<'a, str>,
 }
 
 impl<'a> Field<'a> {
     pub(super) fn root(value: &'a Value) -> Self {
-        Self { value, path: String::new() }
+        Self { value, path: "".into() }
     }
 
-    pub(super) fn get(&self, name: &str) -> Self {
-        let path = if self.path.is_empty() { name.to_owned() } else { format!("{}.{name}", self.path) };
+    pub(super) fn get(&self, name: &'a str) -> Self {
+        let path = if self.path.is_empty() { name.into() } else { [&self.path, ".", name].concat().into() };
         Self { value: &self.value[name], path }
     }
 
@@ -202,6 +203,7 @@ pub(super) struct Input {
     pub(super) ignores_nulls: bool,
     pub(super) authentication: Authentication,
     pub(super) options: RequestOptions,
+    pub(super) tls: Option<TlsInput>,
     pub(super) format: Format,
 }
 
@@ -224,7 +226,7 @@ impl Input {
             read_timeout: root.get("readTimeoutInSeconds").timeout()?.unwrap_or(connect_timeout),
             follows_redirects: root.get("followRedirects").flag()?,
             body_bytes_max,
-            tls: client_tls(&root.get("clientTls").context()?)?,
+            tls: None,
         };
         Ok(Self {
             body: if [Method::POST, Method::PUT, Method::PATCH].contains(&method) {
@@ -238,6 +240,7 @@ impl Input {
             ignores_nulls: root.get("ignoreNullValues").flag()?,
             authentication: Authentication::parse(&root)?,
             options,
+            tls: client_tls(&root.get("clientTls").context()?)?,
             format: response_format(&root)?,
         })
     }
@@ -259,7 +262,7 @@ fn headers(field: &Field<'_>) -> Result<HeaderMap, Failure> {
     Ok(headers)
 }
 
-fn client_tls(field: &Field<'_>) -> Result<Option<ClientTls>, Failure> {
+fn client_tls(field: &Field<'_>) -> Result<Option<TlsInput>, Failure> {
     let (certificate, key) = (field.get("clientCertificate"), field.get("clientPrivateKey"));
     let identity = match certificate.is_missing() && key.is_missing() {
         true => None,
@@ -269,10 +272,7 @@ fn client_tls(field: &Field<'_>) -> Result<Option<ClientTls>, Failure> {
     if identity.is_none() && trusted.is_none() {
         return Ok(None);
     }
-    let identity = identity.as_ref().map(|(certificate, key)| (certificate.as_str(), key.as_str()));
-    ClientTls::new(identity, trusted.as_deref())
-        .map(Some)
-        .map_err(|error| Failure::permanent(format!("Invalid input: {error}")))
+    Ok(Some(TlsInput { identity, password: field.get("privateKeyPassword").text()?, trusted }))
 }
 
 fn response_format(root: &Field<'_>) -> Result<Format, Failure> {

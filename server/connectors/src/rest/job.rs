@@ -8,6 +8,7 @@ use std::time::Duration;
 use http::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tidemill_model::input_branches;
 use tidemill_secrets::Resolver;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::sleep;
@@ -47,6 +48,11 @@ impl Job {
         self.custom_headers.get(name)?.as_str().filter(|text| !text.trim().is_empty())
     }
 
+    /// The `if` branches that the input mappings have taken. It is empty if they are unknown.
+    pub(super) fn branches(&self) -> &str {
+        self.header(input_branches::HEADER).unwrap_or_default()
+    }
+
     /// A task header with a duration.
     pub(super) fn duration(&self, name: &str) -> Result<Option<Duration>, Failure> {
         let invalid = || Failure::input(name, "must be an ISO 8601 duration such as PT30S");
@@ -55,7 +61,7 @@ impl Job {
 
     /// The same for all attempts. Job keys alone would repeat in another cluster.
     pub(super) fn idempotency_key(&self) -> String {
-        format!("{}-{}", self.cluster_id, self.job_key)
+        [&*self.cluster_id, "-", &self.job_key].concat()
     }
 }
 
@@ -137,7 +143,7 @@ async fn attempt(
             request(worker, Method::GET, &path, None).await.map_err(Stop::Abandoned)?;
         let mappings =
             mappings.ok_or_else(|| Failure::permanent("Invalid input: the input mappings are too large"))?;
-        Ok::<_, Stop>(Element::new(&mappings))
+        Ok::<_, Stop>(Element::new(&mappings, job.branches()))
     };
     let element = cell.get_or_try_init(load).await?;
     let variables = serde_json::from_str(job.variables.get()).map_err(|error| {

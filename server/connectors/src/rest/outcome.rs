@@ -10,7 +10,7 @@ use tidemill_secrets::Resolver;
 use super::failure::Failure;
 use super::input::as_text;
 use super::job::Job;
-use crate::expression::{evaluate, is_blank, result_variables, type_name};
+use crate::expression::{evaluate_with, is_blank, result_variables, type_name};
 use crate::limits::{CONNECTOR_MESSAGE_CHARS_MAX, CONNECTOR_RESULT_BYTES_MAX};
 
 type Variables = Map<String, Value>;
@@ -42,13 +42,6 @@ fn check_size(variables: Variables) -> Result<Variables, String> {
     }
 }
 
-/// The variables of expressions: the entries of the result, and the result itself as `response`.
-fn scope_of(result: &Value) -> Value {
-    let mut scope = result.clone();
-    scope["response"] = result.clone();
-    scope
-}
-
 impl Outcome {
     /// The outcome of a call. A result must already be masked.
     pub(super) fn decide(
@@ -61,33 +54,23 @@ impl Outcome {
         let (result_expression, error_expression) =
             (expression("resultExpression"), expression("errorExpression"));
         let completed = result.and_then(|result| {
-            let scope = if result_expression.or(error_expression).is_some() {
-                scope_of(&result)
-            } else {
-                Value::Null
-            };
-            let variables = result_variables(
-                job.header("resultVariable"),
-                result_expression,
-                &result,
-                &scope,
-                environment,
-            );
-            Ok((variables.and_then(check_size).map_err(Failure::permanent)?, scope))
+            let variables =
+                result_variables(job.header("resultVariable"), result_expression, &result, environment);
+            Ok((variables.and_then(check_size).map_err(Failure::permanent)?, result))
         });
-        let (outcome, mut scope) = match completed {
+        let (outcome, scope) = match completed {
             Ok((variables, scope)) => (Self::Complete(variables), scope),
             Err(mut failure) => {
                 failure.message = secrets.mask(&failure.message);
                 failure.reason = failure.reason.map(|reason| secrets.mask(&reason));
                 failure.response.iter_mut().for_each(|response| secrets.mask_json(response));
-                let scope = scope_of(&json!({"error": failure.to_json()}));
+                let scope = json!({"error": failure.to_json()});
                 (Self::of_failure(job, failure), scope)
             }
         };
         let Some(text) = error_expression else { return outcome };
-        scope["job"] = json!({"retries": job.retries});
-        match evaluate(text, &scope, environment).and_then(Self::of_error_expression) {
+        let more = [("response", &scope), ("job", &json!({"retries": job.retries}))];
+        match evaluate_with(text, &scope, &more, environment).and_then(Self::of_error_expression) {
             Ok(decided) => decided.unwrap_or(outcome),
             Err(error) => {
                 Self::of_failure(job, Failure::permanent(format!("'errorExpression' failed: {error}")))

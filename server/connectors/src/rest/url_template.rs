@@ -2,12 +2,13 @@
 //!
 //! A job contains only the result of an expression such as `"https://shop.example/orders/" + id`. This module matches the
 //! result against the expression's string literals. The text between them came from variables, and is escaped.
+//! The job records which `if` branches were taken. If it does not, all branches that match must give the same URL.
 
-use std::cmp::Reverse;
 use std::collections::HashMap;
 
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 use tidemill_feel::{Expression, Outline};
+use tidemill_model::input_branches;
 
 use crate::limits::{URL_ALTERNATIVE_COUNT_MAX, URL_ANALYSIS_BYTES_MAX};
 
@@ -59,7 +60,7 @@ struct Hole {
     is_computed: bool,
     /// Whether it is made of several values, whose boundaries are unknown.
     is_composite: bool,
-    /// The number of separators in the literals that it was computed from.
+    /// The number of separators from the model that it is certain to contain.
     separator_count: usize,
     /// Whether a function had an argument with separators, which it may have inserted any number of times, or removed.
     has_separator_argument: bool,
@@ -92,12 +93,13 @@ impl Pattern {
         Self { first: String::new(), rest: vec![(hole, String::new())] }
     }
 
-    /// Keeps the separators of a constant from being counted.
-    fn into_argument(self) -> Self {
-        match self.rest.is_empty() && self.first.contains(SEPARATORS) {
-            true => Self::hole(Hole { is_composite: true, has_separator_argument: true, ..Hole::default() }),
-            false => self,
-        }
+    fn is_constant(&self) -> bool {
+        self.rest.is_empty()
+    }
+
+    /// Whether it is one variable and nothing else.
+    fn is_variable(&self) -> bool {
+        self.first.is_empty() && self.rest == [(Hole::default(), String::new())]
     }
 
     fn literals(&self) -> impl Iterator<Item = &str> {
@@ -116,8 +118,8 @@ impl Pattern {
         joined
     }
 
-    /// The text of each hole, or `None` if the URL does not match. The flag is set if the position of a literal with a
-    /// separator is ambiguous.
+    /// The text of each hole, or `None` if the URL does not match. The flag is set if it is ambiguous which
+    /// separators are the model's.
     fn split<'u>(&self, url: &'u str) -> Option<(Vec<&'u str>, bool)> {
         let url = url.strip_prefix(self.first.as_str())?;
         let Some(((_, last), middle)) = self.rest.split_last() else {
@@ -132,10 +134,11 @@ impl Pattern {
             start = at + literal.len();
         }
         values.push(&url[start..]);
+        let is_counted = self.rest.iter().any(|(hole, _)| hole.separator_count > 0);
         let (mut end, mut is_ambiguous) = (url.len(), false);
         for ((_, literal), earliest) in middle.iter().zip(offsets).rev() {
             end = url[..end].rfind(literal.as_str())?;
-            is_ambiguous |= end != earliest && literal.contains(SEPARATORS);
+            is_ambiguous |= end != earliest && (is_counted || literal.contains(SEPARATORS));
         }
         Some((values, is_ambiguous))
     }
@@ -144,8 +147,12 @@ impl Pattern {
         let mut out = self.first.clone();
         // The URL so far with its secrets, if the model starts it. An unreadable secret is reported later.
         let mut resolved = resolve(&self.first).filter(|first| first.contains("://"));
+        // A secret can contain the start of the query.
+        let mut has_secret_query = resolve(&self.first).is_some_and(|first| first.contains('?'));
         for ((hole, next), value) in self.rest.iter().zip(values) {
             let resolved_next = resolve(next);
+            let is_in_query = has_secret_query || out.contains('?');
+            has_secret_query |= resolved_next.as_ref().is_some_and(|text| text.contains('?'));
             let is_host_changed = resolved
                 .as_deref()
                 .zip(resolved_next.as_deref())
@@ -153,7 +160,6 @@ impl Pattern {
             resolved = resolved.zip(resolved_next).map(|(before, after)| format!("{before}{value}{after}"));
             // A value at the start is the base URL, or the whole URL.
             let is_base = out.is_empty();
-            let is_in_query = out.contains('?');
             if is_base && !hole.is_composite {
                 out.push_str(value);
             } else if !is_in_query && value.split('/').any(|segment| percent_decode_str(segment).eq(*b"..")) {
@@ -193,40 +199,109 @@ fn changes_host(before: &str, value: &str, after: &str) -> bool {
 /// The alternatives of a value.
 type Patterns = Vec<Pattern>;
 
-/// The single hole that stands for the result of an unknown operation.
-fn computed<'a>(operands: impl IntoIterator<Item = &'a Pattern>) -> Patterns {
-    let mut hole = Hole { is_computed: true, ..Hole::default() };
-    for pattern in operands {
-        for literal in
-            pattern.literals().filter(|literal| literal.contains('/') || literal.contains(SEPARATORS))
-        {
-            hole = hole.and(Hole { separator_count: literal.matches(SEPARATORS).count(), ..Hole::default() });
+/// The single hole that stands for the result of an operation. It contains all of `kept`, and any parts of `others`.
+fn computed(kept: &[Pattern], others: &[Pattern]) -> Hole {
+    let mut result = Hole { is_computed: true, ..Hole::default() };
+    for (index, pattern) in kept.iter().chain(others).enumerate() {
+        let holes = pattern.rest.iter().map(|(hole, _)| hole);
+        let count = pattern.literals().map(|text| text.matches(SEPARATORS).count()).sum();
+        let count = holes.clone().map(|hole| hole.separator_count).fold(count, usize::saturating_add);
+        if index < kept.len() {
+            result.separator_count = result.separator_count.saturating_add(count);
+        } else {
+            result.has_separator_argument |= count > 0;
         }
-        hole = pattern
-            .rest
-            .iter()
-            .filter(|(inner, _)| inner.is_composite)
-            .fold(hole, |hole, (inner, _)| hole.and(*inner));
+        result.has_separator_argument |= holes.clone().any(|hole| hole.has_separator_argument);
+        result.is_composite |= count > 0
+            || holes.clone().any(|hole| hole.is_composite)
+            || pattern
+                .literals()
+                .any(|text| text.contains('/') || !(text.is_empty() || pattern.is_constant()));
     }
-    vec![Pattern::hole(hole)]
+    result
+}
+
+/// The result of an operation that can return any parts of its operands.
+fn unknown(operands: &[Pattern]) -> Patterns {
+    vec![Pattern::hole(computed(&[], operands))]
+}
+
+/// Whether a path, such as `a.b`, is inside another one.
+fn is_inside(path: &str, outer: &str) -> bool {
+    path.strip_prefix(outer).is_some_and(|rest| rest.starts_with('.'))
 }
 
 /// The analysis of the input mappings of one element.
 #[derive(Default)]
-struct Analysis<'a> {
+pub(super) struct Analysis {
     /// The patterns of the earlier mappings, by target.
-    variables: HashMap<&'a str, Patterns>,
+    variables: HashMap<String, Patterns>,
     /// The size of all patterns so far, including intermediate ones.
     bytes: usize,
 }
 
-impl Analysis<'_> {
+impl Analysis {
+    /// Analyzes input mappings. Each item is a target and a source, as in the model. `branches` is the job's
+    /// [`input_branches::HEADER`].
+    pub(super) fn of_inputs<'a>(inputs: impl Iterator<Item = (&'a str, &'a str)>, branches: &str) -> Self {
+        let mut analysis = Self::default();
+        for (target, source) in inputs {
+            let parsed = source.strip_prefix('=').and_then(|text| Expression::parse(text).ok());
+            let taken = input_branches::taken(branches, target, source);
+            analysis
+                .assign(target, &parsed.as_ref().map_or(Outline::Text(source), |it| it.outline_of(&taken)));
+        }
+        analysis
+    }
+
+    fn assign(&mut self, target: &str, outline: &Outline<'_>) {
+        let mut values = vec![(target.to_owned(), self.patterns(outline))];
+        if let Outline::Context(entries) = outline {
+            for (key, value) in entries {
+                let mut reads_entry = false;
+                value.for_each_path(&mut |path| {
+                    reads_entry |= entries.iter().any(|(other, _)| other != key && *other == path[0])
+                });
+                if !reads_entry {
+                    values.push((format!("{target}.{key}"), self.patterns(value)));
+                }
+            }
+        }
+        self.variables.retain(|path, _| !is_inside(path, target));
+        self.variables.extend(values);
+    }
+
+    /// The forms that a variable or one of its properties can have.
+    pub(super) fn template(&self, path: &str) -> UrlTemplate {
+        if let Some(patterns) = self.variables.get(path) {
+            return UrlTemplate(patterns.clone());
+        }
+        let related =
+            self.variables.iter().filter(|(other, _)| is_inside(path, other) || is_inside(other, path));
+        let related: Patterns =
+            related.flat_map(|(_, patterns)| patterns).filter(|it| !it.is_variable()).cloned().collect();
+        UrlTemplate(if related.is_empty() { vec![Pattern::hole(Hole::default())] } else { unknown(&related) })
+    }
+
+    /// The result of joining operands. One that can be null may be missing, unless that makes the result null.
+    fn joined(&mut self, operands: &[Outline<'_>], mut others: Patterns, propagates_null: bool) -> Patterns {
+        let is_composite = operands.len() > 1 || !others.iter().all(Pattern::is_constant);
+        let mut kept = Vec::new();
+        for operand in operands {
+            let patterns = self.patterns(operand);
+            let is_kept = matches!(patterns.as_slice(), [only] if propagates_null || only.is_constant());
+            if is_kept { kept.extend(patterns) } else { others.extend(patterns) }
+        }
+        let hole = computed(&kept, &others);
+        vec![Pattern::hole(Hole { is_composite: hole.is_composite || is_composite, ..hole })]
+    }
+
     /// Replaces patterns that exceed the limits with a hole.
     fn bounded(&mut self, patterns: Patterns) -> Patterns {
         let literals = patterns.iter().flat_map(Pattern::literals);
         self.bytes += literals.map(|text| text.len() + size_of::<(Hole, String)>()).sum::<usize>();
         let is_too_large = patterns.len() > URL_ALTERNATIVE_COUNT_MAX || self.bytes > URL_ANALYSIS_BYTES_MAX;
-        if is_too_large { computed(&patterns) } else { patterns }
+        if is_too_large { unknown(&patterns) } else { patterns }
     }
 
     fn all<'o>(&mut self, outlines: impl IntoIterator<Item = &'o Outline<'o>>) -> Patterns {
@@ -236,11 +311,11 @@ impl Analysis<'_> {
     fn patterns(&mut self, outline: &Outline<'_>) -> Patterns {
         let patterns = match outline {
             Outline::Text(text) => vec![Pattern::text(text)],
-            Outline::Path(path) => match (self.variables.get(path.join(".").as_str()), path.as_slice()) {
-                (Some(patterns), _) if self.bytes <= URL_ANALYSIS_BYTES_MAX => patterns.clone(),
-                (Some(_), _) => vec![Pattern::hole(Hole { is_composite: true, ..Hole::default() })],
-                (None, ["camunda", "secrets", _]) => vec![Pattern::text(&path.join("."))],
-                (None, _) => vec![Pattern::hole(Hole::default())],
+            Outline::Constant => vec![Pattern::hole(Hole::default())],
+            Outline::Path(path) => match path.as_slice() {
+                ["camunda", "secrets", _] => vec![Pattern::text(&path.join("."))],
+                _ if self.bytes <= URL_ANALYSIS_BYTES_MAX => self.template(&path.join(".")).0,
+                _ => vec![Pattern::hole(Hole { is_composite: true, ..Hole::default() })],
             },
             Outline::Sum(operands) => operands.iter().fold(vec![Pattern::default()], |left, operand| {
                 let right = self.patterns(operand);
@@ -249,49 +324,46 @@ impl Analysis<'_> {
                 )
             }),
             Outline::If { branches, .. } => self.all(branches),
-            Outline::List(operands) => computed(&self.all(operands)),
-            Outline::Other(operands) => {
-                let mut patterns = self.all(operands.iter().take(1));
-                // Later arguments, such as the pattern of `replace`, need not appear in the result.
-                patterns.extend(self.all(operands.iter().skip(1)).into_iter().map(Pattern::into_argument));
-                computed(&patterns)
+            Outline::List(items) => self.joined(items, Vec::new(), false),
+            Outline::Preserving { kept, others } => {
+                let others = self.all(others);
+                self.joined(kept, others, kept.len() == 1)
             }
-            Outline::Context(entries) => computed(&self.all(entries.iter().map(|(_, value)| value))),
-            Outline::For { sources, body } => computed(&self.all(sources.iter().chain([&**body]))),
+            Outline::Other(operands) => unknown(&self.all(operands)),
+            Outline::Context(entries) => unknown(&self.all(entries.iter().map(|(_, value)| value))),
+            Outline::For { sources, body, .. } => unknown(&self.all(sources.iter().chain([&**body]))),
         };
         self.bounded(patterns)
     }
 }
 
-/// The forms that the input `url` of a task can have, the most specific one first.
+/// The forms that an input of a task can have.
 pub(super) struct UrlTemplate(Patterns);
 
 impl UrlTemplate {
-    /// Analyzes input mappings. Each item is a target and a source, as in the model.
-    pub(super) fn of_inputs<'a>(inputs: impl Iterator<Item = (&'a str, &'a str)>) -> Self {
-        let mut analysis = Analysis::default();
-        for (target, source) in inputs {
-            let patterns =
-                match source.strip_prefix('=').filter(|text| !text.is_empty()).map(Expression::parse) {
-                    None => vec![Pattern::text(source)],
-                    Some(Ok(expression)) => analysis.patterns(&expression.outline()),
-                    Some(Err(_)) => Vec::new(),
-                };
-            analysis.variables.insert(target, patterns);
-        }
-        let mut patterns = analysis.variables.remove("url").unwrap_or_default();
-        patterns.sort_by_key(|pattern| Reverse(pattern.literals().map(str::len).sum::<usize>()));
-        Self(patterns)
+    /// Whether a text is entirely from the model or entirely from one variable.
+    pub(super) fn has_one_source(&self, text: &str) -> bool {
+        self.0
+            .iter()
+            .all(|pattern| pattern.is_constant() || pattern.is_variable() || pattern.split(text).is_none())
     }
 
     /// Escapes the parts of a URL that came from variables. A URL that the expression cannot have produced was set by an
     /// operator, and is returned unchanged.
     pub(super) fn escape_data(&self, url: &str, resolve: Resolve<'_>) -> Result<String, &'static str> {
-        match self.0.iter().find_map(|pattern| Some((pattern, pattern.split(url)?))) {
-            None => Ok(url.to_owned()),
-            Some((_, (_, true))) => Err(AMBIGUOUS),
-            Some((pattern, (values, false))) => pattern.fill(&values, resolve),
+        let mut agreed = None;
+        for (pattern, (values, is_ambiguous)) in self.0.iter().filter_map(|it| Some((it, it.split(url)?))) {
+            if is_ambiguous {
+                return Err(AMBIGUOUS);
+            }
+            let escaped =
+                if pattern.is_constant() { url.to_owned() } else { pattern.fill(&values, resolve)? };
+            if agreed.is_some_and(|other: String| encode(&other) != encode(&escaped)) {
+                return Err(AMBIGUOUS);
+            }
+            agreed = Some(escaped);
         }
+        Ok(agreed.unwrap_or_else(|| url.to_owned()))
     }
 }
 
@@ -301,7 +373,8 @@ mod tests {
 
     fn escaped(source: &str, url: &str) -> Result<String, &'static str> {
         let inputs = [("root", "http://h/v1?key=1"), ("filter", r#"="&f=" + f"#), ("url", source)];
-        UrlTemplate::of_inputs(inputs.into_iter())
+        Analysis::of_inputs(inputs.into_iter(), "")
+            .template("url")
             .escape_data(url, &mut |text| Some(text.replace("{{secrets.BASE}}", "http://h")))
     }
 
@@ -322,7 +395,6 @@ mod tests {
             (r#"="http://h?q=" + replace(q, " ", "+")"#, "http://h?q=a+b&c", "http://h?q=a+b%26c"),
             ("=root + filter", "http://h/v1?key=1&f=a&b", "http://h/v1?key=1&f=a%26b"),
             (r#"="http://h" + (if a then "?a=" + a else "")"#, "http://h?a=1&b", "http://h?a=1%26b"),
-            (r#"=if a then other else "http://h/" + id"#, "http://h/1?b", "http://h/1%3Fb"),
             (r#"=string join(["http://h?a=", a, "&b=1"])"#, "http://h?a=1&b=1", "http://h?a=1&b=1"),
             (r#"="https://" + shop + ".example/" + id"#, "https://a.example/1", "https://a.example/1"),
             (r#"="http://h:" + port + path"#, "http://h:81/a", "http://h:81/a"),
@@ -343,6 +415,8 @@ mod tests {
             (r#"="{{secrets.BASE}}" + path"#, "{{secrets.BASE}}ost/a", "host"),
             (r#"="http://secrets.example" + path"#, "http://secrets.example.test/", "host"),
             (r#"="http://h/" + split(id, "[?&]")[1]"#, "http://h/1?a=1", "queryParameters"),
+            (r#"=if a then other else "http://h/" + id"#, "http://h/1?b", "queryParameters"),
+            ("=string join([base, id])", "http://h/1?a=1", "queryParameters"),
             ("=base + id", "http://h/1?a=1", "queryParameters"),
             (r#"=replace("http://h/ID?a=1", "ID", id)"#, "http://h/1?b=2&?a=1", "queryParameters"),
         ] {
@@ -354,7 +428,7 @@ mod tests {
     fn mappings_that_double_a_text_stay_bounded() {
         let inputs = [("url", "http://h/")].into_iter().chain([("url", "=url + url"); 100]);
         assert_eq!(
-            UrlTemplate::of_inputs(inputs).escape_data("http://h/?a=1", &mut |_| None),
+            Analysis::of_inputs(inputs, "").template("url").escape_data("http://h/?a=1", &mut |_| None),
             Err(AMBIGUOUS)
         );
     }

@@ -9,6 +9,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tidemill_core::histogram::Histogram;
 use tidemill_core::metrics::{Counter, Gauge, Registry};
+use tidemill_model::input_branches::REST_JOB_TYPE;
 use tidemill_secrets::CONNECTOR_WORKER;
 use tokio::sync::{OnceCell, Semaphore};
 use tokio::task::{AbortHandle, JoinSet};
@@ -19,14 +20,13 @@ use super::element::Element;
 use super::input::VARIABLES;
 use super::job::{self, Job};
 use super::slots::Slots;
-use crate::http::BodyBudget;
+use crate::http::{BodyBudget, TlsCache};
 use crate::limits::{
     CACHED_ELEMENT_COUNT_MAX, DESTINATION_LARGE_BODY_COUNT_MAX, REST_ACTIVATION_COUNT_MAX, REST_JOB_TIMEOUT,
     REST_POLL_COUNT_MAX,
 };
 use crate::{BrokerError, Context, Topic};
 
-const JOB_TYPE: &str = "io.camunda:http-json:1";
 /// How long an activation waits for jobs. It is below the idle timeouts of common proxies.
 const LONG_POLL_MS: u64 = 30_000;
 /// How often new topics are looked for.
@@ -87,6 +87,7 @@ pub(super) struct Worker {
     pub(super) uploads: BodyBudget,
     pub(super) slots: Slots,
     pub(super) tokens: TokenCache,
+    pub(super) tls: TlsCache,
     pub(super) metrics: Metrics,
     /// The idempotency keys of the jobs whose calls are being prepared or made.
     claimed: Mutex<HashSet<String>>,
@@ -110,8 +111,8 @@ impl Worker {
     }
 }
 
-/// A process definition key and an element id.
-type ElementKey = (String, String);
+/// A process definition key, an element id, and the branches that its input mappings have taken.
+type ElementKey = (String, String, String);
 
 /// The cache for an uninterrupted series of activations. After an error, the broker may have been restored or replaced, so
 /// that the same keys refer to other models.
@@ -124,7 +125,10 @@ impl Session {
         if elements.len() >= CACHED_ELEMENT_COUNT_MAX {
             elements.clear();
         }
-        elements.entry((job.process_definition_key.clone(), job.element_id.clone())).or_default().clone()
+        elements
+            .entry((job.process_definition_key.clone(), job.element_id.clone(), job.branches().to_owned()))
+            .or_default()
+            .clone()
     }
 }
 
@@ -157,6 +161,7 @@ pub(crate) async fn run(context: Arc<Context>) {
         uploads: BodyBudget::new(DESTINATION_LARGE_BODY_COUNT_MAX),
         slots: Slots::new(context.config.host_concurrency, context.clock.clone()),
         tokens: TokenCache::default(),
+        tls: TlsCache::default(),
         metrics: Metrics::register(&context.registry),
         claimed: Mutex::default(),
         context: context.clone(),
@@ -229,7 +234,7 @@ async fn activate(
         drop(worker.capacity.acquire().await);
         let share = worker.capacity.available_permits() / poll_count(topic);
         let request = json!({
-            "type": JOB_TYPE,
+            "type": REST_JOB_TYPE,
             "worker": CONNECTOR_WORKER,
             "timeout": REST_JOB_TIMEOUT.as_millis() as u64,
             "maxJobsToActivate": share.clamp(1, REST_ACTIVATION_COUNT_MAX),

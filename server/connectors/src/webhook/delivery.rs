@@ -93,12 +93,7 @@ pub fn response_of(
 fn variables(endpoint: &Endpoint<'_>, result: &Value) -> Result<Map<String, Value>, Refusal> {
     let (name, source) =
         (endpoint.webhook.result_variable.as_deref(), endpoint.webhook.result_expression.as_deref());
-    let mut scope = result.clone();
-    if source.is_some_and(|source| source.contains("response")) {
-        scope["response"] = result.clone();
-    }
-    result_variables(name, source, result, &scope, &endpoint.context.environment())
-        .map_err(Refusal::unprocessable)
+    result_variables(name, source, result, &endpoint.context.environment()).map_err(Refusal::unprocessable)
 }
 
 /// The message without its variables; `None` for an element that creates an instance.

@@ -10,6 +10,7 @@
 
 mod address;
 mod authentication;
+mod body_memory;
 mod delivery;
 mod documents;
 mod endpoint;
@@ -23,4 +24,4 @@ mod settings;
 mod signature;
 
 pub(crate) use server::Server;
-pub use settings::{WebhookConfig, WebhookSettings};
+pub use settings::WebhookConfig;

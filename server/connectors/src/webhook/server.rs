@@ -19,10 +19,11 @@ use tidemill_core::metrics::Gauge;
 use tidemill_identity::EndpointTls;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use super::address::Address;
+use super::body_memory::{BodyMemory, Reservation};
 use super::handler::Handler;
 use super::request::Received;
 use super::response::Refusal;
@@ -46,8 +47,7 @@ pub struct Server {
 struct Shared {
     handler: Handler,
     tls: Option<Arc<EndpointTls>>,
-    /// One permit for each byte of the request bodies in memory.
-    buffered_bytes: Semaphore,
+    bodies: BodyMemory,
     next_warning_ns: AtomicU64,
     connections: Gauge,
 }
@@ -71,7 +71,7 @@ impl Server {
         let shared = Shared {
             handler: Handler::new(context),
             tls,
-            buffered_bytes: Semaphore::new(WEBHOOK_BUFFERED_BYTES_MAX),
+            bodies: BodyMemory::new(WEBHOOK_BUFFERED_BYTES_MAX),
             next_warning_ns: AtomicU64::new(0),
             connections,
         };
@@ -182,13 +182,14 @@ impl Shared {
             // Requests to unknown addresses must not use the memory for bodies.
             let listing = self.handler.look_up(&address).await?;
             let too_slow = |_| Refusal::new(StatusCode::REQUEST_TIMEOUT, "The body did not arrive in time");
-            let content =
-                timeout(WEBHOOK_BODY_TIMEOUT, self.read_body(&mut body)).await.map_err(too_slow)??;
+            let content = timeout(WEBHOOK_BODY_TIMEOUT, self.read_body(&address, &mut body))
+                .await
+                .map_err(too_slow)??;
             Ok::<_, Refusal>((address, listing, content))
         };
         let read = read.await;
         match read {
-            Ok((address, listing, (content, _permit))) => {
+            Ok((address, listing, (content, _reservation))) => {
                 self.handler.handle(&address, &listing, &Received::new(parts, content)).await
             }
             Err(refusal) => {
@@ -201,18 +202,18 @@ impl Shared {
         }
     }
 
-    async fn read_body(&self, body: &mut Incoming) -> Result<(Bytes, SemaphorePermit<'_>), Refusal> {
+    async fn read_body(
+        &self,
+        address: &Address,
+        body: &mut Incoming,
+    ) -> Result<(Bytes, Reservation<'_>), Refusal> {
         let limit = self.handler.context.config.webhook.body_bytes;
         let too_large =
             || Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, format!("The body is larger than {limit} bytes"));
-        let reserve = |bytes: usize| {
-            let permit = self.buffered_bytes.try_acquire_many(bytes as u32);
-            permit.map_err(|_| Refusal::overloaded("Too many large requests are in progress"))
-        };
         if body.size_hint().lower() > limit as u64 {
             return Err(too_large());
         }
-        let (mut content, mut permit) = (Vec::new(), reserve(0)?);
+        let (mut content, mut reservation) = (Vec::new(), self.bodies.reserve(address));
         while let Some(frame) = body.frame().await {
             let frame =
                 frame.map_err(|error| Refusal::bad_request(format!("Cannot read the body: {error}")))?;
@@ -220,10 +221,12 @@ impl Shared {
             if content.len() + data.len() > limit {
                 return Err(too_large());
             }
-            permit.merge(reserve(data.len())?);
+            if !reservation.try_grow(data.len()) {
+                return Err(Refusal::overloaded("Too many large requests are in progress"));
+            }
             content.extend_from_slice(data);
         }
-        Ok((content.into(), permit))
+        Ok((content.into(), reservation))
     }
 
     fn warn(&self, path: &str, cause: &str) {

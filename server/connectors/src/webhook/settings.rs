@@ -1,45 +1,17 @@
 //! The settings of the webhook connector.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
 
-use clap::Args;
 use tidemill_core::address::Address;
 use tidemill_identity::EndpointTlsFiles;
-use tidemill_size::ByteCount;
 use url::Url;
 
 use crate::limits::{
     WEBHOOK_BODY_BYTES_DEFAULT, WEBHOOK_BODY_BYTES_MAX, WEBHOOK_RATE_DEFAULT, WEBHOOK_RATE_MAX,
 };
-use crate::settings::in_range;
+use crate::settings::{Settings, in_range};
 
-const HEADING: &str = "Connectors";
 const DEFAULT_PORT: u16 = 8086;
-
-/// The webhook options of `tidemill connectors`. The broker has options with the same names.
-#[derive(Args, Clone, Debug, Default)]
-#[group(id = "webhook-settings")]
-pub struct WebhookSettings {
-    /// Listen address of the webhook connector [default: 127.0.0.1:8086]
-    #[arg(long, env = "TIDEMILL_WEBHOOK_ADDR", value_name = "ADDR", help_heading = HEADING)]
-    pub webhook_addr: Option<Address>,
-    /// Public URL of the webhook connector, for signatures that include the URL [default: from the Host header]
-    #[arg(long, env = "TIDEMILL_WEBHOOK_URL", value_name = "URL", help_heading = HEADING)]
-    pub webhook_url: Option<String>,
-    /// Size limit of the body of a webhook request, at most 16MiB [default: 1MiB]
-    #[arg(long, env = "TIDEMILL_WEBHOOK_BODY_BYTES", value_name = "BYTES", help_heading = HEADING)]
-    pub webhook_body_bytes: Option<ByteCount>,
-    /// Maximum number of requests per second to one webhook [default: 1000]
-    #[arg(long, env = "TIDEMILL_WEBHOOK_RATE", value_name = "N", help_heading = HEADING)]
-    pub webhook_rate: Option<usize>,
-    /// Certificate chain (PEM) with which the webhook connector serves HTTPS
-    #[arg(long, env = "TIDEMILL_WEBHOOK_TLS_CERT", value_name = "FILE", help_heading = HEADING)]
-    pub webhook_tls_cert: Option<PathBuf>,
-    /// Private key (PEM) for --webhook-tls-cert
-    #[arg(long, env = "TIDEMILL_WEBHOOK_TLS_KEY", value_name = "FILE", help_heading = HEADING)]
-    pub webhook_tls_key: Option<PathBuf>,
-}
 
 /// The validated settings.
 #[derive(Clone, Debug)]
@@ -67,8 +39,8 @@ impl WebhookConfig {
     }
 }
 
-impl WebhookSettings {
-    pub(crate) fn resolve(self) -> Result<WebhookConfig, String> {
+impl Settings {
+    pub(crate) fn resolve_webhook(self) -> Result<WebhookConfig, String> {
         let tls = match (self.webhook_tls_cert, self.webhook_tls_key) {
             (Some(certificate), Some(key)) => Some(EndpointTlsFiles { certificate, key, clients: None }),
             (None, None) => None,
@@ -81,7 +53,13 @@ impl WebhookSettings {
                 "webhook-url is '{text}', but has to be a URL such as https://hooks.example.com"
             ));
         }
-        let address = self.webhook_addr.map(|address| address.resolve()).transpose();
+        let address = self
+            .webhook_addr
+            .map(|text| {
+                let address: Address = text.parse().map_err(|error| format!("'{text}': {error}"))?;
+                address.resolve().map_err(|error| error.to_string())
+            })
+            .transpose();
         let address = address.map_err(|error| format!("webhook-addr: {error}"))?;
         let body_bytes = self.webhook_body_bytes.map_or(WEBHOOK_BODY_BYTES_DEFAULT, |size| size.0 as usize);
         Ok(WebhookConfig {

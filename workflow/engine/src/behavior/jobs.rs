@@ -1,6 +1,8 @@
 //! Creation and cancellation of the jobs of element instances.
 
 use tidemill_core::level::Level;
+use tidemill_model::input_branches;
+use tidemill_record::message_pack::{put_map_header, put_text};
 use tidemill_record::value::JobValue;
 use tidemill_record::{Document, ErrorType, JobIntent, ValueType};
 
@@ -76,6 +78,21 @@ fn evaluate_type(
     Err(Failure::new(ErrorType::ExtractValueError, message))
 }
 
+/// Sets the header with the branches that the input mappings have taken.
+#[cold]
+fn with_branches(headers: Document<'_>, branches: &str) -> Vec<u8> {
+    let others = || headers.entries().filter(|(name, _)| *name != input_branches::HEADER);
+    let mut out = Vec::new();
+    put_map_header(&mut out, others().count() + 1);
+    for (name, value) in others() {
+        put_text(&mut out, name);
+        out.extend_from_slice(value);
+    }
+    put_text(&mut out, input_branches::HEADER);
+    put_text(&mut out, branches);
+    out
+}
+
 /// Writes JOB CREATED and pushes the job to a stream if possible. `job` contains the job kind and the headers.
 pub fn create(
     context: &mut Context<'_, '_, '_>,
@@ -87,7 +104,10 @@ pub fn create(
     let static_type = program.job_type.static_text();
     let job_type = properties.job_type.as_deref().or(static_type).expect("a type is static or evaluated");
     let with_links = |links| instance.element.task_headers.with(&[(linked_resources::HEADER, links)]);
-    let headers = properties.links.as_ref().map(with_links);
+    let mut headers = properties.links.as_ref().map(with_links);
+    if let Some((_, branches)) = context.input_branches.take_if(|(key, _)| *key == instance.key) {
+        headers = Some(with_branches(headers.as_deref().map_or(job.custom_headers, Document), &branches));
+    }
     let value = JobValue {
         job_type,
         priority: properties.priority,

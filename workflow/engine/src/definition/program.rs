@@ -116,7 +116,7 @@ impl ElementProgram {
         let of_user =
             || JobProgram::new(&PropertyText::new(USER_TASK_JOB_TYPE), &PropertyText::new(USER_TASK_RETRIES));
         Self {
-            inputs: mapping(&element.inputs),
+            inputs: mapping(&element.inputs).map(|program| program.traced_for(element)),
             outputs: mapping(&element.outputs),
             job: job
                 .or_else(|| user_task.is_some().then(of_user))

@@ -322,6 +322,7 @@ impl Engine {
             exceeds_level: false,
             header,
             target: self.target,
+            input_branches: None,
         }
     }
 }

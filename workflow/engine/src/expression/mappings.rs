@@ -6,12 +6,13 @@
 
 use std::collections::BTreeSet;
 
+use tidemill_core::level::Level;
 use tidemill_feel::limits::DOCUMENT_DEPTH_MAX;
 use tidemill_feel::{
     Entries, Environment, Evaluator, Expression, Failure as Failed, Scope, Text, Value, budget, with_warnings,
 };
 use tidemill_model::graph::Mapping;
-use tidemill_model::secret_inputs;
+use tidemill_model::{Element, input_branches, secret_inputs};
 use tidemill_record::ErrorType;
 
 use super::camunda::Sources;
@@ -31,6 +32,8 @@ struct Assignment {
     /// The name of a variable and the path to a property inside it.
     target: Box<[Box<str>]>,
     source: Result<Expression, String>,
+    /// The key under which the job records the branches of this mapping, if it does.
+    trace_key: Option<u64>,
 }
 
 impl Assignment {
@@ -43,7 +46,7 @@ impl Assignment {
             },
         };
         let source = Expression::parse(&source).map_err(|error| error.to_string());
-        Self { target: mapping.target.split('.').map(Into::into).collect(), source }
+        Self { target: mapping.target.split('.').map(Into::into).collect(), source, trace_key: None }
     }
 
     /// The mapping as a FEEL context, as Zeebe shows it in incidents.
@@ -75,6 +78,14 @@ impl MappingProgram {
             assignments: mappings.iter().map(Assignment::new).collect(),
             secret_names: secret_names.into_iter().map(Into::into).collect(),
         }
+    }
+
+    /// Records the branches that the job of an element needs. These must be its input mappings.
+    pub fn traced_for(mut self, element: &Element) -> Self {
+        for (index, key) in input_branches::traced_mappings(element) {
+            self.assignments[index].trace_key = Some(key);
+        }
+        self
     }
 
     /// The memory use, bytes.
@@ -132,14 +143,19 @@ pub fn evaluate(
             |it| it.error_message(Failed::exceeded(it.source.as_ref().map_or("", Expression::source), limit)),
         ))
     });
-    assigned.map(|()| out).map_err(|message| {
+    let branches = assigned.map_err(|message| {
         let message = with_warnings(&message, context.evaluator.warnings());
         Failure::new(ErrorType::IoMappingError, message)
-    })
+    })?;
+    // The gateways of earlier releases would pass the header to workers.
+    if !branches.is_empty() && context.level >= Level::RELEASE_0_3 {
+        context.input_branches = Some((scope_key, branches));
+    }
+    Ok(out)
 }
 
 /// Evaluates the mappings in the first scope, and sets properties in the variables of the second. `current` is the index
-/// of the mapping that is being evaluated.
+/// of the mapping that is being evaluated. Returns the value for [`input_branches::HEADER`].
 fn assign(
     evaluator: &mut Evaluator,
     environment: &Environment,
@@ -147,13 +163,22 @@ fn assign(
     (variables, target_variables): &(ScopeVariables<'_>, Option<ScopeVariables<'_>>),
     current: &mut usize,
     out: &mut Vec<u8>,
-) -> Result<(), String> {
+) -> Result<String, String> {
+    let mut branches = String::new();
     // The variables that the next source sees, and the variables that are returned.
     let (mut visible, mut set) = (Scope::new(), Vec::<(&str, Value<'_>)>::new());
     for (at, assignment) in program.assignments.iter().enumerate() {
         *current = at;
         let source = assignment.source.as_ref().map_err(Clone::clone)?;
-        let value = evaluator.evaluate_in(source, variables, &visible, environment);
+        let value = match assignment.trace_key {
+            None => evaluator.evaluate_in(source, variables, &visible, environment),
+            Some(key) => {
+                evaluator.evaluate_traced(source, variables, &visible, environment).map(|(value, taken)| {
+                    input_branches::append(&mut branches, key, &taken);
+                    value
+                })
+            }
+        };
         let value = value.map_err(|failed| assignment.error_message(failed))?;
         let (name, path) = assignment.target.split_first().expect("a split gives at least one part");
         if path.len() >= DOCUMENT_DEPTH_MAX as usize {
@@ -178,7 +203,7 @@ fn assign(
     let mut entries = Entries::default();
     set.into_iter().for_each(|(name, value)| entries.insert(Text::Borrowed(name), value));
     Value::Context(entries.into()).write_message_pack(out);
-    Ok(())
+    Ok(branches)
 }
 
 /// Returns `context` with `value` at `path`.

@@ -65,6 +65,11 @@ impl Variables for ScopeVariables<'_> {
         let context = || {
             self.camunda.get_or_init(|| camunda::encode(self.state, self.scope_key, self.sources)).as_slice()
         };
-        self.variable(name).or_else(|| (name == camunda::NAME).then(context))
+        if name != camunda::NAME {
+            return self.variable(name);
+        }
+        // A variable must not be able to replace or move the references to secrets.
+        let has_secrets = self.sources.is_some_and(|sources| !sources.secret_names().is_empty());
+        Some(self.variable(name).filter(|_| !has_secrets).unwrap_or_else(context))
     }
 }

@@ -80,6 +80,30 @@ impl Evaluator {
         self.evaluate_within(expression, EvaluationContext { variables, scope, environment, host: None })
     }
 
+    /// Like [`Self::evaluate_in`], and also returns which `if` branches were taken, for [`Expression::outline_of`].
+    pub fn evaluate_traced<'a>(
+        &mut self,
+        expression: &'a Expression,
+        variables: &'a dyn Variables,
+        scope: &Scope<'a>,
+        environment: &Environment,
+    ) -> Result<(Value<'a>, Vec<bool>), Failure> {
+        let task =
+            Task::of(expression.parsed(), EvaluationContext { variables, scope, environment, host: None });
+        let (syntax, mut taken) = (task.syntax, Vec::new());
+        let body = |interpreter: &mut Interpreter<'a, '_>| {
+            budget::spend(syntax.nodes.len());
+            interpreter.uses_fast_path = false;
+            interpreter.trace = Some((syntax, vec![false; syntax.nodes.len()]));
+            let outcome = interpreter.eval(syntax.root());
+            let (_, nodes) = interpreter.trace.take().expect("it was set above");
+            taken.extend(crate::outline::branches(syntax).iter().map(|branch| nodes[branch.0 as usize]));
+            outcome
+        };
+        let outcome = budget::limited(|| self.run_with(task, None, body));
+        Ok((outcome.map_err(|limit| Failure::exceeded(expression.source(), limit))??, taken))
+    }
+
     /// Evaluates unary tests for an input, which they can also use as `cellInput` and `?`.
     pub fn evaluate_tests<'a>(
         &mut self,
@@ -230,6 +254,7 @@ impl Evaluator {
             depth,
             memo: Memo::default(),
             uses_fast_path: true,
+            trace: None,
         };
         if let Some(input) = input {
             interpreter.bindings.push(Binding::Name(Text::Borrowed(INPUT_NAME), input));

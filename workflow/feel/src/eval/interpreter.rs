@@ -65,6 +65,8 @@ pub(crate) struct Interpreter<'a, 'e> {
     pub memo: Memo<'a>,
     /// Whether the fast path is used. It has no memo, so it is given up when reading its variables is expensive.
     pub uses_fast_path: bool,
+    /// The expression whose `if` branches are recorded, and for each of its nodes whether it is a branch that was taken.
+    pub trace: Option<(&'a Syntax, Vec<bool>)>,
 }
 
 impl<'a> Interpreter<'a, '_> {

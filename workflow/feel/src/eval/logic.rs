@@ -76,10 +76,19 @@ impl<'a> Interpreter<'a, '_> {
         for pair in parts.chunks_exact(2) {
             let condition = self.eval(pair[0]);
             if self.boolean_or_null(condition)? == Some(true) {
-                return self.eval(pair[1]);
+                return self.take_branch(pair[1]);
             }
         }
-        self.eval(parts[parts.len() - 1])
+        self.take_branch(parts[parts.len() - 1])
+    }
+
+    fn take_branch(&mut self, branch: NodeId) -> EvalResult<'a> {
+        if let Some((traced, taken)) = &mut self.trace
+            && std::ptr::eq(*traced, self.syntax)
+        {
+            taken[branch.0 as usize] = true;
+        }
+        self.eval(branch)
     }
 
     pub(super) fn not(&mut self, test: NodeId) -> EvalResult<'a> {

@@ -5,6 +5,7 @@
 
 use serde_json::{Map, Value as Json};
 use tidemill_core::limits::{MESSAGE_BYTES_MAX, VARIABLES_BYTES_MAX};
+use tidemill_model::input_branches::HEADER as BRANCHES;
 use tidemill_model::secret_inputs::HEADER;
 use tidemill_record::frame::encoded;
 use tidemill_record::message_pack::{put_map_header, put_text};
@@ -16,6 +17,8 @@ use super::PendingRequests;
 use crate::variables::document_text;
 use crate::{Event, JobBatch};
 
+/// The common start of the headers that are meant for the gateway.
+const HEADER_PREFIX: &[u8] = b"io.tidemill:";
 /// The space in a message for the numbers and field tags of a job.
 const JOB_OVERHEAD_BYTES: usize = 256;
 
@@ -31,10 +34,11 @@ impl ResolvedJob {
     }
 }
 
-/// Whether the model of a job refers to secrets.
+/// Whether the model of a job refers to secrets, or the job has another header that its worker must not receive.
 #[inline]
 pub(super) fn has_secrets(job: &JobValue<'_>) -> bool {
-    job.custom_headers.0.len() > HEADER.len() && job.custom_headers.get(HEADER).is_some()
+    job.custom_headers.0.len() > HEADER.len()
+        && job.custom_headers.entries().any(|(name, _)| [HEADER, BRANCHES].contains(&name))
 }
 
 impl PendingRequests {
@@ -59,7 +63,7 @@ impl PendingRequests {
     /// Resolves the secrets of a batch. Returns `None` if no job remains.
     #[inline]
     pub(crate) fn resolve_batch(&mut self, batch: JobBatch) -> Option<JobBatch> {
-        match memchr::memmem::find(&batch.event.value, HEADER.as_bytes()) {
+        match memchr::memmem::find(&batch.event.value, HEADER_PREFIX) {
             None => Some(batch),
             Some(_) => self.rebuild_batch(&batch),
         }
@@ -104,12 +108,14 @@ fn message_bytes(job: &JobValue<'_>) -> usize {
 }
 
 fn resolve(secrets: &Secrets, job: &JobValue<'_>, tenant: &str) -> Result<ResolvedJob, String> {
-    let headers = document(job.custom_headers.entries().filter(|(name, _)| *name != HEADER).collect());
-    if job.worker == CONNECTOR_WORKER {
+    let is_connector = job.worker == CONNECTOR_WORKER;
+    let is_visible = |name: &str| name != HEADER && (name != BRANCHES || is_connector);
+    let headers = document(job.custom_headers.entries().filter(|(name, _)| is_visible(name)).collect());
+    let header = |name| task_headers::text(job.custom_headers, name).unwrap_or_default();
+    if is_connector || header(HEADER).is_empty() {
         return Ok(ResolvedJob { headers, variables: job.variables.0.to_vec() });
     }
-    let references =
-        References::of_job_header(task_headers::text(job.custom_headers, HEADER).unwrap_or_default());
+    let references = References::of_job_headers(header(HEADER), header(BRANCHES));
     // Only the variables with references are converted, so that all others arrive exactly as they are stored.
     let mut inputs = Map::new();
     for (name, value) in job.variables.entries().filter(|(name, _)| references.are_in(name)) {
