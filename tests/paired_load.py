@@ -3,8 +3,9 @@
 
     tests/paired_load.py --other BEFORE/tidemill [--tidemill target/release/tidemill] [--rounds 5] [point ...]
 
-Points: straight, one_task, ten_tasks (at --concurrency in flight), one_at_a_time (one_task, one in flight) and
-open (one_task at --rate). In each round every point runs against both brokers, and which one comes first changes
+Points: straight, one_task, ten_tasks (at --concurrency in flight), one_at_a_time (one_task, one in flight),
+open (one_task at --rate) and order (the order workload at --concurrency).
+In each round every point runs against both brokers, and which one comes first changes
 from round to round. The broker that is not measured is stopped with SIGSTOP meanwhile, so that it takes no
 processor time. Printed are medians with the range over the rounds, and the median of the rounds' ratios; what is
 better than 1 is better for --tidemill. Without --other one binary is measured alone.
@@ -32,7 +33,7 @@ import in_turn  # noqa: E402
 from loaded_broker import LoadedBroker  # noqa: E402
 from login import Login  # noqa: E402
 
-POINTS = ["straight", "one_task", "ten_tasks", "one_at_a_time", "open"]
+POINTS = ["straight", "one_task", "ten_tasks", "one_at_a_time", "open", "order"]
 HEAD = (
     '<?xml version="1.0" encoding="UTF-8"?>\n<bpmn:definitions '
     'xmlns:bpmn="http://www.omg.org/spec/BPMN/20100524/MODEL" '
@@ -60,6 +61,8 @@ def chain_of_tasks(count):
 
 def point_flags(point, arguments, folder):
     """Flags of the load tool for one load point."""
+    if point == "order":
+        return ["--workload", "order", "--worker-mode", arguments.worker_mode, "--concurrency", arguments.concurrency]
     tasks = {"straight": 0, "ten_tasks": 10}.get(point, 1)
     file = folder / f"tasks_{tasks}.bpmn"
     file.write_text(chain_of_tasks(tasks), encoding="utf-8")
@@ -100,7 +103,7 @@ def parse_arguments():
     parser.add_argument("--worker-mode", default="stream", choices=["stream", "poll"])
     parser.add_argument("--variables", help="JSON file with the variables of each instance")
     parser.add_argument("--out", help="append each result here as a line of JSON")
-    parser.add_argument("points", nargs="*", default=POINTS)
+    parser.add_argument("points", nargs="*", default=POINTS[:-1])
     return parser.parse_args()
 
 

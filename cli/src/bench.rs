@@ -54,6 +54,8 @@ pub struct Arguments {
 enum BenchVerb {
     /// Measure complete process instances under closed-loop and open-loop load
     E2e(beside_bare::Arguments),
+    /// Measure a realistic order process with 11 KB of variables, and verify its results and its history
+    Order(beside_bare::Arguments),
     /// Measure gRPC calls that involve neither the engine nor the disk
     Gateway(beside_bare::Arguments),
     /// Measure the engine alone, in memory and on one core
@@ -73,6 +75,9 @@ enum BenchVerb {
     /// Execute a hot path repeatedly while its instructions are counted
     #[command(hide = true)]
     Walk(instructions::WalkArguments),
+    /// Print the orders and their expected receipts as lines of JSON, for the load generators of other engines
+    #[command(hide = true)]
+    OrderData,
     /// Run the minimal gRPC server that serves as the baseline
     #[command(hide = true)]
     BareServer(bare_server::Arguments),
@@ -84,7 +89,12 @@ enum BenchVerb {
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     match &arguments.verb {
-        BenchVerb::E2e(arguments) => arguments.run(&e2e::COMPARISON),
+        BenchVerb::E2e(arguments) => arguments.run(&e2e::ONE_TASK),
+        BenchVerb::Order(arguments) => arguments.run(&e2e::ORDER),
+        BenchVerb::OrderData => {
+            e2e::print_orders();
+            Ok(())
+        }
         BenchVerb::Gateway(arguments) => arguments.run(&gateway::COMPARISON),
         BenchVerb::Engine(arguments) => engine::run(arguments),
         BenchVerb::Journal(arguments) => journal::run(arguments),

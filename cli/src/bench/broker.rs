@@ -19,6 +19,7 @@ const START_MAX: Duration = Duration::from_secs(60);
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 /// Attempts to find ports that nobody else takes meanwhile.
 const ATTEMPT_COUNT: usize = 5;
+const BROKER_COUNT_MAX: usize = 7;
 /// The metric with the times of stages, and its label.
 const STAGES: &str = "tidemill_command_stage_seconds_sum{";
 const STAGE_LABEL: &str = "stage=\"";
@@ -66,6 +67,10 @@ pub struct Target {
     /// HTTP address of that broker, for a breakdown of the latency by stage
     #[arg(long, value_name = "ADDRESS", requires = "address", value_parser = BrokerAddress::parse_http)]
     http_address: Option<BrokerAddress>,
+    /// Number of temporary brokers, each with a replica of every partition
+    #[arg(long, default_value_t = 1, value_name = "COUNT", conflicts_with = "address",
+          value_parser = clap::value_parser!(u8).range(1..=BROKER_COUNT_MAX as i64))]
+    brokers: u8,
     /// Options to pass to `tidemill start` for the temporary broker, such as "--partitions 4"
     #[arg(
         long,
@@ -79,16 +84,17 @@ pub struct Target {
     login: Login,
 }
 
-/// A broker that can be measured.
+/// The broker or cluster under measurement.
+#[derive(Default)]
 pub struct Measured {
-    /// Its gRPC address.
-    pub address: BrokerAddress,
-    /// The connection to it.
-    pub connection: Connection,
-    /// Whether the HTTP address is known.
-    has_http: bool,
-    /// Its process, when the benchmark has started it.
-    process: Option<Child>,
+    /// The gRPC addresses. There is at least one.
+    pub addresses: Vec<BrokerAddress>,
+    /// The credentials for all brokers.
+    pub login: Login,
+    /// The HTTP addresses in the same order, if they are known.
+    http_addresses: Vec<BrokerAddress>,
+    /// The processes, if the benchmark has started them.
+    processes: Vec<Child>,
 }
 
 /// What a broker has used so far.
@@ -109,13 +115,11 @@ impl Target {
     /// The broker does not start.
     pub fn open(&self, folder: &Path) -> Result<Measured, CliError> {
         if let Some(address) = &self.address {
-            let http_address = self.http_address.clone().map_or_else(|| http_of("127.0.0.1:9600"), Ok)?;
-            let connection = Connection::new(address.clone(), http_address, self.login.clone());
             return Ok(Measured {
-                address: address.clone(),
-                connection,
-                has_http: self.http_address.is_some(),
-                process: None,
+                addresses: vec![address.clone()],
+                login: self.login.clone(),
+                http_addresses: self.http_address.iter().cloned().collect(),
+                processes: Vec::new(),
             });
         }
         let mut ended = String::new();
@@ -133,17 +137,42 @@ impl Target {
         Err(CliError::Other(format!("cannot start the temporary broker: {ended}")))
     }
 
-    /// Starts a broker and waits until it serves. The inner error is the exit code of one that has ended instead.
+    /// Starts the brokers and waits until they are ready. The inner error is the exit code of one that has ended instead.
     fn start(&self, data: &Path) -> Result<Result<Measured, Option<i32>>, CliError> {
-        let [grpc, http, rest] = free_addresses()?.map(|address| address.to_string());
-        let flags = [("--grpc-addr", grpc.clone()), ("--http-addr", http.clone()), ("--rest-addr", rest)];
-        let settings: Vec<&str> = self.settings.split_whitespace().collect();
-        let mut process = start_broker(data, &flags, &settings)?;
-        let address = BrokerAddress::parse_grpc(&grpc).map_err(|error| CliError::Other(error.to_string()))?;
-        let connection = Connection::new(address.clone(), http_of(&http)?, Login::default());
+        let free = free_addresses::<{ 4 * BROKER_COUNT_MAX }>()?.map(|address| address.to_string());
+        let members = &free.as_chunks::<4>().0[..self.brokers.into()];
+        let peers: Vec<&str> = members.iter().map(|[.., peer]| peer.as_str()).collect();
+        let mut settings: Vec<&str> = self.settings.split_whitespace().collect();
+        // A cluster has no default for this. It gets that of a single broker.
+        let cores = std::thread::available_parallelism().map_or(1, usize::from).to_string();
+        if self.brokers > 1 && !settings.iter().any(|word| word.starts_with("--partitions")) {
+            settings.extend(["--partitions", &cores]);
+        }
+        let mut measured = Measured::default();
+        for (node, [grpc, http, rest, peer]) in members.iter().enumerate() {
+            let mut flags = vec![
+                ("--grpc-addr", grpc.clone()),
+                ("--http-addr", http.clone()),
+                ("--rest-addr", rest.clone()),
+            ];
+            if self.brokers > 1 {
+                flags.extend([
+                    ("--peer-addr", peer.clone()),
+                    ("--contact-points", peers.join(",")),
+                    ("--node-id", node.to_string()),
+                    ("--cluster-size", self.brokers.to_string()),
+                    ("--replication-factor", self.brokers.to_string()),
+                ]);
+            }
+            measured.processes.push(start_broker(&data.with_extension(node.to_string()), &flags, &settings)?);
+            measured
+                .addresses
+                .push(BrokerAddress::parse_grpc(grpc).map_err(|error| CliError::Other(error.to_string()))?);
+            measured.http_addresses.push(http_of(http)?);
+        }
         let begin = Instant::now();
-        while connection.get_json("/health/ready").is_err() {
-            if let Some(status) = process.ended() {
+        while measured.connections().any(|connection| connection.get_json("/health/ready").is_err()) {
+            if let Some(status) = measured.processes.iter_mut().find_map(Child::ended) {
                 return Ok(Err(status.code()));
             }
             if begin.elapsed() > START_MAX {
@@ -152,7 +181,7 @@ impl Target {
             }
             std::thread::sleep(LOOK_AGAIN);
         }
-        Ok(Ok(Measured { address, connection, has_http: true, process: Some(process) }))
+        Ok(Ok(measured))
     }
 }
 
@@ -163,10 +192,28 @@ fn http_of(address: &str) -> Result<BrokerAddress, CliError> {
 impl Measured {
     /// The broker in words.
     pub fn name(&self) -> String {
-        match &self.process {
-            Some(_) => "a broker on this machine".to_owned(),
-            None => format!("the broker at {}", self.address),
+        match self.processes.len() {
+            0 => format!("the broker at {}", self.addresses[0]),
+            1 => "a broker on this machine".to_owned(),
+            count => format!("{count} brokers on this machine"),
         }
+    }
+
+    fn connections(&self) -> impl Iterator<Item = Connection> {
+        let addresses = self.addresses.iter().zip(&self.http_addresses);
+        addresses.map(|(grpc, http)| Connection::new(grpc.clone(), http.clone(), self.login.clone()))
+    }
+
+    /// The HTTP addresses, or none if the history does not store every instance.
+    ///
+    /// # Errors
+    /// The broker does not respond.
+    pub fn history_addresses(&self) -> Result<Vec<BrokerAddress>, CliError> {
+        let Some(connection) = self.connections().next() else { return Ok(Vec::new()) };
+        let is_full = !connection.get_json("/sinks")?["history"].is_null()
+            && connection.post_text("/v2/process-instances/search", "{}".to_owned())?["page"]["isSampled"]
+                != true;
+        Ok(if is_full { self.http_addresses.clone() } else { Vec::new() })
     }
 
     /// What it has used so far, as far as that can be known.
@@ -174,13 +221,14 @@ impl Measured {
     /// # Errors
     /// Its HTTP address does not answer.
     pub fn used(&self) -> Result<Use, CliError> {
+        let processes = (!self.processes.is_empty()).then_some(&self.processes);
         let mut used = Use {
-            cpu_seconds: self.process.as_ref().map(Child::cpu_seconds),
-            written_bytes: self.process.as_ref().and_then(Child::written_bytes),
+            cpu_seconds: processes.map(|all| all.iter().map(Child::cpu_seconds).sum()),
+            written_bytes: processes.and_then(|all| all.iter().map(Child::written_bytes).sum()),
             stages: BTreeMap::new(),
         };
-        if self.has_http {
-            self.connection.get_lines("/metrics", |line| {
+        for connection in self.connections() {
+            connection.get_lines("/metrics", |line| {
                 if let Some((stage, seconds)) = stage_in(line) {
                     *used.stages.entry(stage.to_owned()).or_default() += seconds;
                 }

@@ -1,14 +1,14 @@
-//! `tidemill bench e2e`: whole instances at several loads, beside the least that they can take. An instance with one task
-//! needs two calls, its creation and the completion of its job, and each of them a durable write.
+//! `tidemill bench e2e` and `order`: complete instances at several loads. The baseline makes as many sequential calls as
+//! an instance needs, each with one durable write.
 
 use tidemill_bench::report::{Latency, Load, Row, Stages};
-use tidemill_tools::load::{self, LoadOptions, Mode, WorkerMode};
+use tidemill_tools::load::{self, LoadOptions, Mode, WorkerMode, Workload};
 
 use super::bare_server::Answer;
-use super::beside_bare::Comparison;
+use super::beside_bare::{Comparison, Outcome};
 use super::broker::Measured;
 use super::calls::IN_FLIGHT_MAX;
-use crate::CliError;
+use crate::{CliError, output};
 
 /// Maximum time of the same load before it is measured, seconds.
 const WARM_UP_MAX: f64 = 1.0;
@@ -28,9 +28,10 @@ fn options(broker: &Measured, load: Load, seconds: f64) -> LoadOptions {
         Load::PerSecond(rate) => (Mode::Open, rate, IN_FLIGHT_MAX),
     };
     LoadOptions {
-        address: vec![broker.address.clone()],
+        address: broker.addresses.clone(),
         rest: None,
         topic: None,
+        workload: Workload::OneTask,
         bpmn: None,
         process_id: None,
         variables: None,
@@ -42,37 +43,49 @@ fn options(broker: &Measured, load: Load, seconds: f64) -> LoadOptions {
         create_only: false,
         job_type: "bench".to_owned(),
         worker_mode: WorkerMode::Stream,
-        workers: 1,
+        workers: broker.addresses.len(),
         jobs_at_once: 128,
         job_timeout: 30.0,
         request_timeout: 15.0,
-        connections: 1,
+        connections: broker.addresses.len(),
         ledger: None,
         history: None,
-        verify_history: None,
+        verify_history: Vec::new(),
         json: false,
         quiet: true,
     }
 }
 
-/// Runs instances with one task.
-fn run_instances(broker: &Measured, load: Load, seconds: f64) -> Result<(Row, Option<Stages>), CliError> {
-    let before = broker.used()?;
-    let options = options(broker, load, seconds);
-    let report = load::run(&options, &broker.connection.login, &mut |_| {}, std::future::pending());
+fn run_orders(broker: &Measured, load: Load, seconds: f64) -> Outcome {
+    let verify_history = broker.history_addresses()?;
+    let name = if verify_history.is_empty() { "orders" } else { "orders with their history" };
+    let options = LoadOptions { workload: Workload::Order, verify_history, ..options(broker, load, seconds) };
+    // Some commands of an order run concurrently, so their stages do not add up to its latency.
+    run_instances(name, broker, load, &options).map(|(row, _)| (row, None))
+}
+
+fn run_instances(name: &str, broker: &Measured, load: Load, options: &LoadOptions) -> Outcome {
+    let (before, mut after) = (broker.used()?, None);
+    let mut exclude_verification = |line: &str| {
+        if line == load::VERIFYING {
+            // The request needs a thread without the load generator's runtime.
+            after = std::thread::scope(|scope| scope.spawn(|| broker.used()).join().ok());
+        }
+    };
+    let report = load::run(options, &broker.login, &mut exclude_verification, std::future::pending());
     let report = report.map_err(|error| CliError::Other(error.to_string()))?;
-    if let Some(problem) = report.shortfall() {
+    if let Some(problem) = report.shortfall().or_else(|| report.history_fault.clone()) {
         return Err(CliError::Other(format!("{load}: {problem}")));
     }
     let json = report.to_json();
     // Also those before the measured time.
     let count = json["ledger"]["acknowledged"].as_u64().unwrap_or_default();
-    let used = broker.used()?.since(&before, count);
+    let used = after.unwrap_or_else(|| broker.used())?.since(&before, count);
     let row = Row {
         latency: Some(Latency::new(|share| report.latency.quantile_ms(share) * 1e3)),
         cpu_us: used.cpu_us,
         bytes: used.written_bytes,
-        ..Row::new("instances with one task", report.per_second())
+        ..Row::new(name, report.history.as_ref().map_or(report.per_second(), |history| history.stored_per_s))
     };
     let mean_us = json["latency_ms"]["mean"].as_f64().unwrap_or_default() * 1e3;
     let inside = STAGES.map(|(stage, name)| Some((name, *used.stages_us.get(stage)?)));
@@ -85,10 +98,29 @@ fn run_instances(broker: &Measured, load: Load, seconds: f64) -> Result<(Row, Op
     Ok((row, stages))
 }
 
-/// Two calls that answer when a write is durable are the least.
-pub const COMPARISON: Comparison = Comparison {
+/// The two calls create the instance and complete its job.
+pub const ONE_TASK: Comparison = Comparison {
     subject: "e2e",
     about: |broker| format!("Process instances on {broker}, measured from creation to result."),
     limit: ("raw: two bare calls, two durable writes", Answer::WhenDurable, 2),
-    measure: run_instances,
+    measure: |broker, load, seconds| {
+        run_instances("instances with one task", broker, load, &options(broker, load, seconds))
+    },
 };
+
+/// An order needs twelve calls, of which three are concurrent.
+pub const ORDER: Comparison = Comparison {
+    subject: "order",
+    about: |broker| {
+        format!("Orders with ten jobs and 11 KB of variables on {broker}, measured from creation to result.")
+    },
+    limit: ("raw: ten bare calls, ten durable writes", Answer::WhenDurable, 10),
+    measure: run_orders,
+};
+
+/// Runs `tidemill bench order-data`.
+pub fn print_orders() {
+    for order in load::order::orders() {
+        output::line(&serde_json::json!(order).to_string());
+    }
+}

@@ -13,9 +13,8 @@ use super::calls::{connect, drive, run_local};
 use crate::CliError;
 
 async fn client(broker: &Measured) -> Result<Client, CliError> {
-    let connection = &broker.connection;
-    let channel = connect(&connection.login, &broker.address).await?;
-    let topic = connection.login.in_topic(None, &broker.address).map_err(CliError::Other)?;
+    let channel = connect(&broker.login, &broker.addresses[0]).await?;
+    let topic = broker.login.in_topic(None, &broker.addresses[0]).map_err(CliError::Other)?;
     Ok(GatewayClient::with_interceptor(channel, topic))
 }
 

@@ -124,6 +124,14 @@ fn calls_and_instances_of_a_broker() {
     );
 }
 
+/// The benchmark fails unless each order has the expected receipt and a complete history.
+#[test]
+fn orders_on_three_replicas() {
+    let report =
+        measure("order", "--brokers 3 --in-flight 2 --rates 4 --seconds 1 --settings=--partitions=2");
+    assert_eq!(rows_of(&report, "orders with their history").len(), 2, "{report}");
+}
+
 #[test]
 fn replicated_appends() {
     let report = measure("replicated", "--brokers 1 --in-flight 1,8 --total 4K --seconds 60 --warmup 0.1");
@@ -183,6 +191,7 @@ fn bad_options_are_refused() {
     for (arguments, expected) in [
         (vec!["bench", "e2e", "--in-flight", "0"], "--in-flight"),
         (vec!["bench", "e2e", "--rates", "0"], "a rate per second"),
+        (vec!["load", "--workload", "order", "--create-only"], "--workload order"),
         (vec!["bench", "gateway", "--seconds", "NaN"], "--seconds"),
         (vec!["bench", "ring", "--page", "not/there.html"], "--page"),
         (vec!["bench", "journal", "--total", "many"], "2G"),

@@ -24,6 +24,7 @@ pub mod method {
     pub const CREATE_WITH_RESULT: &str = "/gateway_protocol.Gateway/CreateProcessInstanceWithResult";
     pub const STREAM_JOBS: &str = "/gateway_protocol.Gateway/StreamActivatedJobs";
     pub const ACTIVATE_JOBS: &str = "/gateway_protocol.Gateway/ActivateJobs";
+    pub const PUBLISH_MESSAGE: &str = "/gateway_protocol.Gateway/PublishMessage";
     pub const COMPLETE_JOB: &str = "/gateway_protocol.Gateway/CompleteJob";
 }
 

@@ -11,8 +11,8 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use super::calls::{Caller, method};
-use super::pacer;
 use super::run::Shared;
+use super::{order, pacer};
 use crate::linear::Action;
 
 /// Pause after an error, to avoid flooding a broker that is down.
@@ -20,10 +20,26 @@ const REST_AFTER_ERROR: Duration = Duration::from_millis(20);
 
 /// Creates one instance and records the result. Returns `false` after an error.
 async fn create_one(shared: &Shared, client: &mut Caller, due: Instant) -> bool {
+    loop {
+        let outcome = send_create(shared, client).await;
+        let is_refused =
+            outcome.as_ref().is_err_and(|status| status.code() == tonic::Code::ResourceExhausted);
+        let is_created = shared.created(outcome, due);
+        // A refused order is retried, so that backpressure counts as latency.
+        if !(shared.is_order && is_refused && due.elapsed() < shared.request_timeout) {
+            return is_created;
+        }
+        tokio::time::sleep(REST_AFTER_ERROR).await;
+    }
+}
+
+/// Sends one request, and returns the key of the instance.
+async fn send_create(shared: &Shared, client: &mut Caller) -> Result<i64, tonic::Status> {
+    let instance = shared.next_number();
     let request = CreateProcessInstanceRequest {
         process_definition_key: shared.process_definition_key,
         version: -1,
-        variables: shared.next_variables(),
+        variables: shared.variables.of(instance),
         ..Default::default()
     };
     let timeout = shared.request_timeout;
@@ -40,15 +56,21 @@ async fn create_one(shared: &Shared, client: &mut Caller, due: Instant) -> bool 
         let request = CreateProcessInstanceWithResultRequest {
             request: Some(request),
             request_timeout: timeout.as_millis() as i64,
-            fetch_variables: vec!["bench_id".into()],
+            fetch_variables: vec![if shared.is_order { order::RESULT_VARIABLE } else { "bench_id" }.into()],
         };
         let call = client.ask(method::CREATE_WITH_RESULT, request);
         let answer = tokio::time::timeout(timeout, call).await;
-        answer.map(|answer| answer.map(|it: CreateProcessInstanceWithResultResponse| it.process_instance_key))
+        let check = |result: CreateProcessInstanceWithResultResponse| {
+            if let Some(mismatch) = shared.variables.mismatch(instance, &result.variables) {
+                shared.wrong_result(result.process_instance_key, &mismatch);
+            }
+            result.process_instance_key
+        };
+        answer.map(|answer| answer.map(check))
     };
     let answer = outcome.unwrap_or_else(|_| Err(tonic::Status::deadline_exceeded("the request timed out")));
     shared.ended(number, &answer.clone().map(Some));
-    shared.created(answer, due)
+    answer
 }
 
 /// Runs `concurrency` tasks. Each creates the next instance after the answer to the previous one.

@@ -6,9 +6,9 @@ use tidemill_grpc::proto::GatewayClient;
 use tidemill_grpc::proto::gateway::{DeployResourceRequest, Resource, deployment::Metadata};
 use tonic::{Code, Status};
 
-use super::LoadError;
 use super::calls::library;
-use super::options::{Connector, LoadOptions, WorkerMode};
+use super::options::{Connector, LoadOptions, WorkerMode, Workload};
+use super::{LoadError, order};
 
 /// A process with one service task of type `bench`.
 const ONE_TASK: &str = include_str!("one_task.bpmn");
@@ -30,14 +30,21 @@ pub struct Process {
 /// # Errors
 /// The file cannot be read, the gateway is unreachable or refuses, or the file does not contain the process.
 pub async fn deploy(options: &LoadOptions, connector: &dyn Connector) -> Result<Process, LoadError> {
-    let content = match &options.bpmn {
-        None => ONE_TASK.as_bytes().to_vec(),
-        Some(path) => std::fs::read(path).map_err(|error| LoadError::file(path, &error))?,
+    let resource = |(name, text): (&str, &str)| Resource { name: name.to_owned(), content: text.into() };
+    let (mut process_id, mut job_type) = (options.process_id.as_deref(), options.job_type.as_str());
+    let resources = match (&options.bpmn, options.workload) {
+        (Some(path), _) => vec![Resource {
+            name: path.file_name().unwrap_or_default().to_string_lossy().into_owned(),
+            content: std::fs::read(path).map_err(|error| LoadError::file(path, &error))?,
+        }],
+        (None, Workload::OneTask) => vec![resource(("one_task.bpmn", ONE_TASK))],
+        (None, Workload::Order) => {
+            (process_id, job_type) = (Some(order::PROCESS_ID), order::JOB_TYPE);
+            order::RESOURCES.map(resource).into()
+        }
     };
-    let mut foreign_job_types = job_types(&String::from_utf8_lossy(&content));
-    foreign_job_types.retain(|it| options.worker_mode == WorkerMode::None || *it != options.job_type);
-    let name = options.bpmn.as_ref().and_then(|path| path.file_name()?.to_str()).unwrap_or("one_task.bpmn");
-    let resources = vec![Resource { name: name.to_owned(), content }];
+    let mut foreign_job_types = job_types(&String::from_utf8_lossy(&resources[0].content));
+    foreign_job_types.retain(|it| options.worker_mode == WorkerMode::None || it != job_type);
     let request = DeployResourceRequest { resources, ..Default::default() };
     let failed = |message| LoadError::Gateway {
         doing: "cannot deploy",
@@ -58,8 +65,7 @@ pub async fn deploy(options: &LoadOptions, connector: &dyn Connector) -> Result<
         Some(Metadata::Process(process)) => Some(process),
         _ => None,
     });
-    let mut wanted =
-        processes.filter(|it| options.process_id.as_ref().is_none_or(|id| *id == it.bpmn_process_id));
+    let mut wanted = processes.filter(|it| process_id.is_none_or(|id| id == it.bpmn_process_id));
     let process =
         wanted.next().ok_or_else(|| failed("the file does not contain the requested process".into()))?;
     Ok(Process { definition_key: process.process_definition_key, foreign_job_types })

@@ -13,6 +13,9 @@ pub enum Shortfall {
     /// An instance or job was processed twice.
     #[error("exactly-once was violated: {0}")]
     Twice(String),
+    /// An instance had an unexpected result, or a job had unexpected variables.
+    #[error("wrong result: {0}")]
+    Wrong(String),
     /// Nothing was processed twice, but some instances had not completed at the end.
     #[error("incomplete: {0} acknowledged instances had not completed when the run ended")]
     Incomplete(usize),
@@ -34,6 +37,8 @@ pub struct Ledger {
     errors: BTreeMap<String, u64>,
     /// One message per kind of error.
     samples: BTreeMap<String, String>,
+    wrong_results: u64,
+    first_wrong_result: Option<String>,
     redelivered: u64,
     completed_twice: u64,
     unknown_outcomes: u64,
@@ -69,6 +74,12 @@ impl Ledger {
     pub fn job_completed(&mut self, job_key: i64) {
         let new = self.jobs.insert(job_key);
         self.completed_twice += u64::from(!new);
+    }
+
+    /// Records an unexpected result of an instance, or unexpected variables of a job.
+    pub fn wrong_result(&mut self, description: String) {
+        self.wrong_results += 1;
+        self.first_wrong_result.get_or_insert(description);
     }
 
     /// Records a failed request. The outcome of a create is then unknown, unless it was refused.
@@ -111,6 +122,8 @@ impl Ledger {
         let incomplete = self.incomplete();
         if !twice.is_empty() {
             Some(Shortfall::Twice(twice.join(", ")))
+        } else if let Some(first) = &self.first_wrong_result {
+            Some(Shortfall::Wrong(first.clone()))
         } else if incomplete == self.instances.len() {
             Some(Shortfall::Nothing)
         } else {
@@ -124,6 +137,7 @@ impl Ledger {
             "acknowledged": self.instances.len(), "incomplete": self.incomplete(), "completed_twice": self.twice(),
             "jobs_completed": self.jobs.len(), "jobs_completed_twice": self.completed_twice,
             "jobs_redelivered": self.redelivered, "unknown_outcomes": self.unknown_outcomes,
+            "wrong_results": self.wrong_results,
             "errors": self.errors, "error_samples": self.samples, "exactly_once": self.shortfall().is_none(),
         })
     }
@@ -161,6 +175,8 @@ mod tests {
         ledger.completed(2);
         assert_eq!(ledger.shortfall(), None);
         assert_eq!(ledger.to_json()["exactly_once"], true);
+        ledger.wrong_result("odd".into());
+        assert_eq!(ledger.shortfall(), Some(Shortfall::Wrong("odd".into())));
         ledger.acknowledged(3);
         ledger.completed(1);
         ledger.job_completed(5);

@@ -19,6 +19,7 @@ mod history;
 mod latency;
 mod ledger;
 mod options;
+pub mod order;
 pub mod pacer;
 mod process_time;
 mod report;
@@ -30,7 +31,7 @@ mod verification;
 mod worker;
 
 pub use error::LoadError;
-pub use options::{Connector, LoadOptions, Mode, WorkerMode};
+pub use options::{Connector, LoadOptions, Mode, WorkerMode, Workload};
 pub use process_time::cpu_seconds;
 pub use report::Report;
-pub use run::run;
+pub use run::{VERIFYING, run};

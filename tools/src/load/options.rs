@@ -26,6 +26,16 @@ pub enum Mode {
     Closed,
 }
 
+/// A built-in process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Workload {
+    /// One service task.
+    OneTask,
+    /// Ten jobs, a decision, a message, a timer, a multi-instance task and a call activity, with 11 KB of variables.
+    /// The result of each instance is verified.
+    Order,
+}
+
 /// How jobs are fetched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum WorkerMode {
@@ -55,7 +65,10 @@ pub struct LoadOptions {
     /// Topic to use [default: default]
     #[arg(long, env = "TIDEMILL_TOPIC", value_name = "NAME")]
     pub topic: Option<String>,
-    /// BPMN file to deploy first [default: a built-in process with one service task]
+    /// Built-in process to run
+    #[arg(long, value_enum, default_value = "one-task", conflicts_with = "bpmn")]
+    pub workload: Workload,
+    /// BPMN file to deploy and run instead of a built-in process
     #[arg(long, value_name = "FILE")]
     pub bpmn: Option<PathBuf>,
     /// ID of the process to start [default: the first process in the file]
@@ -111,9 +124,11 @@ pub struct LoadOptions {
     /// Write each creation and completion to this file as a line of JSON, with its start time, end time and outcome
     #[arg(long, value_name = "FILE")]
     pub history: Option<PathBuf>,
-    /// After the run, verify that the history at this HTTP address contains every completed instance
-    #[arg(long, value_name = "ADDRESS", value_parser = BrokerAddress::parse_http, conflicts_with = "create_only")]
-    pub verify_history: Option<BrokerAddress>,
+    /// After the run, verify that the history at this HTTP address contains every completed instance. With the
+    /// comma-separated addresses of all brokers, also wait for the history of every replica
+    #[arg(long, value_name = "ADDRESS", value_delimiter = ',', value_parser = BrokerAddress::parse_http,
+          conflicts_with = "create_only")]
+    pub verify_history: Vec<BrokerAddress>,
     /// Print one JSON object instead of tables
     #[arg(long)]
     pub json: bool,

@@ -1,9 +1,21 @@
 //! The report of a run.
 
+use serde::Serialize;
 use serde_json::json;
 
 use super::latency::Latency;
 use super::ledger::{Ledger, Shortfall};
+
+/// The results of `--verify-history`.
+#[derive(Debug, Serialize)]
+pub struct VerifiedHistory {
+    /// Time from the last instance until the history of every broker had stored it, seconds.
+    pub catch_up_s: f64,
+    /// All completed instances, divided by the time from the start of the warm-up until the history had caught up.
+    pub stored_per_s: f64,
+    /// Duration of the searches that followed, seconds.
+    pub verification_s: f64,
+}
 
 /// The results of one run.
 #[derive(Debug)]
@@ -24,6 +36,8 @@ pub struct Report {
     pub unwritten: Option<String>,
     /// The first difference that `--verify-history` has found.
     pub history_fault: Option<String>,
+    /// Present if `--verify-history` has found no difference.
+    pub history: Option<VerifiedHistory>,
     /// Job types of the process that the run did not complete.
     pub(super) foreign_job_types: Vec<String>,
     pub(super) ledger: Ledger,
@@ -45,7 +59,7 @@ impl Report {
         let shortfall = self.ledger.shortfall()?;
         let types = self.foreign_job_types.join("', '");
         let reason = match shortfall {
-            Shortfall::Twice(_) => None,
+            Shortfall::Twice(_) | Shortfall::Wrong(_) => None,
             _ if types.is_empty() => self.ledger.samples().next(),
             _ => Some(format!(
                 "the model has jobs of type '{types}', which this run does not complete; see --job-type"
@@ -61,7 +75,7 @@ impl Report {
             "latency_of": if self.create_only { "create" } else { "instance" },
             "latency_ms": self.latency.to_json(), "job_latency_ms": self.job_latency.to_json(),
             "tool_cpu_s": self.cpu_seconds, "tool_cpu_us_per_instance": self.cpu_us_per_instance(),
-            "ledger": self.ledger.to_json(),
+            "ledger": self.ledger.to_json(), "history": self.history,
         })
     }
 
@@ -82,10 +96,15 @@ impl Report {
         for (kind, count) in ledger["errors"].as_object().into_iter().flatten() {
             text.push_str(&format!("error      {kind}: {count} ({})\n", ledger["error_samples"][kind]));
         }
+        if let Some(VerifiedHistory { catch_up_s, stored_per_s, .. }) = self.history {
+            text.push_str(&format!(
+                "history    complete after {catch_up_s:.2} s; {stored_per_s:.0} instances/s with that time\n"
+            ));
+        }
         text.push_str("exactly once: ");
         text.push_str(&match self.ledger.shortfall() {
             None => format!("yes, {} acknowledged instances\n", ledger["acknowledged"]),
-            Some(Shortfall::Twice(what)) => format!("NO, {what}\n"),
+            Some(Shortfall::Twice(what) | Shortfall::Wrong(what)) => format!("NO, {what}\n"),
             Some(unknown) => format!("not known, {unknown}\n"),
         });
         text

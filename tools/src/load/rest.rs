@@ -6,8 +6,8 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
-use hyper::Request;
 use hyper::client::conn::http1::{SendRequest, handshake};
+use hyper::{Method, Request};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use tidemill_core::address::BrokerAddress;
@@ -44,19 +44,18 @@ fn key(value: &Value, name: &str) -> Result<i64, Status> {
 }
 
 impl RestClient {
-    /// A client for the address, if there is one.
+    /// A client for the address.
     ///
     /// # Errors
     /// It cannot speak TLS, or the login is incomplete.
-    pub fn of(address: Option<BrokerAddress>, connector: &dyn Connector) -> Result<Option<Self>, LoadError> {
-        let Some(address) = address else { return Ok(None) };
+    pub fn of(address: &BrokerAddress, connector: &dyn Connector) -> Result<Self, LoadError> {
         if address.is_tls() {
             return Err(LoadError::Option(
                 "--rest and --verify-history require an http:// address; TLS is not supported".into(),
             ));
         }
-        let authorization = connector.authorization(&address).map_err(LoadError::Option)?;
-        Ok(Some(Self { address, authorization, idle: Rc::default() }))
+        let authorization = connector.authorization(address).map_err(LoadError::Option)?;
+        Ok(Self { address: address.clone(), authorization, idle: Rc::default() })
     }
 
     async fn connect(&self) -> Result<Connection, Status> {
@@ -72,14 +71,26 @@ impl RestClient {
 
     /// Sends a POST request.
     pub async fn ask(&self, path: &str, body: String) -> Result<Value, Status> {
+        self.send(Method::POST, path, body).await
+    }
+
+    /// Sends a GET request.
+    pub async fn get(&self, path: &str) -> Result<Value, Status> {
+        self.send(Method::GET, path, String::new()).await
+    }
+
+    async fn send(&self, method: Method, path: &str, body: String) -> Result<Value, Status> {
         let known = self.idle.borrow_mut().pop().filter(|connection| !connection.is_closed());
         let mut connection = match known {
             Some(connection) => connection,
             None => self.connect().await?,
         };
         connection.ready().await.map_err(broken)?;
-        let mut request =
-            Request::post(path).header("host", "tidemill").header("content-type", "application/json");
+        let mut request = Request::builder()
+            .method(method)
+            .uri(path)
+            .header("host", "tidemill")
+            .header("content-type", "application/json");
         if let Some(authorization) = &self.authorization {
             request = request.header("authorization", authorization);
         }

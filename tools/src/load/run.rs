@@ -13,16 +13,18 @@ use super::deployment::deploy;
 use super::history::History;
 use super::latency::Latency;
 use super::ledger::Ledger;
-use super::options::{Connector, LoadOptions, Mode, WorkerMode};
+use super::options::{Connector, LoadOptions, Mode, WorkerMode, Workload};
 use super::process_time::cpu_seconds;
-use super::report::Report;
+use super::report::{Report, VerifiedHistory};
 use super::rest::RestClient;
 use super::stop::Stop;
 use super::variables::Variables;
-use super::verification::{Expected, verify};
+use super::verification::{Expected, catch_up, verify};
 use super::{LoadError, creator, worker};
 use crate::linear::Action;
 
+/// The progress line between the load and the searches of `--verify-history`.
+pub const VERIFYING: &str = "verifying the history";
 /// Maximum time for acknowledged instances to complete after the load.
 const DRAIN: Duration = Duration::from_secs(20);
 /// The same after an interruption.
@@ -34,12 +36,14 @@ const SECONDS_MAX: f64 = 365.0 * 86_400.0;
 pub(super) struct Shared {
     pub process_definition_key: i64,
     pub create_only: bool,
+    pub is_order: bool,
     pub request_timeout: Duration,
     pub stop: Stop,
     /// Where requests go instead of gRPC.
     pub rest: Option<RestClient>,
-    variables: Variables,
+    pub variables: Variables,
     next_number: Cell<u64>,
+    is_warm: Cell<bool>,
     measuring: Cell<bool>,
     completed: Cell<u64>,
     latency: RefCell<Latency>,
@@ -49,10 +53,12 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    pub fn next_variables(&self) -> String {
-        let number = self.next_number.get();
-        self.next_number.set(number + 1);
-        self.variables.of(number)
+    pub fn next_number(&self) -> u64 {
+        self.next_number.replace(self.next_number.get() + 1)
+    }
+
+    pub fn wrong_result(&self, instance_key: i64, description: &str) {
+        self.ledger.borrow_mut().wrong_result(format!("instance {instance_key}: {description}"));
     }
 
     /// Records the start of an operation. Returns its number for [`Shared::ended`].
@@ -84,10 +90,11 @@ impl Shared {
         if !self.create_only {
             ledger.completed(key);
         }
-        if self.measuring.get() {
+        // The orders that are still running at the end may be the slowest ones.
+        if self.measuring.get() || (self.is_order && self.is_warm.get()) {
             self.latency.borrow_mut().record(due.elapsed());
-            self.completed.set(self.completed.get() + 1);
         }
+        self.completed.set(self.completed.get() + u64::from(self.measuring.get()));
         true
     }
 
@@ -112,6 +119,15 @@ impl Shared {
 }
 
 fn check(options: &LoadOptions) -> Result<(), LoadError> {
+    let is_customized = options.rest.is_some()
+        || options.variables.is_some()
+        || options.process_id.is_some()
+        || options.create_only;
+    if options.workload == Workload::Order && is_customized {
+        return Err(LoadError::Option(
+            "--workload order cannot be used with --rest, --variables, --process-id or --create-only".into(),
+        ));
+    }
     let is_time = |seconds: &f64| *seconds > 0.0 && *seconds <= SECONDS_MAX;
     let timed = [options.duration, options.request_timeout, options.job_timeout].iter().all(is_time)
         && (options.warmup == 0.0 || is_time(&options.warmup));
@@ -156,18 +172,24 @@ async fn run_here(
     // Check the files before the first request.
     let run =
         SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |time| time.as_micros() as u64);
-    let variables = Variables::new(options.variables.as_deref(), run)?;
+    let variables = match options.workload {
+        Workload::Order => Variables::of_orders(run),
+        Workload::OneTask => Variables::new(options.variables.as_deref(), run)?,
+    };
     let mut files = Files::create(options)?;
-    let history = RestClient::of(options.verify_history.clone(), connector)?;
+    let rest_client = |address| RestClient::of(address, connector);
+    let brokers: Vec<_> = options.verify_history.iter().map(rest_client).collect::<Result<_, _>>()?;
     let process = deploy(options, connector).await?;
     let shared = Rc::new(Shared {
         process_definition_key: process.definition_key,
         create_only: options.create_only,
+        is_order: options.workload == Workload::Order,
         request_timeout: Duration::from_secs_f64(options.request_timeout),
         stop: Stop::default(),
-        rest: RestClient::of(options.rest.clone(), connector)?,
+        rest: options.rest.as_ref().map(rest_client).transpose()?,
         variables,
         next_number: Cell::new(0),
+        is_warm: Cell::new(false),
         measuring: Cell::new(false),
         completed: Cell::new(0),
         latency: RefCell::default(),
@@ -180,6 +202,7 @@ async fn run_here(
         interrupted.await;
         stopping.stop.ask();
     });
+    let start = Instant::now();
     let creating = begin(&shared, options, connector)?;
     let (seconds, cpu_seconds) = measure(&shared, options, progress).await;
     drain(&shared, || creating.is_finished()).await;
@@ -188,18 +211,21 @@ async fn run_here(
     let ledger = shared.ledger.take();
     files.history = shared.history.take();
     let unwritten = files.finish(&ledger).err().map(|error| error.to_string());
-    let mut history_fault = None;
-    if let Some(client) = &history {
-        let keys = ledger.completed_keys();
-        let (id_pattern, steps) =
-            (shared.variables.id_pattern(), options.bpmn.is_none().then_some(BUILT_IN_STEPS));
-        let expected = Expected { keys: &keys, definition_key: process.definition_key, id_pattern, steps };
-        match verify(client, &expected).await {
-            Ok(()) => progress(&format!("the history has all {} completed instances", keys.len())),
+    let (mut history, mut history_fault) = (None, None);
+    if !brokers.is_empty() {
+        let expected = Expected {
+            keys: &ledger.completed_keys(),
+            definition_key: process.definition_key,
+            id_pattern: shared.variables.id_pattern(),
+            workload: options.bpmn.is_none().then_some(options.workload),
+        };
+        match verify_history(&brokers, &expected, start, progress).await {
+            Ok(verified) => history = Some(verified),
             Err(fault) => history_fault = Some(format!("the history is incomplete: {fault}")),
         }
     }
     Ok(Report {
+        history,
         history_fault,
         seconds,
         completed: shared.completed.get(),
@@ -213,8 +239,24 @@ async fn run_here(
     })
 }
 
-/// The built-in process has a start event, a task and an end event.
-const BUILT_IN_STEPS: usize = 3;
+async fn verify_history(
+    brokers: &[RestClient],
+    expected: &Expected<'_>,
+    start: Instant,
+    progress: &mut dyn FnMut(&str),
+) -> Result<VerifiedHistory, String> {
+    let load_s = start.elapsed().as_secs_f64();
+    catch_up(brokers).await?;
+    let stored_s = start.elapsed().as_secs_f64();
+    progress(VERIFYING);
+    verify(&brokers[0], expected).await?;
+    progress(&format!("the history has all {} completed instances", expected.keys.len()));
+    Ok(VerifiedHistory {
+        catch_up_s: stored_s - load_s,
+        stored_per_s: expected.keys.len() as f64 / stored_s,
+        verification_s: start.elapsed().as_secs_f64() - stored_s,
+    })
+}
 
 /// The optional output files of a run.
 struct Files {
@@ -269,6 +311,7 @@ fn begin(
 /// Runs the load. Returns the measured time, and the CPU time of this tool in it, in seconds.
 async fn measure(shared: &Shared, options: &LoadOptions, progress: &mut dyn FnMut(&str)) -> (f64, f64) {
     shared.stop.rest(Duration::from_secs_f64(options.warmup)).await;
+    shared.is_warm.set(true);
     shared.measuring.set(true);
     let (from, cpu_from) = (Instant::now(), cpu_seconds("self"));
     while from.elapsed().as_secs_f64() < options.duration && !shared.stop.is_asked() {

@@ -1,4 +1,4 @@
-//! The variables of an instance: the user's JSON object with a unique `bench_id` in front.
+//! The variables of an instance: an order or the user's JSON object, with a unique `bench_id` in front.
 
 use std::borrow::Cow;
 use std::io::Read;
@@ -7,14 +7,17 @@ use std::path::Path;
 use tidemill_model::encoding;
 
 use super::LoadError;
+use super::order::{self, Order};
 
 /// The JSON text around the number of the instance.
 #[derive(Clone, Debug)]
 pub struct Variables {
     /// A prefix that is unique over runs, so that messages of this run do not correlate with instances of earlier ones.
-    prefix: String,
+    id_prefix: String,
     /// The rest of the object, with its closing brace.
     rest: String,
+    /// If there are orders, they replace `rest`.
+    orders: &'static [Order],
 }
 
 impl Variables {
@@ -33,22 +36,37 @@ impl Variables {
                 if text == "{}" { "}".to_owned() } else { format!(",{}", &text[1..]) }
             }
         };
-        Ok(Self { prefix: format!("{{\"bench_id\":\"{run:x}-"), rest })
+        Ok(Self { id_prefix: format!("{run:x}-"), rest, orders: &[] })
+    }
+
+    /// The variables of the order workload.
+    pub fn of_orders(run: u64) -> Self {
+        Self { id_prefix: format!("{run:x}-"), rest: String::new(), orders: order::orders() }
+    }
+
+    fn order(&self, number: u64) -> Option<&Order> {
+        self.orders.get((number as usize).checked_rem(self.orders.len())?)
     }
 
     /// A pattern that matches the JSON value of `bench_id` in all instances of this run.
     pub fn id_pattern(&self) -> String {
-        format!("{}*", self.prefix.split_once(':').expect("the prefix has the name").1)
+        format!("\"{}*", self.id_prefix)
     }
 
     /// The JSON of instance `number`.
     pub fn of(&self, number: u64) -> String {
-        let mut text = String::with_capacity(self.prefix.len() + self.rest.len() + 21);
-        text.push_str(&self.prefix);
-        text.push_str(&number.to_string());
-        text.push('"');
-        text.push_str(&self.rest);
-        text
+        let (comma, rest) =
+            self.order(number).map_or(("", &*self.rest), |order| (",", &order.variables[1..]));
+        ["{\"bench_id\":\"", &self.id_prefix, &number.to_string(), "\"", comma, rest].concat()
+    }
+
+    /// Describes how the result of instance `number` differs from the expected one. Only orders have a result.
+    pub fn mismatch(&self, number: u64, result: &str) -> Option<String> {
+        let receipt = &self.order(number)?.receipt;
+        let expected = format!("{}{number}{receipt}", self.id_prefix);
+        let found: serde_json::Value = serde_json::from_str(result).unwrap_or_default();
+        (found[order::RESULT_VARIABLE] != expected)
+            .then(|| format!("expected the receipt {expected}, but got {result}"))
     }
 }
 
@@ -70,6 +88,16 @@ fn read(path: &Path) -> Result<String, LoadError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_order_accepts_only_its_own_receipt() {
+        let variables = Variables::of_orders(255);
+        let result = format!(r#"{{"receipt":"ff-7{}"}}"#, order::orders()[7].receipt);
+        assert_eq!(variables.mismatch(7, &result), None);
+        for (number, result) in [(8, &*result), (1_007, &result), (7, "{}"), (7, "")] {
+            assert!(variables.mismatch(number, result).is_some(), "{number} {result}");
+        }
+    }
 
     #[test]
     fn the_number_comes_first() {

@@ -6,12 +6,13 @@ use std::time::{Duration, Instant};
 use prost::Message;
 use tidemill_grpc::proto::gateway::{
     ActivateJobsRequest, ActivateJobsResponse, ActivatedJob, CompleteJobRequest, CompleteJobResponse,
-    StreamActivatedJobsRequest,
+    PublishMessageRequest, PublishMessageResponse, StreamActivatedJobsRequest,
 };
 use tonic::Status;
 
 use super::calls::{Caller, Messages, method};
 use super::options::{LoadOptions, WorkerMode};
+use super::order::{self, Payment};
 use super::rest::{Job, RestClient};
 use super::run::Shared;
 use crate::linear::Action;
@@ -20,11 +21,18 @@ use crate::linear::Action;
 const LEFTOVER_POLL: Duration = Duration::from_millis(500);
 /// Pause of a worker after an error.
 const REST_AFTER_ERROR: Duration = Duration::from_millis(50);
+/// How long a payment is retried, and how long the broker buffers it for its subscription.
+const PAYMENT_LIFETIME: Duration = Duration::from_secs(60);
 
 /// Starts the workers, which run until the end of the runtime.
 pub fn start(shared: &Rc<Shared>, clients: Vec<Caller>, options: &LoadOptions) {
     for (number, client) in clients.into_iter().enumerate() {
-        let job_type = options.job_type.clone();
+        // An empty list fetches all variables.
+        let (job_type, fetch_variable) = if shared.is_order {
+            (order::JOB_TYPE.to_owned(), Vec::new())
+        } else {
+            (options.job_type.clone(), vec!["bench_id".to_owned()])
+        };
         let name = format!("load-{number}");
         let timeout_ms = (options.job_timeout * 1_000.0) as i64;
         let poll = ActivateJobsRequest {
@@ -32,7 +40,7 @@ pub fn start(shared: &Rc<Shared>, clients: Vec<Caller>, options: &LoadOptions) {
             worker: name.clone(),
             timeout: timeout_ms,
             max_jobs_to_activate: options.jobs_at_once,
-            fetch_variable: vec!["bench_id".into()],
+            fetch_variable: fetch_variable.clone(),
             request_timeout: if options.worker_mode == WorkerMode::Poll { 5_000 } else { -1 },
             ..Default::default()
         };
@@ -45,7 +53,7 @@ pub fn start(shared: &Rc<Shared>, clients: Vec<Caller>, options: &LoadOptions) {
                 r#type: job_type,
                 worker: name,
                 timeout: timeout_ms,
-                fetch_variable: vec!["bench_id".into()],
+                fetch_variable,
                 ..Default::default()
             };
             tokio::task::spawn_local(work_stream(shared.clone(), client.clone(), stream));
@@ -123,11 +131,19 @@ async fn complete_by_rest(shared: Rc<Shared>, rest: RestClient, job: Job) {
 /// Completes a job in a separate task.
 fn complete(shared: &Rc<Shared>, client: &Caller, job: ActivatedJob) {
     shared.given(job.key);
+    let (variables, payment) = match shared.is_order.then(|| order::perform(&job.element_id, &job.variables))
+    {
+        None => (String::new(), None),
+        Some(Ok(output)) => output,
+        Some(Err(error)) => {
+            return shared.wrong_result(job.process_instance_key, &format!("{}: {error}", job.element_id));
+        }
+    };
     let shared = shared.clone();
     let mut client = client.clone();
     tokio::task::spawn_local(async move {
         let begin = Instant::now();
-        let request = CompleteJobRequest { job_key: job.key, ..Default::default() };
+        let request = CompleteJobRequest { job_key: job.key, variables, ..Default::default() };
         let number = shared.begun(Action::Complete, job.key);
         let answer: Result<CompleteJobResponse, _> = client.ask(method::COMPLETE_JOB, request).await;
         shared.ended(number, &answer.as_ref().map(|_| None).map_err(Clone::clone));
@@ -135,5 +151,28 @@ fn complete(shared: &Rc<Shared>, client: &Caller, job: ActivatedJob) {
             Ok(_) => shared.job_completed(job.key, job.process_instance_key, begin),
             Err(status) => shared.failed("complete", &status),
         }
+        // A completion that failed may still have been committed.
+        if let Some(payment) = payment {
+            Box::pin(publish(&shared, &mut client, payment)).await;
+        }
     });
+}
+
+/// Publishes a payment. A duplicate is harmless, because it expires without a subscription.
+async fn publish(shared: &Shared, client: &mut Caller, payment: Payment) {
+    let request = PublishMessageRequest {
+        name: order::MESSAGE_NAME.to_owned(),
+        correlation_key: payment.correlation_key,
+        variables: payment.variables,
+        time_to_live: PAYMENT_LIFETIME.as_millis() as i64,
+        ..Default::default()
+    };
+    let start = Instant::now();
+    while start.elapsed() < PAYMENT_LIFETIME {
+        match client.ask::<_, PublishMessageResponse>(method::PUBLISH_MESSAGE, request.clone()).await {
+            Ok(_) => return,
+            Err(status) => shared.failed("publish", &status),
+        }
+        tokio::time::sleep(REST_AFTER_ERROR).await;
+    }
 }
