@@ -12,12 +12,13 @@ import shutil
 import sys
 import tempfile
 import time
+import urllib.request
 
 from growth import check_exactly_once, documented, factors, succeeds
 
 # isort: split
 from checks import Suite, expect
-from cluster import Cluster
+from cluster import Cluster, partition_of
 from common import TIDEMILL
 from load import Load
 from members import members_of, refused, replicas_of, until
@@ -58,7 +59,17 @@ def until_led_from_west(broker):
 
 
 def seconds_until_accepted(broker, began):
-    return max(broker.first_accepted(began, partition) for partition in range(1, broker.cluster.partitions + 1))
+    """Probes over HTTP, because starting a command takes long on a busy machine."""
+
+    def publishes(key):
+        body, headers = json.dumps({"name": "probe", "correlationKey": key}).encode(), {"content-type": "application/json"}
+        request = urllib.request.Request(f"http://{broker.http}/v2/messages/publication", body, headers)
+        with urllib.request.urlopen(request, timeout=1) as response:
+            return response.status == 200
+
+    for key in {partition_of(key, broker.cluster.partitions): key for key in "abcdef"}.values():
+        until("a command", lambda key=key: publishes(key))
+    return time.monotonic() - began
 
 
 def start_empty(broker):
@@ -84,9 +95,10 @@ def two_zones():
         plan = json.loads(succeeds(east[0], *PREVIEW, "--json").stdout)
         expect([(it["action"], it["survivors"]) for it in plan["partitions"]] == [("failOver", [2, 3])] * 3, plan)
         expect(not set(east[0].seen().values()) & {2, 3}, "a dry run has elected a leader")
-        began = time.monotonic()
-        succeeds(east[0], *FAIL_OVER)
-        seconds = seconds_until_accepted(east[1], began)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            began, command = time.monotonic(), pool.submit(succeeds, east[0], *FAIL_OVER)
+            seconds = seconds_until_accepted(east[1], began)
+            command.result()
         until_settled(east[0])
         expect(replicas_of(east[0]) == {it["partition"]: it["to"] for it in plan["moves"]}, east[0].get("/cluster"))
         expect(not set(west[0].seen().values()) & {0, 1}, "the lost zone has a leader")
