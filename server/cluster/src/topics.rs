@@ -279,22 +279,38 @@ impl TopicDirectory {
         self.version.load(Ordering::Acquire)
     }
 
+    /// Every shard writes its slots in each loop iteration, so consecutive partitions use different cache lines.
+    fn load_slot(&self, partition: u32) -> Option<&AtomicU32> {
+        const SLOTS_PER_LINE: usize = 128 / size_of::<AtomicU32>();
+        const { assert!((PARTITION_COUNT_MAX + 1).is_multiple_of(SLOTS_PER_LINE)) };
+        let (lines, partition) = (self.loads.as_chunks::<SLOTS_PER_LINE>().0, partition as usize);
+        lines[partition % lines.len()].get(partition / lines.len())
+    }
+
     /// Sets the number of unfinished entries of a local partition.
     pub fn set_load(&self, partition: u32, entries: u32) {
-        if let Some(load) = self.loads.get(partition as usize) {
+        if let Some(load) = self.load_slot(partition) {
             load.store(entries, Ordering::Relaxed);
         }
     }
 
     /// Number of unfinished entries of a partition, as far as known.
     pub fn load(&self, partition: u32) -> u32 {
-        self.loads.get(partition as usize).map_or(0, |load| load.load(Ordering::Relaxed))
+        self.load_slot(partition).map_or(0, |load| load.load(Ordering::Relaxed))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_partition_has_its_own_load() {
+        let (directory, last) = (TopicDirectory::new(Topic::default_one(3, 1)), PARTITION_COUNT_MAX as u32);
+        (0..=last + 1).for_each(|partition| directory.set_load(partition, partition));
+        assert!((0..=last).all(|partition| directory.load(partition) == partition));
+        assert_eq!(directory.load(last + 1), 0);
+    }
 
     #[test]
     fn the_directory_nests_added_ranges_and_omits_deleted_topics() {

@@ -4,7 +4,7 @@
 //! with its leader has been counted nevertheless. Only leaders count, so that sums over brokers are right.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use tidemill_core::metrics::{Counter, Labels, Registry};
 use tidemill_record::value::{ElementKind, JobBatchValue, JobPlace};
@@ -31,7 +31,11 @@ type TypeOfPartition = (u32, Box<str>);
 
 /// Which job types have series of their own, over all partitions of a broker.
 #[derive(Clone, Debug, Default)]
-pub struct JobTypes(Arc<Mutex<HashSet<TypeOfPartition>>>);
+pub struct JobTypes {
+    known: Arc<Mutex<HashSet<TypeOfPartition>>>,
+    /// A copy of `known` once it is full. Every job of a further type is looked up, which must not take a shared lock.
+    full: Arc<OnceLock<HashSet<TypeOfPartition>>>,
+}
 
 impl JobTypes {
     /// The label for a type of a partition.
@@ -39,9 +43,15 @@ impl JobTypes {
         if job_type.len() > JOB_TYPE_BYTES_MAX {
             return OTHER;
         }
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let pair = (partition, Box::from(job_type));
+        if let Some(full) = self.full.get() {
+            return if full.contains(&pair) { job_type } else { OTHER };
+        }
+        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         let has_series = known.contains(&pair) || known.len() < JOB_TYPE_SERIES_MAX && known.insert(pair);
+        if known.len() == JOB_TYPE_SERIES_MAX {
+            self.full.get_or_init(|| known.clone());
+        }
         if has_series { job_type } else { OTHER }
     }
 }
