@@ -314,13 +314,18 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
     let identity = &restored.identity;
     for topic in restored.topics.iter().filter(|topic| topic.replication_factor < identity.replication_factor)
     {
+        let subject = match topic.extends {
+            Some(_) => format!("partitions added to topic {} keep their", topic.name),
+            None => format!("topic {} keeps its", topic.name),
+        };
         output::note(&format!(
-            "warning: topic {} keeps its replication factor of {}; the factor of {} applies only to the default topic",
-            topic.name, topic.replication_factor, identity.replication_factor
+            "warning: {subject} replication factor of {}; the factor of {} applies only to the initial partitions of the \
+             default topic",
+            topic.replication_factor, identity.replication_factor
         ));
     }
     if json::is_requested() {
-        let topics = restored.topics.iter();
+        let topics = restored.topics.iter().filter(|topic| topic.extends.is_none());
         let topics: Vec<Value> = topics
             .map(|topic| json!({"name": topic.name, "replicationFactor": topic.replication_factor}))
             .collect();

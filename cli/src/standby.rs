@@ -293,6 +293,12 @@ fn wait_until_promoted(members: &mut [Remote], plan: &Plan, timeout: Duration) -
                 Err(error) if matches!(error.code(), Code::Unavailable | Code::Aborted) => {
                     "not responding".to_owned()
                 }
+                Err(error) if matches!(error.code(), Code::Unauthenticated | Code::PermissionDenied) => {
+                    let text = format!(
+                        "the promotion continues, but the cluster now has the users of the primary: {error}"
+                    );
+                    return Err(CliError::Coded(error.code(), text));
+                }
                 Err(error) => error.to_string(),
             };
             texts.push(format!("broker {}: {text}", before.node_id));

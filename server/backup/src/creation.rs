@@ -82,6 +82,7 @@ impl Creation {
             sent_bytes: completed.sent_bytes,
             cluster_id: begun.cluster_id,
             cuts: begun.cuts.clone(),
+            deleted_below: begun.deleted_partitions().max().map_or(0, |last| last + 1),
         };
         self.lock.check()?;
         write(store, &self.id.object("complete"), &complete)?;

@@ -47,7 +47,7 @@ mod store;
 mod upload;
 mod verify;
 
-pub use archive::{LogStream, Mark, Stored, keep_marks};
+pub use archive::{LogStream, Mark, Stored, keep_marks, marks_of};
 pub use copies::{join_copy, restore_token};
 pub use creation::{Completed, Creation, begun, earlier_manifest, keep_partition};
 pub use error::BackupError;

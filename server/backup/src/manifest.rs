@@ -1,11 +1,13 @@
 //! What is written about a backup, as JSON.
 
 use std::fmt;
+use std::ops::Range;
 use std::str::FromStr;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tidemill_feel::temporal::LocalDateTime;
+use tidemill_record::TopicStage;
 
 use crate::{BackupError, Store};
 
@@ -72,7 +74,7 @@ pub struct Cut {
     pub chain: u64,
 }
 
-/// A topic beside the default one.
+/// A range of partitions in the catalog: those that a topic was created with, or those that were added to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct KeptTopic {
@@ -88,6 +90,38 @@ pub struct KeptTopic {
     pub tenant: String,
     /// The policy for new instances; empty for the broker's default.
     pub placement: String,
+    /// For added partitions: the first partition of their topic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub extends: Option<u32>,
+    /// The stage of the range.
+    #[serde(default, with = "stage_name")]
+    pub stage: TopicStage,
+}
+
+impl KeptTopic {
+    /// Whether the topic was deleted.
+    pub fn is_deleted(&self) -> bool {
+        self.stage == TopicStage::Deleted
+    }
+
+    pub(crate) fn partitions(&self) -> Range<u32> {
+        self.first_partition..self.first_partition.saturating_add(self.partition_count)
+    }
+}
+
+mod stage_name {
+    use serde::de::Error;
+    use serde::{Deserialize, Deserializer, Serializer};
+    use tidemill_record::TopicStage;
+
+    pub fn serialize<S: Serializer>(stage: &TopicStage, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(stage.name())
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<TopicStage, D::Error> {
+        let name = String::deserialize(deserializer)?;
+        TopicStage::from_name(&name).ok_or_else(|| Error::custom(format!("unknown topic stage {name}")))
+    }
 }
 
 /// The cluster that a backup is of.
@@ -121,10 +155,16 @@ pub struct Begun {
     pub brokers: Vec<u32>,
     /// How brokers and the places of partitions have changed since it was founded.
     pub changes: Vec<serde_json::Value>,
-    /// The topics beside the default one.
+    /// All ranges of partitions except the initial one of the default topic, including deleted ones.
     pub topics: Vec<KeptTopic>,
     /// Where each partition was cut.
     pub cuts: Vec<Cut>,
+}
+
+impl Begun {
+    pub(crate) fn deleted_partitions(&self) -> impl Iterator<Item = u32> {
+        self.topics.iter().filter(|range| range.is_deleted()).flat_map(KeptTopic::partitions)
+    }
 }
 
 /// A chunk of a list.
@@ -199,7 +239,7 @@ impl PartitionManifest {
 }
 
 /// The last object of a backup.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Complete {
     pub(crate) began_ms: i64,
@@ -216,6 +256,22 @@ pub(crate) struct Complete {
     /// Where each partition was cut. Earlier versions do not tell: no log is behind their backups.
     #[serde(default)]
     pub(crate) cuts: Vec<Cut>,
+    /// A partition below this number that has no cut was deleted before the backup.
+    #[serde(default)]
+    pub(crate) deleted_below: u32,
+}
+
+impl Complete {
+    /// Whether a partition was created after this backup.
+    pub(crate) fn predates(&self, partition: u32) -> bool {
+        partition >= self.deleted_below && self.cuts.iter().all(|cut| cut.partition != partition)
+    }
+
+    /// A restore from this backup may need the entries of a partition after this index.
+    pub(crate) fn needs_log_after(&self, partition: u32) -> u64 {
+        let cut = self.cuts.iter().find(|cut| cut.partition == partition);
+        cut.map_or(if partition < self.deleted_below { u64::MAX } else { 0 }, |cut| cut.index)
+    }
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

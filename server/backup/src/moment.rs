@@ -104,6 +104,23 @@ fn newest(backups: &[Overview]) -> Result<(BackupId, Option<i64>), BackupError> 
     newest.ok_or_else(|| BackupError::Unusable("there is no backup to restore".to_owned()))
 }
 
+/// Refuses a time between the end of a topic's archived log and the deletion of that topic.
+fn check_deletions(
+    archive: &Archive,
+    (id, backup): (BackupId, &Complete),
+    time_ms: i64,
+) -> Result<(), BackupError> {
+    let reach_ms = archive.reach(backup, time_ms);
+    let is_missing = reach_ms.unwrap_or(backup.began_ms) < time_ms;
+    let Some(deleted_ms) = archive.next_deletion_ms(time_ms).filter(|_| is_missing) else { return Ok(()) };
+    Err(BackupError::Unusable(format!(
+        "a topic was deleted at {} before its log was archived up to {}; the latest earlier state is that of {}",
+        time_text(deleted_ms),
+        time_text(time_ms),
+        reach_ms.map_or_else(|| format!("backup {id}"), time_text)
+    )))
+}
+
 /// Describes a gap in the archived log.
 pub(crate) fn gap_text(partition: u32, entries: &RangeInclusive<u64>) -> String {
     format!(
@@ -152,6 +169,9 @@ impl Moment {
         let archive = archives.0.remove(&moment.complete.cluster_id);
         let archive =
             archive.ok_or_else(|| BackupError::Unusable(format!("backup {id} was replaced; try again")))?;
+        if let Wanted::Time(time_ms, _) = wanted {
+            check_deletions(&archive, (id, &moment.complete), time_ms)?;
+        }
         if wanted == Wanted::Latest {
             for cut in &moment.complete.cuts {
                 moment.warnings.extend(archive.gap_after(cut).map(|gap| gap_text(cut.partition, &gap)));

@@ -104,7 +104,7 @@ impl Overview {
         Ok(Self {
             id,
             state: State::Complete,
-            log_to_ms: archives.of(store, complete.cluster_id)?.reach(&complete.cuts, complete.began_ms),
+            log_to_ms: archives.of(store, complete.cluster_id)?.reach(&complete, i64::MAX),
             began_ms: Some(complete.began_ms),
             ended_ms: Some(complete.ended_ms),
             version: complete.version,

@@ -179,7 +179,7 @@ impl Moment {
         Ok(at)
     }
 
-    fn read_backup(
+    pub(crate) fn read_backup(
         &self,
         store: &Store,
         partition: u32,

@@ -13,7 +13,7 @@ use crate::content::{Nowhere, log_start};
 use crate::manifest::Complete;
 use crate::moment::{LogTo, gap_text};
 use crate::overview::complete_backups;
-use crate::{BackupError, BackupId, Begun, Moment, Progress, Store, time_text};
+use crate::{BackupError, BackupId, Begun, KeptTopic, Moment, Progress, Store, time_text};
 
 /// A gap is reported if this many listings show it. One listing can miss pieces that a running broker is merging.
 const GAP_LISTING_COUNT: u32 = 3;
@@ -44,15 +44,14 @@ pub fn verify(
     progress: &Progress,
 ) -> Result<Verified, BackupError> {
     let mut moment = Moment::of_backup(store, id)?;
-    let Complete { cluster_id, began_ms, .. } = moment.complete;
+    let cluster_id = moment.complete.cluster_id;
     let mut archive = Archive::read(store, cluster_id)?;
     if let Some(error) = archive.corrupt_marks.pop() {
         return Err(error);
     }
     let later = later_backups(store, id, &moment.complete)?;
-    let reach_ms = archive.reach(&moment.complete.cuts, began_ms);
     let next_ms = later.first().map_or(i64::MAX, |next| next.began_ms);
-    let log_to_ms = reach_ms.map(|reach_ms| reach_ms.min(next_ms)).filter(|time_ms| *time_ms > began_ms);
+    let log_to_ms = archive.reach(&moment.complete, next_ms);
     let unused = match log_to_ms {
         Some(time_ms) => {
             moment.log = Some(LogTo { time_ms, archive, catalog: None });
@@ -64,12 +63,19 @@ pub fn verify(
 
     let archive =
         moment.log.as_ref().map(|log| &log.archive).or(unused.as_ref()).expect("one of them has it");
-    let restored = partitions(&moment.begun);
+    let deleted: BTreeSet<u32> = moment.begun.deleted_partitions().collect();
+    let known = partitions(&moment.begun);
     let mut first_gap = None;
-    for partition in restored.iter().copied().chain(archive.partitions()).collect::<BTreeSet<u32>>() {
+    for partition in known.iter().copied().chain(archive.partitions()).collect::<BTreeSet<u32>>() {
         let identity = Identity { cluster: cluster_id, partition };
-        let end = if restored.contains(&partition) {
-            moment.restore_files(store, partition, &|_| Ok(None), progress)?;
+        if moment.complete.needs_log_after(partition) == u64::MAX {
+            continue;
+        }
+        moment.restore_files(store, partition, &|_| Ok(None), progress)?;
+        let end = if deleted.contains(&partition) {
+            // A restore to an earlier time needs it. The search for gaps reads its log.
+            moment.read_backup(store, partition, &mut Nowhere, progress)?
+        } else if known.contains(&partition) {
             moment.read_partition(store, partition, &mut Nowhere, progress)?
         } else {
             log_start(identity)
@@ -91,10 +97,9 @@ pub fn verify(
     })
 }
 
-/// The partitions that a restore reads.
+/// All partitions, including deleted ones.
 fn partitions(begun: &Begun) -> BTreeSet<u32> {
-    let of_topics =
-        begun.topics.iter().flat_map(|topic| (topic.first_partition..).take(topic.partition_count as usize));
+    let of_topics = begun.topics.iter().flat_map(KeptTopic::partitions);
     begun.cuts.iter().map(|cut| cut.partition).chain(of_topics).collect()
 }
 
@@ -130,6 +135,7 @@ fn find_gap(
     let until = match later.first().map(cut_of) {
         None => Until::End,
         Some(Some(index)) if index > at.index => Until::Index(index),
+        Some(None) if !later[0].predates(partition) => Until::End,
         // The next backup is reached already, or the partition is newer than it.
         Some(_) => return Ok(None),
     };

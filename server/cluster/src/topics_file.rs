@@ -53,7 +53,10 @@ pub fn load(directory: &Path, default_partition_count: u32, broker_count: u32) -
             first == 1 || topics.iter().any(|it: &Topic| (it.first_partition, it.extends) == (first, None))
         };
         let fits = fits && stage.is_some() && known.extends.is_none_or(is_topic);
-        if !fits || known.partitions == 0 || !(1..=broker_count).contains(&known.replication_factor) {
+        // A restored cluster may be too small for a topic that no longer exists.
+        let has_brokers =
+            stage == Some(TopicStage::Deleted) || (1..=broker_count).contains(&known.replication_factor);
+        if !fits || known.partitions == 0 || !has_brokers {
             tracing::warn!(topic = %known.name, "topics.toml contains an invalid topic; it will be reloaded from the catalog");
             break;
         }

@@ -3,8 +3,9 @@
 //! ```text
 //! log/CLUSTER/PARTITION/FIRST-LAST-BEFORE-AFTER-FROM-TO    entries FIRST to LAST with the chain values before and after
 //!                                                          them, and the times of their first and last record
-//! log/CLUSTER/reached-BROKER                               up to when the store has all that the broker leads
-//! log/CLUSTER/topic-PARTITION-COUNT-TIME                   empty: a topic with these partitions was created at this time
+//! log/CLUSTER/reached-BROKER                               up to when the store has all that the broker has led
+//! log/CLUSTER/topic-PARTITION-COUNT-TIME                   empty: these partitions were created at this time
+//! log/CLUSTER/deleted-PARTITION-COUNT-TIME                 empty: these partitions were deleted at this time
 //! ```
 //!
 //! Invariants
@@ -12,20 +13,20 @@
 //! 2. A piece continues the log only where its chain values say so, whoever wrote it: two brokers that both take
 //!    themselves for the leader may write pieces that overlap.
 //! 3. What is needed is log behind a backup. Without a complete backup nothing is sent.
-//! 4. A topic's object is written before the piece that creates the topic, so a listing shows every partition that a
-//!    restore needs.
+//! 4. A topic's object is written before the piece that creates or deletes its partitions, so a listing shows every
+//!    partition that a restore needs.
 
 mod follow;
-mod new_topic;
 mod piece;
 mod prune;
 mod reach;
 mod ship;
+mod topic_change;
 
 pub(crate) use follow::{Until, decode, follow};
-pub(crate) use new_topic::NewTopic;
 pub(crate) use piece::Piece;
 pub(crate) use prune::{prune, unneeded_log};
 pub(crate) use reach::{Archive, list_pieces, list_pieces_after};
-pub use reach::{Mark, keep_marks};
+pub use reach::{Mark, keep_marks, marks_of};
 pub use ship::{LogStream, Stored};
+pub(crate) use topic_change::{Coverage, TopicChange, latest_covered_ms};

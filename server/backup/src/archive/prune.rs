@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use super::Piece;
+use crate::manifest::Complete;
 use crate::overview::complete_backups;
 use crate::{BackupError, Store, StoreLock};
 
@@ -16,7 +17,7 @@ pub(crate) fn prune(lock: &StoreLock) -> Result<(), BackupError> {
 
 /// The objects of the archive that no backup needs.
 pub(crate) fn unneeded_log(store: &Store) -> Result<Vec<String>, BackupError> {
-    let mut oldest: HashMap<u64, HashMap<u32, u64>> = HashMap::new();
+    let mut backups: HashMap<u64, Vec<Complete>> = HashMap::new();
     for found in complete_backups(store)? {
         let complete = match found? {
             (_, Ok(complete)) => complete,
@@ -26,20 +27,15 @@ pub(crate) fn unneeded_log(store: &Store) -> Result<Vec<String>, BackupError> {
                 return Ok(Vec::new());
             }
         };
-        // Users choose the ids, so the lowest one need not be the oldest backup.
-        let cuts: HashMap<u32, u64> = complete.cuts.iter().map(|cut| (cut.partition, cut.index)).collect();
-        for (partition, index) in oldest.entry(complete.cluster_id).or_insert_with(|| cuts.clone()) {
-            *index = cuts.get(partition).copied().unwrap_or(0).min(*index);
-        }
+        backups.entry(complete.cluster_id).or_default().push(complete);
     }
     let is_unneeded = |name: &str| {
         let Some(piece) = Piece::of_object(name) else {
             let cluster = name.split('/').nth(1).and_then(|text| u64::from_str_radix(text, 16).ok());
-            return cluster.is_some_and(|cluster| !oldest.contains_key(&cluster));
+            return cluster.is_some_and(|cluster| !backups.contains_key(&cluster));
         };
-        let cuts = oldest.get(&piece.identity.cluster);
-        // A partition that came later is needed from its first entry on.
-        cuts.is_none_or(|cuts| piece.last <= cuts.get(&piece.identity.partition).copied().unwrap_or(0))
+        let mut own = backups.get(&piece.identity.cluster).into_iter().flatten();
+        own.all(|backup| piece.last <= backup.needs_log_after(piece.identity.partition))
     };
     Ok(store.list("log")?.into_iter().map(|object| object.name).filter(|name| is_unneeded(name)).collect())
 }

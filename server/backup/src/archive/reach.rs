@@ -8,11 +8,11 @@ use tidemill_journal::{Identity, chain_start};
 use tidemill_objects::Listed;
 
 use super::Piece;
-use super::new_topic::NewTopic;
 use super::piece::folder;
+use super::topic_change::{Coverage, TopicChange, latest_covered_ms};
 use crate::content::ENTRY_HEAD_BYTES;
 use crate::limits::LOG_PIECE_BYTES_MAX;
-use crate::manifest::{read, write};
+use crate::manifest::{Complete, read, write};
 use crate::{BackupError, Cut, Store};
 
 /// Brokers that note something of a partition within this time, ms, may both take themselves for its leader: the later
@@ -38,7 +38,22 @@ pub struct Mark {
 /// # Errors
 /// The store fails.
 pub fn keep_marks(store: &Store, cluster_id: u64, broker: u32, marks: &[Mark]) -> Result<(), BackupError> {
-    write(store, &format!("{}/reached-{broker}", folder(cluster_id)), &marks)
+    write(store, &marks_object(cluster_id, broker), &marks)
+}
+
+/// The marks that a broker has written last; none if they are corrupt.
+///
+/// # Errors
+/// The store fails.
+pub fn marks_of(store: &Store, cluster_id: u64, broker: u32) -> Result<Vec<Mark>, BackupError> {
+    Ok(BackupError::of_object(read(store, &marks_object(cluster_id, broker)))?
+        .ok()
+        .flatten()
+        .unwrap_or_default())
+}
+
+fn marks_object(cluster_id: u64, broker: u32) -> String {
+    format!("{}/reached-{broker}", folder(cluster_id))
 }
 
 /// What the store has of the log of a cluster, by the names of its objects.
@@ -47,7 +62,7 @@ pub(crate) struct Archive {
     cluster_id: u64,
     pieces: BTreeMap<u32, Vec<Piece>>,
     marks: Vec<Mark>,
-    topics: Vec<NewTopic>,
+    topics: Vec<TopicChange>,
     /// Why files of marks were ignored. That can only shorten the reach, and their broker overwrites them.
     pub(crate) corrupt_marks: Vec<BackupError>,
 }
@@ -105,7 +120,7 @@ impl Archive {
         for object in objects {
             if let Some(piece) = Piece::of_object(&object.name) {
                 pieces.entry(piece.identity.partition).or_default().push(piece);
-            } else if let Some(topic) = NewTopic::of_object(&object.name) {
+            } else if let Some(topic) = TopicChange::of_object(&object.name) {
                 topics.push(topic);
             } else if object.name.contains("/reached-") {
                 match BackupError::of_object(read::<Vec<Mark>>(store, &object.name))? {
@@ -173,35 +188,49 @@ impl Archive {
         (index, last_ms)
     }
 
-    /// Up to when the log behind a backup that was cut at `cut_ms` is there for all partitions; `None` without any.
-    pub(crate) fn reach(&self, cuts: &[Cut], cut_ms: i64) -> Option<i64> {
-        let behind = cuts.iter().map(|cut| self.reach_ms(cut.partition, cut.index, cut.chain));
-        let mut reach_ms = behind.min()?;
-        for (partition, created_ms) in self.creation_times() {
-            if cuts.iter().all(|cut| cut.partition != partition) {
-                // Its topic is newer than the backup. A restore to a time before its creation does not need it.
-                let start = chain_start(Identity { cluster: self.cluster_id, partition });
-                reach_ms = reach_ms.min(self.reach_ms(partition, 0, start).max(created_ms - 1));
-            }
-        }
-        (reach_ms > cut_ms).then_some(reach_ms)
+    /// The latest time up to `limit_ms` to which the log leads from a backup; `None` if there is none after the backup.
+    pub(crate) fn reach(&self, backup: &Complete, limit_ms: i64) -> Option<i64> {
+        let of_backup =
+            backup.cuts.iter().map(|cut| (cut.partition, self.reach_ms(cut.partition, cut.index, cut.chain)));
+        let newer = self.creation_times().into_iter().filter(|(partition, _)| backup.predates(*partition));
+        // A restore to a time before the creation of a partition does not need it.
+        let newer = newer.map(|(partition, created_ms)| {
+            let start = chain_start(Identity { cluster: self.cluster_id, partition });
+            (partition, self.reach_ms(partition, 0, start).max(created_ms - 1))
+        });
+        let coverage =
+            |(partition, covered_ms)| Coverage { covered_ms, deleted_ms: self.deleted_ms(partition) };
+        let reach_ms = latest_covered_ms(of_backup.chain(newer).map(coverage), limit_ms);
+        (!backup.cuts.is_empty() && reach_ms > backup.began_ms).then_some(reach_ms)
     }
 
-    /// The earliest time at which each partition is known to exist. Release 0.2 wrote no objects for topics, so pieces
-    /// count too.
+    fn deletions(&self) -> impl Iterator<Item = &TopicChange> {
+        self.topics.iter().filter(|change| change.is_deletion)
+    }
+
+    fn deleted_ms(&self, partition: u32) -> Option<i64> {
+        self.deletions()
+            .filter(|change| change.partitions.contains(&partition))
+            .map(|change| change.time_ms)
+            .max()
+    }
+
+    /// The time of the first deletion of a topic after a time.
+    pub(crate) fn next_deletion_ms(&self, time_ms: i64) -> Option<i64> {
+        self.deletions().map(|change| change.time_ms).filter(|deleted_ms| *deleted_ms > time_ms).min()
+    }
+
+    /// When each partition was created. Release 0.2 wrote no objects for topics, so the first piece with records is the
+    /// fallback.
     fn creation_times(&self) -> BTreeMap<u32, i64> {
-        let of_pieces = self.pieces.values().flatten().map(|piece| (piece.identity.partition, piece.from_ms));
-        let of_topics = self
-            .topics
-            .iter()
-            .flat_map(|topic| topic.partitions.clone().map(|partition| (partition, topic.created_ms)));
-        let mut times = BTreeMap::new();
-        for (partition, time_ms) in of_pieces.chain(of_topics) {
-            times
-                .entry(partition)
-                .and_modify(|known: &mut i64| *known = time_ms.min(*known))
-                .or_insert(time_ms);
-        }
+        let first_ms = |pieces: &[Piece]| pieces.iter().map(|piece| piece.from_ms).find(|ms| *ms > 0);
+        let mut times: BTreeMap<u32, i64> =
+            self.pieces.iter().filter_map(|(id, pieces)| Some((*id, first_ms(pieces)?))).collect();
+        let mut creations: Vec<&TopicChange> =
+            self.topics.iter().filter(|change| !change.is_deletion).collect();
+        // After a forced recovery, a number may have been used twice. The earlier time counts.
+        creations.sort_unstable_by_key(|change| std::cmp::Reverse(change.time_ms));
+        times.extend(creations.iter().flat_map(|it| it.partitions.clone().map(|id| (id, it.time_ms))));
         times
     }
 }
@@ -239,26 +268,44 @@ mod tests {
         Cut { partition: 2, index: 5, term: 1, chain: 5 },
     ];
 
+    impl Archive {
+        fn latest(&self) -> Option<i64> {
+            self.reach(&Complete { cuts: CUTS.into(), began_ms: 100, ..Complete::default() }, i64::MAX)
+        }
+    }
+
     #[test]
     fn the_log_reaches_as_far_as_all_partitions_have_it() {
         let pieces = [piece(1, (8, 20), (7, 20), 200), piece(1, (21, 30), (20, 30), 300)];
-        assert_eq!(archive(&pieces, &[]).reach(&CUTS, 100), None, "nothing is known of partition 2");
+        assert_eq!(archive(&pieces, &[]).latest(), None, "nothing is known of partition 2");
         // An idle partition writes nothing, but its leader says so.
-        assert_eq!(archive(&pieces, &[(2, 1, 5, 250)]).reach(&CUTS, 100), Some(250));
-        assert_eq!(archive(&pieces, &[(2, 1, 5, 500)]).reach(&CUTS, 100), Some(299));
-        assert_eq!(archive(&pieces, &[(2, 1, 6, 500)]).reach(&CUTS, 100), None, "entry 6 is missing");
-        assert_eq!(archive(&pieces[1..], &[(2, 1, 5, 500)]).reach(&CUTS, 100), None, "a gap");
+        assert_eq!(archive(&pieces, &[(2, 1, 5, 250)]).latest(), Some(250));
+        assert_eq!(archive(&pieces, &[(2, 1, 5, 500)]).latest(), Some(299));
+        assert_eq!(archive(&pieces, &[(2, 1, 6, 500)]).latest(), None, "entry 6 is missing");
+        assert_eq!(archive(&pieces[1..], &[(2, 1, 5, 500)]).latest(), None, "a gap");
         let other = [piece(1, (11, 20), (11, 20), 200)];
-        assert_eq!(archive(&other, &[(2, 1, 5, 500)]).reach(&CUTS, 100), None, "another log");
+        assert_eq!(archive(&other, &[(2, 1, 5, 500)]).latest(), None, "another log");
     }
 
     #[test]
     fn a_leader_that_was_replaced_says_nothing() {
         let pieces = [piece(1, (11, 20), (10, 20), 200)];
         let marks = [(2, 1, 5, 900), (1, 3, 20, 900), (1, 2, 15, 950)];
-        assert_eq!(archive(&pieces, &marks).reach(&CUTS, 100), Some(900));
+        assert_eq!(archive(&pieces, &marks).latest(), Some(900));
         let marks = [(2, 1, 5, 900), (1, 3, 25, 900), (1, 2, 15, 950)];
-        assert_eq!(archive(&pieces, &marks).reach(&CUTS, 100), Some(199));
+        assert_eq!(archive(&pieces, &marks).latest(), Some(199));
+    }
+
+    #[test]
+    fn a_new_partition_without_records_does_not_hide_earlier_times() {
+        let start = chain_start(Identity { cluster: 7, partition: 3 });
+        let empty = Piece { from_ms: 0, ..piece(3, (1, 1), (start, 1), 0) };
+        let mut archive = archive(&[empty], &[(1, 1, 10, 300), (2, 1, 5, 300)]);
+        assert_eq!(archive.latest(), Some(300), "partition 1 has not archived the creation yet");
+        archive.topics.push(TopicChange { partitions: 3..4, is_deletion: false, time_ms: 250 });
+        assert_eq!(archive.latest(), Some(249));
+        archive.topics.push(TopicChange { partitions: 3..4, is_deletion: true, time_ms: 280 });
+        assert_eq!(archive.latest(), Some(300));
     }
 
     #[test]
@@ -266,13 +313,9 @@ mod tests {
         let start = chain_start(Identity { cluster: 7, partition: 3 });
         let mut pieces = vec![piece(1, (11, 20), (10, 20), 200), piece(3, (1, 4), (start, 4), 150)];
         let marks = [(1, 1, 20, 300), (2, 1, 5, 300)];
-        assert_eq!(archive(&pieces, &marks).reach(&CUTS, 100), Some(149));
-        assert_eq!(archive(&pieces, &[marks[0], marks[1], (3, 1, 4, 280)]).reach(&CUTS, 100), Some(280));
+        assert_eq!(archive(&pieces, &marks).latest(), Some(149));
+        assert_eq!(archive(&pieces, &[marks[0], marks[1], (3, 1, 4, 280)]).latest(), Some(280));
         pieces[1].first = 2;
-        assert_eq!(
-            archive(&pieces, &marks).reach(&CUTS, 100),
-            Some(139),
-            "before it began, nobody misses it"
-        );
+        assert_eq!(archive(&pieces, &marks).latest(), Some(139), "before it began, nobody misses it");
     }
 }

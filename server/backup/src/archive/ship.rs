@@ -6,8 +6,8 @@
 use tidemill_journal::{Identity, JournalHandle, ReadError, chain_start};
 
 use super::Piece;
-use super::new_topic::NewTopic;
 use super::reach::Archive;
+use super::topic_change::TopicChange;
 use crate::content::{KeptEntry, put_entry};
 use crate::limits::{BASE_COUNT_MAX, LOG_PIECE_BYTES_MAX};
 use crate::moment::CATALOG_PARTITION;
@@ -75,7 +75,7 @@ struct Gathered {
     end: Point,
     /// Times of the first and the last record, epoch ms.
     times_ms: Option<(i64, i64)>,
-    topics: Vec<NewTopic>,
+    topics: Vec<TopicChange>,
 }
 
 /// The log of a partition on its way to the store.
@@ -209,7 +209,7 @@ impl LogStream {
             gathered.end = Point { index: header.index, chain: header.checksum };
             let entry = KeptEntry::of(&header, entry.payload());
             if self.identity.partition == CATALOG_PARTITION {
-                gathered.topics.extend(entry.records().filter_map(|record| NewTopic::of_record(&record)));
+                gathered.topics.extend(entry.records().filter_map(|record| TopicChange::of_record(&record)));
             }
             // All records of an entry have its time.
             if let Some(time_ms) = entry.time_ms() {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use tidemill_journal::{Identity, chain_start};
 
 use super::RecoveryPoint;
-use crate::archive::NewTopic;
+use crate::archive::{Coverage, TopicChange, latest_covered_ms};
 use crate::content::of_hex;
 use crate::{BackupId, Begun, Mark};
 
@@ -28,6 +28,8 @@ pub(super) struct LogEnd {
     pub(super) entry: EntryId,
     /// The log has every command that was acknowledged before this time, in epoch milliseconds.
     pub(super) covered_ms: i64,
+    /// When the partition was deleted.
+    pub(super) deleted_ms: Option<i64>,
 }
 
 /// A log entry that changes the topics or the brokers.
@@ -61,7 +63,7 @@ impl Base {
     pub(super) fn new(begun: &Begun, backup_bytes: u64) -> Self {
         let ends = begun.cuts.iter().map(|cut| {
             let entry = EntryId { index: cut.index, term: cut.term, chain: cut.chain };
-            (cut.partition, LogEnd { entry, covered_ms: 0 })
+            (cut.partition, LogEnd { entry, covered_ms: 0, deleted_ms: None })
         });
         Self {
             id: begun.id,
@@ -77,8 +79,16 @@ impl Base {
 
     /// The latest state that can be restored from this backup.
     pub(super) fn point(&self) -> RecoveryPoint {
-        let reach_ms = self.ends.values().map(|end| end.covered_ms).min();
-        let time_ms = reach_ms.filter(|reach_ms| *reach_ms > self.began_ms);
+        self.point_until(i64::MAX)
+    }
+
+    /// The same without any log after `limit_ms`.
+    pub(super) fn point_until(&self, limit_ms: i64) -> RecoveryPoint {
+        let ends = self
+            .ends
+            .values()
+            .map(|&LogEnd { covered_ms, deleted_ms, .. }| Coverage { covered_ms, deleted_ms });
+        let time_ms = Some(latest_covered_ms(ends, limit_ms)).filter(|reach_ms| *reach_ms > self.began_ms);
         let time_ms = time_ms.unwrap_or(self.backup_covered_ms.min(self.began_ms));
         RecoveryPoint { time_ms, backup_ms: self.began_ms, backup: self.id }
     }
@@ -94,14 +104,15 @@ impl Base {
         self.ends.iter().map(mark).collect()
     }
 
-    /// Starts to follow the partitions of a new topic. Earlier recovery points do not need them.
-    pub(super) fn add_topic(&mut self, topic: &NewTopic, reported_ms: i64) {
+    /// Records that partitions were created or deleted. Only the recovery points in between need them.
+    pub(super) fn change_topic(&mut self, topic: &TopicChange, reported_ms: i64) {
         // If the primary's clock was set back, the topic may seem older than a point that was already reported.
-        let covered_ms = reported_ms.max(topic.created_ms - 1);
+        let covered_ms = reported_ms.max(topic.time_ms - 1);
         for partition in topic.partitions.clone() {
             let chain = chain_start(Identity { cluster: self.cluster_id, partition });
             let entry = EntryId { index: 0, term: 0, chain };
-            self.ends.entry(partition).or_insert(LogEnd { entry, covered_ms });
+            let end = self.ends.entry(partition).or_insert(LogEnd { entry, covered_ms, deleted_ms: None });
+            end.deleted_ms = topic.is_deletion.then_some(topic.time_ms);
         }
     }
 

@@ -7,7 +7,7 @@ use tidemill_journal::{EntryHeader, Identity, LogPosition, PACKED_HEADER_BYTES};
 use super::Mirror;
 use super::base::{Base, CatalogEntry, EntryId};
 use super::mirror::local;
-use crate::archive::{NewTopic, Piece, decode, list_pieces_after};
+use crate::archive::{Piece, TopicChange, decode, list_pieces_after};
 use crate::content::KeptEntry;
 use crate::key::hex;
 use crate::moment::{CATALOG_PARTITION, is_catalog_event};
@@ -98,7 +98,7 @@ impl LogCopy<'_> {
             (end.entry, end.covered_ms) = (last, end.covered_ms.max(covered_ms));
             base.log_bytes += new_bytes as u64;
             base.catalog.extend_from_slice(&catalog);
-            topics.iter().for_each(|topic| base.add_topic(topic, reported_ms));
+            topics.iter().for_each(|topic| base.change_topic(topic, reported_ms));
         }
         Ok(Some(last))
     }
@@ -106,12 +106,12 @@ impl LogCopy<'_> {
     fn catalog_changes(
         &self,
         entries: &[(EntryHeader, KeptEntry<'_>)],
-    ) -> (Vec<CatalogEntry>, Vec<NewTopic>) {
+    ) -> (Vec<CatalogEntry>, Vec<TopicChange>) {
         let (mut catalog, mut topics) = (Vec::new(), Vec::new());
         for (_, entry) in entries.iter().filter(|_| self.identity.partition == CATALOG_PARTITION) {
             if let Some(event) = entry.records().find(is_catalog_event) {
                 catalog.push(CatalogEntry { time_ms: event.header.timestamp, records: hex(entry.payload) });
-                topics.extend(entry.records().filter_map(|record| NewTopic::of_record(&record)));
+                topics.extend(entry.records().filter_map(|record| TopicChange::of_record(&record)));
             }
         }
         (catalog, topics)

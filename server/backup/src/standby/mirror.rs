@@ -207,7 +207,7 @@ impl Mirror {
     /// # Errors
     /// The mirror does not have that point, or is corrupt.
     pub fn moment(&self, point: RecoveryPoint) -> Result<Moment, BackupError> {
-        let has_point = |base: &Base| base.point().has_same_backup(&point) && point <= base.point();
+        let has_point = |base: &Base| base.point_until(point.time_ms) == point;
         let base = self.state().bases.into_iter().find(has_point).ok_or_else(|| {
             let (backup, time) = (point.backup, time_text(point.time_ms));
             BackupError::Unusable(format!(

@@ -9,7 +9,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::updater::STALLED_MS;
-use super::{PRIMARY_SILENCE_MS, RecoveryPoint, Status, common_point};
+use super::{PRIMARY_SILENCE_MS, Phase, RecoveryPoint, Status, common_point};
 use crate::limits::COPY_COUNT_MAX;
 use crate::time_text;
 
@@ -149,7 +149,7 @@ impl Plan {
                 promotion.layout.brokers
             )));
         }
-        let risks = if is_resumed { Vec::new() } else { risks(&statuses, point) };
+        let risks = if is_resumed { risks_of_resuming(&statuses) } else { risks(&statuses, point) };
         Ok(Self { promotion, is_resumed, risks, statuses })
     }
 
@@ -182,6 +182,20 @@ fn without_common_point(statuses: &[Status]) -> String {
             status.problems.iter().fold(reason, |reason, problem| format!("{reason}; {problem}"))
         }
     }
+}
+
+/// A broker that is a standby although the cluster has run has probably lost its disk since the promotion.
+fn risks_of_resuming(statuses: &[Status]) -> Vec<Risk> {
+    let has_run = statuses.iter().any(|status| status.phase == Phase::Promoted);
+    let risk = |status: &Status| Risk {
+        reason: format!(
+            "the cluster is already running, so broker {} may restore outdated data; start it with an empty data \
+             directory and without --standby-of",
+            status.node_id
+        ),
+        is_transient: false,
+    };
+    statuses.iter().filter(|status| has_run && status.promotion.is_none()).map(risk).collect()
 }
 
 fn risks(statuses: &[Status], point: RecoveryPoint) -> Vec<Risk> {

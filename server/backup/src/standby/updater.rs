@@ -146,7 +146,9 @@ impl Updater {
             let mark = marks.mark(partition);
             let is_whole = self.copy_partition(round, Identity { cluster, partition }, mark, is_silent)?;
             let newest = round.state.bases.last().and_then(|base| Some((base, base.ends.get(&partition)?)));
-            let Some((base, end)) = newest.filter(|_| is_whole) else { continue };
+            let Some((base, end)) = newest.filter(|(_, end)| is_whole && end.deleted_ms.is_none()) else {
+                continue;
+            };
             let covered_ms = end.covered_ms.max(base.began_ms);
             if mark.is_some_and(|mark| !reaches(end.entry, mark)) {
                 self.gaps.push(end.entry);

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tidemill_backup::limits::ARCHIVE_LOG_BYTES_MAX;
-use tidemill_backup::{BackupError, LogStream, Mark, Progress, Store, Stored, keep_marks};
+use tidemill_backup::{BackupError, LogStream, Mark, Progress, Store, Stored, keep_marks, marks_of};
 use tidemill_cluster::ClusterView;
 use tidemill_core::metrics::{Gauge, Registry};
 use tidemill_core::time::Clock;
@@ -76,6 +76,9 @@ struct Session {
     /// The last error, the round of the next attempt, and the length of that pause in rounds.
     failure: Option<(Failure, u64, u64)>,
     marked_round: u64,
+    /// The marks in the store, once they have been read. A mark outlives this broker's leadership, because after the
+    /// deletion of an idle topic nothing else shows up to which time its log is complete.
+    marks: Option<BTreeMap<u32, Mark>>,
     has_reported_no_base: bool,
 }
 
@@ -156,7 +159,12 @@ impl Archiver {
         let marks: Vec<Mark> = led.filter_map(|(_, it)| it.mark).collect();
         drop(partitions);
         if round > session.marked_round && !marks.is_empty() {
-            keep_marks(store, self.cluster_id, self.view.node() - 1, &marks)?;
+            let broker = self.view.node() - 1;
+            let earlier =
+                if session.marks.is_none() { marks_of(store, self.cluster_id, broker)? } else { Vec::new() };
+            let all = session.marks.get_or_insert_default();
+            all.extend(earlier.into_iter().chain(marks).map(|mark| (mark.partition, mark)));
+            keep_marks(store, self.cluster_id, broker, &Vec::from_iter(all.values().copied()))?;
             self.report_lag();
         }
         session.marked_round = session.marked_round.max(round);

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tidemill_backup::Cut;
-use tidemill_cluster::ClusterView;
+use tidemill_cluster::{ClusterView, ReplicaPlacement, Topic};
 
 use super::Maker;
 use super::messages::{BackupRequest, BackupResponse};
 use crate::shard::{CutStep, Standing};
 
-/// Tries of a cut: an election, a move of a partition or a new topic spoils one.
+/// Tries of a cut: an election, a move of a partition or a change of the topics spoils one.
 const TRY_COUNT_MAX: u32 = 20;
 const TRY_AGAIN: Duration = Duration::from_millis(250);
 /// Time for the marks to be committed.
@@ -21,6 +21,16 @@ const MARK_COUNT_MAX: u32 = 100;
 
 /// Each partition with the broker (from 1) that led it at the cut.
 pub type Cuts = Vec<(u32, Cut)>;
+
+/// A cut, and the catalog at that cut.
+pub struct ClusterCut {
+    /// The cut of each partition.
+    pub cuts: Cuts,
+    /// All ranges, including deleted ones. The stage of a growing range may be behind the log, but not ahead of it.
+    pub topics: Vec<Topic>,
+    /// The brokers and the placement of replicas.
+    pub placement: ReplicaPlacement,
+}
 
 type Led = BTreeMap<u32, (u32, Standing)>;
 
@@ -63,7 +73,7 @@ impl Brokers for &Maker {
 ///
 /// # Errors
 /// The reason why the last attempt failed.
-pub fn cut(brokers: &mut dyn Brokers) -> Result<Cuts, String> {
+pub fn cut(brokers: &mut dyn Brokers) -> Result<ClusterCut, String> {
     let mut why = String::new();
     for number in 0..TRY_COUNT_MAX {
         if number > 0 {
@@ -87,10 +97,13 @@ fn take_step(brokers: &mut dyn Brokers, step: CutStep) -> Led {
     led
 }
 
-fn try_cut(brokers: &mut dyn Brokers) -> Result<Cuts, String> {
+fn try_cut(brokers: &mut dyn Brokers) -> Result<ClusterCut, String> {
     let view = brokers.view();
-    let partitions: Vec<u32> = view.map().partitions().collect();
-    let catalog = (view.catalog().len() as u64, view.catalog().change());
+    let (topics, placement) = (view.catalog().topics(), view.catalog().placement());
+    let (deleted, live): (Vec<&Topic>, Vec<&Topic>) = topics.iter().partition(|range| range.is_deleted());
+    let initial = 1..=view.map().distribution().partition_count();
+    let partitions: Vec<u32> = initial.chain(live.into_iter().flat_map(Topic::range)).collect();
+    let catalog = ((topics.len() + deleted.len()) as u64, placement.change());
     let number = brokers.now_ns();
     let held = take_step(brokers, CutStep::Hold(number));
     let unled = partitions.iter().find(|partition| !held.contains_key(*partition));
@@ -118,7 +131,7 @@ fn try_cut(brokers: &mut dyn Brokers) -> Result<Cuts, String> {
         let (node, Standing { term, index, chain, .. }) = marked[&partition];
         (node, Cut { partition, index, term, chain })
     };
-    Ok(partitions.into_iter().map(cut).collect())
+    Ok(ClusterCut { cuts: partitions.into_iter().map(cut).collect(), topics, placement })
 }
 
 /// Has each partition mark its log. One that has no room at the moment is asked again while all wait.

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use tidemill_backup::{BackupError, BackupId, Begun, Creation, Cut, Overview};
 use tidemill_cluster::peer_rpc::PeerRpc;
-use tidemill_cluster::{BrokerId, ClusterView, Topic};
+use tidemill_cluster::{BrokerId, ClusterView};
 
 use super::BrokerPart;
-use super::cut::{Cuts, cut};
+use super::cut::{ClusterCut, Cuts, cut};
 use super::messages::{BackupRequest, BackupResponse};
 use crate::shard::CLOCK_DIFFERENCE_MS_MAX;
 use crate::start::kept_topic;
@@ -179,13 +179,16 @@ impl Maker {
         let store = self.part.open_store()?;
         let creation = Creation::begin(&store, id, &self.who())?;
         let covered_ms = self.part.clock.wall().ms() - CLOCK_DIFFERENCE_MS_MAX;
-        let cuts = cut(&mut &*self).map_err(|reason| {
+        let cut = cut(&mut &*self).map_err(|reason| {
             BackupError::Local(format!("cannot take a consistent cut of the partitions: {reason}"))
         })?;
-        let nodes: Vec<u32> =
-            self.nodes().into_iter().filter(|node| cuts.iter().any(|(leader, _)| leader == node)).collect();
-        let made = self.take_all(id, &creation, &cuts, &nodes).and_then(|()| {
-            let begun = self.describe(id, creation.nonce, &cuts, covered_ms);
+        let nodes: Vec<u32> = self
+            .nodes()
+            .into_iter()
+            .filter(|node| cut.cuts.iter().any(|(leader, _)| leader == node))
+            .collect();
+        let made = self.take_all(id, &creation, &cut.cuts, &nodes).and_then(|()| {
+            let begun = self.describe(id, creation.nonce, &cut, covered_ms);
             creation.describe(&begun)?;
             // Who asked may be gone.
             let _ = told.try_send(Ok(()));
@@ -254,12 +257,9 @@ impl Maker {
         Ok(())
     }
 
-    fn describe(&self, id: BackupId, nonce: u64, cuts: &Cuts, covered_ms: i64) -> Begun {
+    fn describe(&self, id: BackupId, nonce: u64, cut: &ClusterCut, covered_ms: i64) -> Begun {
         let identity = self.part.directory.identity();
-        let placement = self.view.catalog().placement();
-        // One that has come since the cut is not in the backup.
-        let is_cut = |topic: &Topic| cuts.iter().any(|(_, cut)| cut.partition == topic.first_partition);
-        let topics = self.view.catalog().topics().into_iter().filter(is_cut);
+        let ClusterCut { cuts, topics, placement } = cut;
         let row = |row| serde_json::to_value(row).expect("plain data");
         Begun {
             format: tidemill_backup::FORMAT,
@@ -275,7 +275,7 @@ impl Maker {
             founder_count: identity.cluster_size,
             brokers: placement.brokers().to_vec(),
             changes: placement.rows().map(row).collect(),
-            topics: topics.map(|topic| kept_topic(&topic)).collect(),
+            topics: topics.iter().map(kept_topic).collect(),
             cuts: cuts.iter().map(|(_, cut)| *cut).collect(),
         }
     }

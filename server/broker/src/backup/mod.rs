@@ -26,7 +26,7 @@ use tidemill_backup::{BackupError, Key, Location, Store};
 
 pub(crate) use archiver::ARCHIVE_INTERVAL;
 pub use archiver::log_archiver;
-pub use cut::{Brokers, Cuts, cut};
+pub use cut::{Brokers, ClusterCut, Cuts, cut};
 pub(crate) use history::{HistoryBackup, restore_history};
 pub(crate) use maker::{Maker, Refused};
 pub(crate) use part::BrokerPart;

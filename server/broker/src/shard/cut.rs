@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use serde::{Deserialize, Serialize};
 use tidemill_core::shard::Context;
 use tidemill_core::time::{Now, Timestamp};
+use tidemill_record::TopicStage;
 
 use super::BrokerShard;
 use super::topics::CATALOG_PARTITION;
@@ -56,8 +57,8 @@ pub struct Standing {
     pub chain: u64,
     /// Up to where the log is committed.
     pub committed: u64,
-    /// How many topics the catalog here has beside the default one, and the last change of the cluster; `None` where there
-    /// is no catalog.
+    /// How often the catalog has created or deleted a range of partitions, and the last change of the cluster. Only
+    /// partition 1 has this.
     pub catalog: Option<(u64, u64)>,
 }
 
@@ -118,13 +119,15 @@ impl BrokerShard {
             let mark = if marks { partition.mark_log() } else { None };
             let state = partition.engine().state();
             let has_catalog = i64::from(partition.id()) == CATALOG_PARTITION;
+            let deleted = state.all_topics().filter(|range| range.stage == TopicStage::Deleted);
             standings.push(Standing {
                 partition: partition.id(),
                 term: partition.leadership().term.get(),
                 index: mark.map_or(0, |mark| mark.index),
                 chain: mark.and_then(|mark| mark.chain).unwrap_or_default(),
                 committed: partition.committed_index(),
-                catalog: has_catalog.then(|| (state.topics.len() as u64, state.cluster_change() as u64)),
+                catalog: has_catalog
+                    .then(|| ((state.topics.len() + deleted.count()) as u64, state.cluster_change() as u64)),
             });
         }
         standings

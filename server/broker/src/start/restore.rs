@@ -77,7 +77,7 @@ pub struct Restored {
     pub with_data: Vec<u32>,
     /// Partitions that it gets from the others.
     pub without_data: Vec<u32>,
-    /// The topics besides the default one. Their replication factors are part of the restored state.
+    /// The topics besides the default one, and added ranges. Their replication factors are part of the restored state.
     pub topics: Vec<Topic>,
     /// The number of documents that this broker restored, and their store.
     pub documents: Option<(u64, Location)>,
@@ -166,11 +166,14 @@ impl Restore {
         };
         identity.check().map_err(|error| error.to_string())?;
         // After a change, the backup's own placement applies.
-        match begun
-            .topics
-            .iter()
-            .find(|topic| begun.changes.is_empty() && topic.replication_factor > cluster_size)
-        {
+        match begun.topics.iter().find(|topic| {
+            begun.changes.is_empty() && !topic.is_deleted() && topic.replication_factor > cluster_size
+        }) {
+            Some(range) if range.extends.is_some() => Err(format!(
+                "partitions with replication factor {} were added to topic {}; the new cluster needs at least that many \
+                 brokers",
+                range.replication_factor, range.name
+            )),
             Some(topic) => Err(format!(
                 "topic {} has replication factor {}; the new cluster needs at least that many brokers",
                 topic.name, topic.replication_factor
@@ -264,6 +267,9 @@ impl Restore {
         let topics: Vec<Topic> = begun.topics.iter().map(topic).collect();
         topics_file::save(path, &topics).map_err(told(path))?;
         let directory = DataDirectory::create(path, &identity).map_err(|error| error.to_string())?;
+        if directory.topics() != topics {
+            return Err(format!("the topics of backup {} are inconsistent", begun.id));
+        }
         let (with_data, without_data) = self.write(directory, store, &moment, progress)?;
         // One broker restores them for the whole cluster.
         let restores_documents = has_documents && with_data.contains(&1);
@@ -284,7 +290,7 @@ impl Restore {
             broker_count,
             with_data,
             without_data,
-            topics,
+            topics: topics.into_iter().filter(|range| !range.is_deleted()).collect(),
             documents,
             warnings,
         })
@@ -361,7 +367,7 @@ pub fn verify_backup(settings: StoreSettings, id: BackupId, progress: &Progress)
     tidemill_backup::verify(&store, id, plan, progress).map_err(|error| error.to_string())
 }
 
-/// Topics that have come since the backup, and changes of the cluster.
+/// Applies the changes of topics and brokers between the backup and the moment.
 fn learn_changes(store: &Store, moment: &mut Moment, progress: &Progress) -> Result<(), String> {
     let (mut topics, mut changes) = (Vec::new(), Vec::new());
     let mut learn = |record: &RecordView<'_>| match record.header.value_type {
@@ -376,7 +382,12 @@ fn learn_changes(store: &Store, moment: &mut Moment, progress: &Progress) -> Res
         _ => {}
     };
     moment.catalog_records(store, &mut learn, progress).map_err(|error| error.to_string())?;
-    moment.begun.topics.extend(topics);
+    for range in topics {
+        match moment.begun.topics.iter_mut().find(|known| known.first_partition == range.first_partition) {
+            Some(known) => known.stage = range.stage,
+            None => moment.begun.topics.push(range),
+        }
+    }
     moment.begun.changes.extend(changes);
     Ok(())
 }
@@ -440,6 +451,8 @@ pub(crate) fn kept_topic(topic: &Topic) -> KeptTopic {
         replication_factor: topic.replication_factor,
         tenant: topic.tenant.clone(),
         placement: topic.placement.map_or("", Policy::name).to_owned(),
+        extends: topic.extends,
+        stage: topic.stage,
     }
 }
 
@@ -451,6 +464,8 @@ fn topic(kept: &KeptTopic) -> Topic {
         replication_factor: kept.replication_factor,
         tenant: kept.tenant.clone(),
         placement: Policy::named(&kept.placement),
+        extends: kept.extends,
+        stage: kept.stage,
         ..Topic::default()
     }
 }

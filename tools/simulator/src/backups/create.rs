@@ -82,7 +82,7 @@ impl Backups {
         let (before, covered_ms) = (committed(world), world.wall_ms(0));
         let creation = Creation::begin(&self.store, id, "the simulator").map_err(failed)?;
         let mut brokers = SimulatedBrokers { world, view, outcome: Ok(()) };
-        let cuts = cut(&mut brokers);
+        let cuts = cut(&mut brokers).map(|cut| cut.cuts);
         brokers.outcome?;
         let failure = match cuts.map(|cuts| self.upload(world, (id, covered_ms), &creation, &cuts)) {
             Ok(Ok(())) => None,

@@ -12,6 +12,7 @@
 mod broker;
 mod endpoints;
 
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
@@ -104,6 +105,10 @@ pub(super) fn run_until_promoted(
             .map_err(|reason| unusable(format!("{reason}; a standby needs an empty one")))?;
     }
     create(&directory)?;
+    // The log of partition 1 contains password hashes.
+    if let Err(error) = std::fs::set_permissions(&directory, PermissionsExt::from_mode(0o750)) {
+        tracing::warn!("cannot hide {} from other users: {error}", directory.display());
+    }
     let _lock = DataDirectory::lock(&directory).map_err(unusable)?;
     let mirror = Arc::new(Mirror::open(&directory, key.as_ref()).map_err(unusable)?);
     let standby = Arc::new(Standby::new(config.clone(), source.clone(), Arc::clone(&mirror)));
