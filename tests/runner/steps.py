@@ -118,6 +118,8 @@ def broker_suites() -> Iterator[Step]:
     yield suite("kills", "broker/kills.py", "--kills", "14", cores=0.8)
     yield suite("cluster/quick", "cluster/run.py", "--seconds", "5", "quick", cores=1)
     yield suite("backups", "broker/backups.py", after=["install/moto"])
+    yield suite("backup-topics/quick", "broker/backup_topics.py", "a deleted", cores=0.3)
+    yield optimised(suite("backup-topics/long", "broker/backup_topics.py", "grows", "standby cluster"))
     yield suite("standby/quick", "broker/standby.py", "a cluster", "each flush", needs=["strace"])
     yield optimised(suite("standby/long", "broker/standby.py", "a single", "a bucket", after=["install/moto"]))
     yield suite("logins", "broker/logins.py", after=["install/provider"], cores=0.8)
@@ -185,6 +187,7 @@ def compatibility() -> Iterator[Step]:
     def shared(name: str, script: str, *arguments: str | Path) -> Step:
         return Step(name, ALL, [PYTHON, SHARED / script, BINARY, *arguments], ["build"], [SHARED], cores=0.3)
 
+    yield suite("compat/mirror", "released/mirror.py", cores=0.3)
     yield suite("compat/released", "released/check.py", cores=0.3)
     yield suite("compat/failed-over", "released/failed_over.py", cores=0.3)
     yield shared("compat/data", "compat/check.py")
