@@ -1,7 +1,9 @@
 //! The committed log of each partition as observed from outside. It only grows, its entries never change, and a replay
 //! gives the state of the brokers.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use tidemill_engine::{Engine, EngineConfig};
 use tidemill_journal::{ENTRY_HEADER_BYTES, EntryHeader, JournalHandle, ReadError, Reader};
@@ -28,6 +30,7 @@ struct CommittedLog {
     /// Whether the records of all entries are kept.
     keeps_entries: bool,
     entries: Vec<(Vec<u8>, Place)>,
+    commit_order: Rc<RefCell<Vec<u32>>>,
 }
 
 /// Reads the journal of one replica.
@@ -71,6 +74,8 @@ pub struct Oracle {
     /// Whether each partition has a single replica throughout the run.
     is_unreplicated: bool,
     keeps_entries: bool,
+    /// The partition of each kept entry, in the order in which the entries were committed.
+    pub commit_order: Rc<RefCell<Vec<u32>>>,
     max_commands_in_batch: usize,
     /// The topics and the placement according to the log of partition 1.
     pub catalog: CommittedCatalog,
@@ -104,6 +109,7 @@ impl Oracle {
             is_unreplicated: replication_factor == 1 && !swarm.has_changes,
             keeps_entries: swarm.sinks.is_some() || swarm.has_backups,
             max_commands_in_batch,
+            commit_order: Rc::default(),
             catalog: CommittedCatalog::new(swarm),
             seen: BTreeMap::new(),
             leaders: BTreeMap::new(),
@@ -130,6 +136,7 @@ impl Oracle {
             next_position: 1,
             keeps_entries: self.keeps_entries,
             entries: Vec::new(),
+            commit_order: Rc::clone(&self.commit_order),
         });
     }
 
@@ -446,6 +453,7 @@ impl CommittedLog {
             .map_err(|error| format!("partition {partition} entry {index} cannot be replayed: {error}"))?;
         self.shadow.release(index);
         if self.keeps_entries {
+            self.commit_order.borrow_mut().push(partition);
             self.entries.push((
                 bytes.to_vec(),
                 Place { index, next_position: self.next_position, chain: Some(chain) },

@@ -99,8 +99,16 @@ impl Backups {
             Self::restore_host(host, *source, world.cluster_id)?;
             host.restart_ns = world.now_ns + world.rng.between(MS_NS, SECOND_NS);
         }
+        let (original, mut logs) = (&self.replaced[&moment.begun.cluster_id], Vec::new());
         for partition in 1..=world.swarm.partition_count {
-            self.check_and_continue(world, (moment, promised_ms), partition)?;
+            let chains = self.check_partition(world, (moment, promised_ms), partition)?;
+            logs.push(chains.into_iter().zip(original.entries(partition)));
+        }
+        // The checks across partitions need the original order. They also fail if the cut is inconsistent.
+        for &partition in original.commit_order.borrow().iter() {
+            if let Some((chain, (records, _))) = logs[partition as usize - 1].next() {
+                world.oracle.add_restored(partition, chain, records)?;
+            }
         }
         world.oracle.ledger.reserve_keys_of(&self.replaced[&replaced_id].ledger);
         Ok(())
@@ -134,13 +142,13 @@ impl Backups {
         Ok(())
     }
 
-    /// Checks a restored partition, and gives its entries to the new oracle.
-    fn check_and_continue(
+    /// Checks a restored partition, and returns the chain values of its entries.
+    fn check_partition(
         &self,
-        world: &mut World,
+        world: &World,
         (moment, promised_ms): (&Moment, Option<i64>),
         partition: u32,
-    ) -> Result<(), String> {
+    ) -> Result<Vec<u64>, String> {
         let seed = &world.hosts[world.hosts[0].site.map().members(partition)[0] as usize];
         let log = seed.disk.inspect(|| read_log(seed, partition)).map_err(|error| error.to_string())?;
         let last = log.snapshot_index + log.entries.len() as u64;
@@ -162,9 +170,8 @@ impl Backups {
         let original =
             original.ok_or_else(|| format!("partition {partition}: entry {last} was never committed"))?;
         let (covered, later) = original.split_at(log.snapshot_index as usize);
-        for (records, place) in covered {
-            world.oracle.add_restored(partition, place.chain.expect("the oracle knows it"), records)?;
-        }
+        let mut chains: Vec<u64> =
+            covered.iter().map(|(_, place)| place.chain.expect("the oracle knows it")).collect();
         for ((records, place), (chain, restored)) in later.iter().zip(&log.entries) {
             if records != restored {
                 return Err(format!(
@@ -172,9 +179,9 @@ impl Backups {
                     place.index
                 ));
             }
-            world.oracle.add_restored(partition, *chain, records)?;
+            chains.push(*chain);
         }
-        Ok(())
+        Ok(chains)
     }
 }
 
