@@ -40,6 +40,7 @@ def with_function(rng, flag, left, right):
     both, chosen = f"{left.source}, {right.source}", choose(flag, left, right)
     return Expression(*rng.choice([
         (f"string join([{both}])", lambda scope: join(left.evaluate(scope), right.evaluate(scope))),
+        (f"trim({left.source})", left.evaluate),
         (f"get or else({both})", lambda scope: (right if left.evaluate(scope) is None else left).evaluate(scope)),
         (f"[{both}][if {flag} then 1 else 2]", chosen.evaluate),
         (f"{{x: {left.source}, y: {right.source}}}.y", right.evaluate),

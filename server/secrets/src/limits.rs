@@ -14,3 +14,5 @@ pub const SECRET_COPY_BYTES_MAX: usize = 1 << 20;
 pub const SECRET_DEPTH_MAX: usize = 100;
 /// The maximum number of texts with secrets that the conditions in one string choose from and that are told apart.
 pub const SECRET_TEXT_VARIANT_COUNT_MAX: usize = 32;
+/// The maximum size of a job's record of `if` branches, in bytes. The branches of a larger one count as unknown.
+pub const INPUT_BRANCHES_BYTES_MAX: usize = 8 << 10;

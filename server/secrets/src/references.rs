@@ -6,7 +6,7 @@ use tidemill_feel::{Expression, Outline};
 use tidemill_model::input_branches;
 use tidemill_model::secret_inputs::{PREFIX, parse_header};
 
-use crate::limits::{SECRET_COPY_BYTES_MAX, SECRET_DEPTH_MAX};
+use crate::limits::{INPUT_BRANCHES_BYTES_MAX, SECRET_COPY_BYTES_MAX, SECRET_DEPTH_MAX};
 use crate::placeholder;
 use crate::shape::{Part, Reference, Shape};
 
@@ -27,6 +27,7 @@ impl References {
 
     /// The `camunda.secrets.NAME` references in the variables of a job, from its [`tidemill_model::secret_inputs::HEADER`].
     pub fn of_job_headers(inputs: &str, branches: &str) -> Self {
+        let branches = if branches.len() <= INPUT_BRANCHES_BYTES_MAX { branches } else { "" };
         Analysis::default().inputs(parse_header(inputs), branches)
     }
 

@@ -177,7 +177,9 @@ impl Resolver {
     fn resolve_computed(&mut self, shape: Shape, value: &mut Value, field: &str) -> Result<(), SecretError> {
         let Shape::Computed(counts, influence) = shape else { return Ok(()) };
         let mut allowed = match influence {
-            Influence::None => counts.keys().map(|reference| (reference.clone(), usize::MAX)).collect(),
+            Influence::None { .. } => {
+                counts.keys().map(|reference| (reference.clone(), usize::MAX)).collect()
+            }
             Influence::Adds => counts.clone(),
             Influence::Replaces => Counts::new(),
         };

@@ -28,8 +28,8 @@ pub enum Part {
 /// How variables can affect the placeholders in the result of a function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Influence {
-    /// The function has only text from the model.
-    None,
+    /// The function has only text from the model. It may be known to keep all placeholders.
+    None { is_complete: bool },
     /// Variables can add placeholders, which shows in their number.
     Adds,
     /// Variables can also remove those of the model, so no placeholder can be trusted.
@@ -65,15 +65,15 @@ impl Shape {
                 *counts.entry(reference.clone()).or_default() += count
             });
         }
+        // If the only operand is null, so is the result.
+        let is_complete = kept.iter().all(|operand| operand.is_complete(kept.len() == 1));
+        let is_counted = is_complete && !others.iter().any(Self::has_references);
         if !operands.clone().any(Self::has_data) {
-            return Self::Computed(counts, Influence::None);
+            return Self::Computed(counts, Influence::None { is_complete: is_counted });
         }
         if counts.is_empty() {
             return Self::Data;
         }
-        // If the only operand is null, so is the result.
-        let is_complete = kept.iter().all(|operand| operand.is_complete(kept.len() == 1));
-        let is_counted = is_complete && !others.iter().any(Self::has_references);
         Self::Computed(counts, if is_counted { Influence::Adds } else { Influence::Replaces })
     }
 
@@ -81,7 +81,7 @@ impl Shape {
     fn is_complete(&self, or_null: bool) -> bool {
         match self {
             Self::Text(parts) if or_null || !parts.contains(&Part::Data) => true,
-            Self::Computed(_, Influence::Adds) => or_null,
+            Self::Computed(_, Influence::Adds | Influence::None { is_complete: true }) if or_null => true,
             Self::Context(..) | Self::List(_) => self.children().iter().all(|child| child.is_complete(false)),
             _ => !self.has_references(),
         }
@@ -184,7 +184,7 @@ impl Shape {
         match self {
             Self::Data | Self::Context(_, true) => true,
             Self::Text(parts) => parts.contains(&Part::Data),
-            Self::Computed(_, influence) => *influence != Influence::None,
+            Self::Computed(_, influence) => !matches!(influence, Influence::None { .. }),
             _ => self.children().into_iter().any(Self::has_data),
         }
     }

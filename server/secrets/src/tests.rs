@@ -103,6 +103,7 @@ fn unknown_branches_must_agree() {
     for source in [
         "=if c then {key: \"secrets.A\"} else {key: \"secrets.A\", note: note}",
         "=context merge(other, {key: \"secrets.A\"})",
+        "={key: trim(\"secrets.A\") + text}",
         "=context put(other, \"key\", \"secrets.A\")",
     ] {
         assert_eq!(one(source, json!({"key": "secrets.A"})), Ok(json!({"key": "alpha"})), "{source}");

@@ -10,6 +10,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tidemill_model::input_branches;
 use tidemill_secrets::Resolver;
+use tidemill_secrets::limits::INPUT_BRANCHES_BYTES_MAX;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::sleep;
 
@@ -50,7 +51,9 @@ impl Job {
 
     /// The `if` branches that the input mappings have taken. It is empty if they are unknown.
     pub(super) fn branches(&self) -> &str {
-        self.header(input_branches::HEADER).unwrap_or_default()
+        self.header(input_branches::HEADER)
+            .filter(|text| text.len() <= INPUT_BRANCHES_BYTES_MAX)
+            .unwrap_or_default()
     }
 
     /// A task header with a duration.

@@ -4,7 +4,7 @@
 //! result against the expression's string literals. The text between them came from variables, and is escaped.
 //! The job records which `if` branches were taken. If it does not, all branches that match must give the same URL.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashSet};
 
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 use tidemill_feel::{Expression, Outline};
@@ -226,16 +226,16 @@ fn unknown(operands: &[Pattern]) -> Patterns {
     vec![Pattern::hole(computed(&[], operands))]
 }
 
-/// Whether a path, such as `a.b`, is inside another one.
-fn is_inside(path: &str, outer: &str) -> bool {
-    path.strip_prefix(outer).is_some_and(|rest| rest.starts_with('.'))
+/// The range of the paths below a path, such as `a.b` for `a`. The slash follows the dot in ASCII.
+fn inside(path: &str) -> std::ops::Range<String> {
+    format!("{path}.")..format!("{path}/")
 }
 
 /// The analysis of the input mappings of one element.
 #[derive(Default)]
 pub(super) struct Analysis {
     /// The patterns of the earlier mappings, by target.
-    variables: HashMap<String, Patterns>,
+    variables: BTreeMap<String, Patterns>,
     /// The size of all patterns so far, including intermediate ones.
     bytes: usize,
 }
@@ -257,17 +257,16 @@ impl Analysis {
     fn assign(&mut self, target: &str, outline: &Outline<'_>) {
         let mut values = vec![(target.to_owned(), self.patterns(outline))];
         if let Outline::Context(entries) = outline {
+            let keys: HashSet<&str> = entries.iter().map(|(key, _)| *key).collect();
             for (key, value) in entries {
                 let mut reads_entry = false;
-                value.for_each_path(&mut |path| {
-                    reads_entry |= entries.iter().any(|(other, _)| other != key && *other == path[0])
-                });
+                value.for_each_path(&mut |path| reads_entry |= path[0] != *key && keys.contains(path[0]));
                 if !reads_entry {
                     values.push((format!("{target}.{key}"), self.patterns(value)));
                 }
             }
         }
-        self.variables.retain(|path, _| !is_inside(path, target));
+        self.variables.extract_if(inside(target), |_, _| true).for_each(drop);
         self.variables.extend(values);
     }
 
@@ -276,8 +275,8 @@ impl Analysis {
         if let Some(patterns) = self.variables.get(path) {
             return UrlTemplate(patterns.clone());
         }
-        let related =
-            self.variables.iter().filter(|(other, _)| is_inside(path, other) || is_inside(other, path));
+        let outer = path.match_indices('.').filter_map(|(at, _)| self.variables.get_key_value(&path[..at]));
+        let related = outer.chain(self.variables.range(inside(path)));
         let related: Patterns =
             related.flat_map(|(_, patterns)| patterns).filter(|it| !it.is_variable()).cloned().collect();
         UrlTemplate(if related.is_empty() { vec![Pattern::hole(Hole::default())] } else { unknown(&related) })
