@@ -144,6 +144,22 @@ fn late_duplicates_change_nothing() {
 }
 
 #[test]
+fn a_duplicate_that_arrives_after_the_next_message_is_not_correlated() {
+    let (mut cluster, process) = (deployed(1, 0, 0), "message_boundary_non_interrupting");
+    cluster.recorded = Some(Vec::new());
+    for key in ["a", "b", "c"] {
+        cluster.partitions[0].create(process, json!({"order": key}));
+        for amount in 0..5 {
+            cluster.of_correlation_key(key).publish(process, key, 60_000, json!({"amount": amount}));
+        }
+    }
+    cluster.deliver();
+    cluster.repeat();
+    assert_eq!(cluster.partitions[0].keys_of("PROCESS_MESSAGE_SUBSCRIPTION", "CORRELATED").len(), 15);
+    cluster.check_replay();
+}
+
+#[test]
 fn cancelling_an_instance_deletes_its_subscription_on_another_partition() {
     for (seed, lost, doubled) in [(1, 0, 0), (2, 50, 30)] {
         let mut cluster = deployed(seed, lost, doubled);

@@ -6,7 +6,7 @@ use tidemill_record::value::{
 };
 use tidemill_record::{
     Document, MessageIntent, MessageSubscriptionIntent, ProcessMessageSubscriptionIntent, ValueType,
-    partition_of_key,
+    compose_key, partition_of_key,
 };
 
 use super::{correlation_clients, events, partitions, start_events};
@@ -215,9 +215,12 @@ pub fn send_correlate(context: &mut Context<'_, '_, '_>, subscription: &MessageS
             element_id.extend_from_slice(row.decoded().element_id.as_bytes());
         }
     }
+    let is_ordered =
+        context.level >= Level::RELEASE_0_3 && !partitions::is_local_subscription(context, partition);
+    let progress = is_ordered.then(|| (context.keys.last(), context.log.next_position));
     let value = ProcessMessageSubscriptionValue {
         element_id: std::str::from_utf8(&element_id).expect("copied from a text"),
-        ..correlate_command(subscription, context.config.partition_id as i32)
+        ..correlate_command(subscription, context.config.partition_id as i32, progress)
     };
     let intent = ProcessMessageSubscriptionIntent::Correlate;
     partitions::send(context, partition, ValueType::ProcessMessageSubscription, intent, &value);
@@ -239,11 +242,18 @@ fn can_correlate(context: &Context<'_, '_, '_>, subscription: &MessageSubscripti
 }
 
 /// The command that correlates a message to an element instance.
+///
+/// `progress` is the sender's key counter and next position, if the command can be delayed. Their sum orders the commands
+/// for a subscription. It also grows across a forced recovery, which skips keys, and when the slot moves to a later partition.
 pub fn correlate_command<'a>(
     subscription: &MessageSubscriptionValue<'a>,
     own_partition_id: i32,
+    progress: Option<(i64, i64)>,
 ) -> ProcessMessageSubscriptionValue<'a> {
+    let sequence =
+        |(key, position): (i64, i64)| compose_key(own_partition_id as u32, (key + position) as u64);
     ProcessMessageSubscriptionValue {
+        delivery_sequence: progress.filter(|_| !subscription.interrupting).map_or(0, sequence),
         process_instance_key: subscription.process_instance_key,
         element_instance_key: subscription.element_instance_key,
         bpmn_process_id: subscription.bpmn_process_id,

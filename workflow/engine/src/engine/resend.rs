@@ -1,6 +1,7 @@
 //! Resending of unanswered commands to other partitions. The commands are stored in tables, their send time is not. A
 //! command may be sent twice, because the receiver ignores duplicates.
 
+use tidemill_core::level::Level;
 use tidemill_record::value::{
     BatchOperationCreationValue, BatchOperationLifecycleValue, BusinessIdValue, ClockValue,
     ClusterVariableValue, CommandDistributionValue, DeploymentValue, GrowthValue, HistoryDeletionValue,
@@ -15,7 +16,7 @@ use crate::applier::Pending;
 use crate::behavior::{messages, partitions, subscriptions};
 use crate::effects::{Effects, SendFrame};
 use crate::limits::{DUE_IN_SWEEP_MAX, RESEND_INTERVAL_GROWING_MS, RESEND_INTERVAL_MS};
-use crate::state::{MessageSubscriptionRow, ProcessMessageSubscriptionRow};
+use crate::state::{Counter, MessageSubscriptionRow, ProcessMessageSubscriptionRow};
 
 impl Engine {
     fn has_unanswered(&self) -> bool {
@@ -71,7 +72,10 @@ impl Engine {
             let subscription = row.decoded();
             let partition = partition_of_key(subscription.process_instance_key) as i32;
             let intent = ProcessMessageSubscriptionIntent::Correlate.into();
-            let command = messages::correlate_command(&subscription, own);
+            let key = self.counters.map_or_else(|| self.state.counter(Counter::Key), |counters| counters.key);
+            let progress =
+                (self.config.level.get() >= Level::RELEASE_0_3).then(|| (key, self.next_position()));
+            let command = messages::correlate_command(&subscription, own, progress);
             send(effects, partition, (-1, ValueType::ProcessMessageSubscription, intent), now_ms, &command);
             return;
         }

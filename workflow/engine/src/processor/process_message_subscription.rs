@@ -98,6 +98,14 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
             format!("Expected to correlate message '{}', but it was correlated already", value.message_key);
         return context.reject(RejectionType::InvalidState, &reason, body);
     }
+    if value.delivery_sequence < subscription.delivery_sequence {
+        // A delayed duplicate. Its sender has had the acknowledgement, or it would not have sent a later message.
+        let reason = format!(
+            "Expected to correlate message '{}', but a later one was correlated already",
+            value.message_key
+        );
+        return context.reject(RejectionType::InvalidState, &reason, body);
+    }
     if state == SubscriptionState::Deleting || !events::can_trigger(context, value.element_instance_key) {
         let how = if state == SubscriptionState::Deleting {
             "it is already closing"
@@ -129,6 +137,7 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let correlated = ProcessMessageSubscriptionValue {
         message_key: value.message_key,
         variables: value.variables,
+        delivery_sequence: value.delivery_sequence,
         correlation_key: value.correlation_key,
         subscription_partition_id: value.subscription_partition_id,
         ..subscription

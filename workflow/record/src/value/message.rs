@@ -106,6 +106,8 @@ record_value! {
         hidden subscription_partition_id: i32 = -1, "subscriptionPartitionId";
         /// The business id that the process instance had when it subscribed.
         newest business_id: &'a str = "", "businessId";
+        /// Orders the messages that a non-interrupting subscription receives from other partitions. Otherwise 0.
+        newest delivery_sequence: i64 = 0, "deliverySequence";
     }
 }
 

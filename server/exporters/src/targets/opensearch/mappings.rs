@@ -318,7 +318,7 @@ const VALUES: &[(ValueType, Fields)] = &[
     (ValueType::ProcessMessageSubscription, &[
         (Keyword, "messageName bpmnProcessId correlationKey tenantId businessId"),
         (Text, "elementId"),
-        (Long, "processInstanceKey elementInstanceKey messageKey"),
+        (Long, "processInstanceKey elementInstanceKey messageKey deliverySequence"),
         (Boolean, "interrupting"),
         (Stored, "variables"),
     ]),
