@@ -491,7 +491,7 @@ impl Partition {
     /// # Errors
     /// The disk failed before, and the others have been asked to take over now: the process ends.
     pub fn send(&mut self, peers: &mut dyn Peers) -> Result<(), Fatal> {
-        if !self.consensus.has_failed() && self.may_forget_group() {
+        if !self.consensus.has_failed() && (self.may_forget_group() || self.may_forget_joining()) {
             return Ok(());
         }
         self.consensus.raft.replicate();
@@ -697,6 +697,12 @@ impl Partition {
         let configured_at = self.membership.configured_at();
         let is_known = self.hard_state.durable_committed().get() >= configured_at;
         !is_known && configured_at <= self.log.stored_commit()
+    }
+
+    /// Whether this replica has joined its group, but would have to join again after a crash. It sends nothing meanwhile, so
+    /// that the leader does not make it a voter that the group cannot do without.
+    fn may_forget_joining(&self) -> bool {
+        self.hard_state.status().state == ReplicaState::Amnesiac && !self.consensus.raft.is_amnesiac()
     }
 
     /// Writes the hints down now and then; at once, and for good, where they cover the entry that changed the group.

@@ -48,7 +48,13 @@ impl Partition {
             self.report_alarms();
             let is_leader = self.consensus.is_leader();
             self.snapshots.on_events(&mut self.consensus.raft, is_leader, payload);
-            self.membership.join.note_amnesia(&mut self.hard_state, &self.consensus.raft);
+            // A member that restarts without the entry that admitted it would go by an earlier configuration, in which it
+            // may be the only voter.
+            if self.consensus.raft.is_amnesiac()
+                || self.membership.configured_at() <= self.log.stored_commit()
+            {
+                self.membership.join.note_amnesia(&mut self.hard_state, &self.consensus.raft);
+            }
             let appended = self.append_wanted();
             if self.consensus.raft.output().needs_no_action() && !appended {
                 return;

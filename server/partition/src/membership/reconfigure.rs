@@ -8,7 +8,7 @@
 //! - A leader that belongs elsewhere itself hands leadership over when all others are where they should be. The next
 //!   leader then removes it.
 
-use tidemill_raft::{Change, NodeId, Progress, ProgressState, Raft};
+use tidemill_raft::{Change, NodeId, Progress, ProgressState, Raft, generation_of};
 
 use super::Membership;
 
@@ -89,6 +89,12 @@ impl Membership {
         let ready: Vec<NodeId> = progress.iter().filter(is_ready).map(|member| member.id).collect();
         let can_vote = |id: NodeId| configuration.voters.contains(id) || ready.contains(&id);
         if !self.target.iter().all(can_vote) {
+            // Two voters survive no failure, so a growing group goes from one voter to three. After a forced recovery or a
+            // restore, a third replica may never come, and a second copy of the data matters more.
+            let is_growing = configuration.voters.len() == 1 && generation_of(raft.hard_state().term) == 0;
+            if is_growing {
+                return ready.iter().filter(|_| ready.len() >= 2).map(|id| Change::Voter(*id)).collect();
+            }
             return ready.first().map(|id| Change::Voter(*id)).into_iter().collect();
         }
         // The leader goes last, when a member that stays leads.

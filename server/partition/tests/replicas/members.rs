@@ -238,3 +238,48 @@ fn a_group_of_one_moves() {
         check_acknowledged(&mut world);
     });
 }
+
+fn founded_by_one(seed: u64, count: usize) -> World {
+    let mut world = World::idle(seed, count);
+    world.founder_count = 1;
+    world.start(0);
+    (0..10).for_each(|_| world.calm_round());
+    publish_some(&mut world, 10);
+    world
+}
+
+#[test]
+fn a_group_that_grows_from_one_to_three_survives_the_loss_of_a_new_disk() {
+    let mut world = founded_by_one(45_000, 3);
+    decide(&mut world, &[1, 2, 3]);
+    world.start(1);
+    (0..100).for_each(|_| world.calm_round());
+    world.wipe(1);
+    world.start(1);
+    world.start(2);
+    until_arrived(&mut world, &[1, 2, 3], |_| {});
+    check_acknowledged(&mut world);
+}
+
+/// Without its log, the founder would take itself for the only voter.
+#[test]
+fn a_returning_founder_is_no_member_before_its_log_is_durable() {
+    seeds(46_000, 8, |seed| {
+        let mut world = founded_by_one(seed, 2);
+        decide(&mut world, &[2]);
+        world.start(1);
+        until_arrived(&mut world, &[2], |_| {});
+        world.wipe(0);
+        let before = world.replicas[1].partition.as_ref().expect("it runs").journal().last_index();
+        decide(&mut world, &[1, 2]);
+        world.start(0);
+        world.replicas[0].disk.set_latency_ns(20_000, 4_000_000);
+        until_arrived(&mut world, &[1, 2], |world| {
+            let founder = world.replicas[0].partition.as_ref().expect("it runs");
+            if founder.is_member() {
+                assert!(founder.journal().durable_index() > before, "{:?}", world.describe());
+            }
+        });
+        check_acknowledged(&mut world);
+    });
+}
