@@ -196,6 +196,44 @@ def replication_factors():
         succeeds(third, "cancel", key)
 
 
+def founder_without_join(founders):
+    with stopped_cluster(3, founders, 1, 1) as cluster:
+        first, second, third = cluster.brokers
+        cluster.flags_of[0] = ["--accept-peers"]
+        first.start()
+        start_joiners(first, [second, third])
+        cluster.until_led()
+        first.run("deploy", ROOT / "tests/processes/one_task.bpmn")
+        key = json.loads(first.run("create", "one_task", "--json").stdout)["processInstanceKey"]
+        succeeds(first, "cluster", "change", "--add", "1,2", "--replication-factor", 3)
+        first.kill()
+        first.data = cluster.folder / "empty"
+        first.start()
+        until("the restored replica", lambda: "has rejoined its group" in first.log_path.read_text())
+        first.run("status", "--wait", 120)
+        second.kill()
+        succeeds(first, "cancel", key)
+
+
+for count in (1, 3):
+    suite.check(f"one of {count} founder(s) loses its disk after a change, and rejoins without --join")(
+        lambda count=count: founder_without_join(count))
+
+
+@suite.check("a founder that has rejoined with --join takes part in founding a new topic")
+def founder_with_join():
+    with stopped_cluster(3, 3, 1, 3) as cluster:
+        first, second, _ = cluster.brokers
+        for broker in cluster.brokers:
+            broker.start()
+        first.run("status", "--wait", 120)
+        first.kill()
+        first.data, cluster.flags_of[0] = cluster.folder / "empty", ["--join"]
+        first.start()
+        succeeds(second, "topic", "create", "orders", "--partitions", 1)
+        succeeds(second, "deploy", ROOT / "tests/processes/one_task.bpmn", "--topic", "orders")
+
+
 def archive_grows(release):
     """The instances of an earlier release complete on the new brokers, after the original one has left."""
     with stopped_cluster(3, 1, 2, 1) as cluster:

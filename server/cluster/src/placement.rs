@@ -240,12 +240,6 @@ impl ReplicaPlacement {
         self.rosters.iter().rev().find(|roster| roster.first_partition <= partition)
     }
 
-    /// Whether a partition belongs to the initial list of brokers. A broker that joined later cannot be one of its
-    /// founders.
-    pub fn is_of_first(&self, partition: u32) -> bool {
-        self.roster_of(partition).is_none()
-    }
-
     /// The founding brokers of a partition. They never change. Here and below, `factor` is the replication factor that
     /// the partition was created with.
     pub fn founders(&self, partition: u32, factor: u32) -> Vec<u32> {

@@ -45,8 +45,10 @@ impl Founding {
         let founders: Vec<NodeId> = map.founders(partition).into_iter().map(node).collect();
         let members: Vec<NodeId> = map.members(partition).into_iter().map(node).collect();
         let settings = ConsensusSettings::new(node(view.node() - 1), &founders, 0);
-        let placement = map.placement();
-        let has_moved = placement.has_moved(partition) || (self.joined && placement.is_of_first(partition));
+        // Only the initial partitions are opened without the catalog. A broker that has rejoined with `--join` is still a
+        // founder of later ones.
+        let may_have_moved = self.joined && partition <= map.distribution().partition_count();
+        let has_moved = may_have_moved || map.placement().has_moved(partition);
         if has_moved { settings.moved_to(&members) } else { settings }
     }
 }

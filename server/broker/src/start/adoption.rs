@@ -10,19 +10,55 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tidemill_cluster::cluster_id_of;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::signal::StopSignals;
 
 use super::Survivor;
 use super::data_directory::DataDirectory;
+use super::machine::Machine;
 use super::running::Running;
 use super::supervisor::Supervisor;
+use crate::config::Config;
 
 /// Time between two checks. A cluster with the broker's own id gets at least this long to respond.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// A new single broker waits two seconds for a response from its contact points.
+const PROBE_INTERVAL: Duration = Duration::from_millis(10);
+const PROBE_COUNT: u32 = 200;
 
 fn unusable(reason: String) -> Fatal {
     Fatal::new(ExitCode::DataDirectory, reason)
+}
+
+/// A single broker with a new directory may be the founder of a cluster that has grown, and have lost its disk. Before it
+/// serves clients, it therefore connects to its contact points, and joins their cluster if they have one. Returns the
+/// directory to start with.
+///
+/// # Errors
+/// The broker cannot start.
+pub(super) fn rejoin_grown_cluster(
+    config: &Config,
+    directory: Arc<DataDirectory>,
+    machine: &Arc<Machine>,
+) -> Result<Arc<DataDirectory>, Fatal> {
+    let (identity, cluster) = (directory.identity(), &config.cluster);
+    let is_new_founder = directory.is_new() && identity.cluster_size == 1 && !identity.joined;
+    let has_contacts = cluster.contact_points.iter().any(|contact| *contact != cluster.advertised_peer_addr);
+    if !(is_new_founder && has_contacts && directory.has_peers()) {
+        return Ok(directory);
+    }
+    let (running, _inside) = Running::start_inside(config, &directory, machine)?;
+    // Brokers that wait to join have the id that follows from the name.
+    let found = (0..PROBE_COUNT).find_map(|_| {
+        std::thread::sleep(PROBE_INTERVAL);
+        running.other_cluster_id().filter(|id| *id != cluster_id_of(&identity.cluster_name))
+    });
+    running.stop()?;
+    match found {
+        Some(cluster_id) => adopt(&directory, cluster_id),
+        None => Ok(directory),
+    }
 }
 
 /// Whether the directory has never taken part in a cluster. Call it before the broker starts.

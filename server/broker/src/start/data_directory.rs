@@ -408,7 +408,8 @@ impl DataDirectory {
             fs::remove_dir_all(&partitions).map_err(unusable("remove", &partitions))?;
         }
         flush_names(path).map_err(unusable("flush", path))?;
-        let identity = Identity { cluster_id, restored: true, ..self.identity.clone() };
+        let joined = self.identity.joined || self.identity.cluster_size == 1;
+        let identity = Identity { cluster_id, joined, restored: true, ..self.identity.clone() };
         Self::write(path, &path.join("tidemill.toml"), &identity)?;
         let lock = self.lock.try_clone().map_err(unusable("lock", path))?;
         Ok(Self { is_new: self.is_new, ..Self::open_locked(path, lock, &Wanted::default(), 1, 0)? })

@@ -132,6 +132,7 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
     warn_of_unknown_zone(config);
     supervisor.status("replaying the log");
     let machine = Arc::new(machine::examine(config, directory.path(), running::shard_count(config))?);
+    let directory = adoption::rejoin_grown_cluster(config, directory, &machine)?;
     let is_undecided = adoption::is_undecided(&directory);
     let mut running = running::Running::start(config, &directory, &machine)?;
     tracing::info!(
