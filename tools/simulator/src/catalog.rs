@@ -9,8 +9,10 @@ use crate::swarm::Swarm;
 pub struct CommittedCatalog {
     /// The brokers, and the members of each partition.
     pub placement: ReplicaPlacement,
-    /// All topics, starting with the default one.
+    /// All topics, starting with the default one. Added ranges are nested in their topics.
     pub topics: Vec<Topic>,
+    /// The rows of the catalog, including those of deleted topics.
+    pub rows: Vec<Topic>,
 }
 
 impl CommittedCatalog {
@@ -18,6 +20,7 @@ impl CommittedCatalog {
     pub fn new(swarm: &Swarm) -> Self {
         Self {
             placement: ReplicaPlacement::founded_by(swarm.broker_count as u32),
+            rows: Vec::new(),
             topics: vec![Topic::default_one(swarm.partition_count, swarm.replication_factor)],
         }
     }
@@ -27,18 +30,25 @@ impl CommittedCatalog {
         let state = engine.state();
         self.placement.learn(state.cluster_rows().filter_map(|row| ClusterRow::of_record(&row)));
         self.topics.truncate(1);
-        self.topics.extend(state.all_topics().filter_map(|topic| Topic::of_record(&topic)));
+        self.topics[0].added.clear();
+        self.rows = state.all_topics().filter_map(|row| Topic::of_record(&row)).collect();
+        for row in self.rows.iter().filter(|row| !row.is_deleted()) {
+            match self.topics.iter_mut().find(|topic| Some(topic.first_partition) == row.extends) {
+                Some(topic) => topic.added.push(row.clone()),
+                None => self.topics.push(row.clone()),
+            }
+        }
+    }
+
+    /// The topic with this name.
+    pub fn topic(&self, name: &str) -> Option<&Topic> {
+        self.topics.iter().find(|topic| topic.name == name)
     }
 
     /// All partitions in order, each with the replication factor that it was created with.
     pub fn factors(&self) -> Vec<(u32, u32)> {
-        let of_topics = self
-            .topics
-            .iter()
-            .flat_map(|topic| topic.partitions().map(|it| (it.get(), topic.replication_factor)));
-        let mut factors: Vec<(u32, u32)> = of_topics.collect();
-        factors.sort_unstable();
-        factors
+        let ranges = self.topics[..1].iter().chain(&self.rows).filter(|row| !row.is_deleted());
+        ranges.flat_map(|row| row.range().map(|partition| (partition, row.replication_factor))).collect()
     }
 
     /// All partitions in order.

@@ -270,7 +270,8 @@ impl Client {
 
     /// Resolves an incident: first the variables or retries, then the incident itself.
     fn repair(&self, ledger: &Ledger, rng: &mut Rng) -> Option<(ClientCall, ClientRequest)> {
-        let at = pick(ledger.incidents.keys().copied(), ledger.incidents.len(), rng)?;
+        let open = ledger.incidents.keys().copied().filter(|key| !ledger.is_deleted(*key));
+        let at = pick(open.clone(), open.count(), rng)?;
         let incident = ledger.incidents[&at];
         if rng.permille(500) {
             return Some((

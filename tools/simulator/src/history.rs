@@ -318,7 +318,9 @@ impl History {
                     }
                     _ => false,
                 };
-                self.expect(!wrong, request, || format!("it is there, but: {}", error.message));
+                self.expect(!wrong || ledger.is_deleted(request.subject()), request, || {
+                    format!("it is there, but: {}", error.message)
+                });
             }
             ErrorCode::FailedPrecondition | ErrorCode::AlreadyExists => {
                 self.rejected_count += 1;

@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tidemill_record::value::{
     ErrorValue, IncidentValue, JobBatchValue, JobValue, MessageSubscriptionValue, MessageValue,
-    ProcessInstanceCreationValue, ProcessInstanceValue, ProcessMessageSubscriptionValue, TimerValue, Value,
+    ProcessInstanceCreationValue, ProcessInstanceValue, ProcessMessageSubscriptionValue, TimerValue,
+    TopicValue, Value,
 };
 use tidemill_record::{
     BpmnElementType, ErrorIntent, IncidentIntent, JobBatchIntent, JobIntent, MessageIntent,
     MessageSubscriptionIntent, ProcessInstanceCreationIntent, ProcessInstanceIntent, ProcessIntent,
-    ProcessMessageSubscriptionIntent, RecordType, RecordView, TimerIntent, ValueType, VariableIntent,
-    message_pack_to_json, partition_of_key,
+    ProcessMessageSubscriptionIntent, RecordType, RecordView, TimerIntent, TopicIntent, ValueType,
+    VariableIntent, message_pack_to_json, partition_of_key,
 };
 
 use super::messages::{Correlations, operation_of};
@@ -132,6 +133,8 @@ pub struct Ledger {
     pub change_events: Vec<(String, u32)>,
     /// New records as JSON, if the trace is printed.
     pub printed: Option<Vec<String>>,
+    /// The partitions of deleted topics.
+    pub deleted: BTreeSet<u32>,
     /// Number of records.
     pub record_count: u64,
     /// Detected violations.
@@ -179,9 +182,8 @@ impl Ledger {
         match record.header.value_type {
             ValueType::ProcessInstance => self.on_element(partition, record),
             ValueType::ProcessInstanceCreation => self.on_creation(partition, record),
-            value_type @ (ValueType::Cluster | ValueType::Topic) => {
-                let name = format!("{} {}", value_type.name(), record.header.intent.name(value_type));
-                self.change_events.push((name.to_lowercase(), partition));
+            ValueType::Cluster | ValueType::Topic | ValueType::TopicGrowth => {
+                self.on_change(partition, record)
             }
             ValueType::Job => self.on_job(partition, record),
             ValueType::JobBatch => self.on_batch(partition, record),
@@ -203,6 +205,36 @@ impl Ledger {
             }
             _ => {}
         }
+        // A partition continues until its brokers have heard of the deletion.
+        if self.deleted.contains(&partition) {
+            self.abandon_deleted();
+        }
+    }
+
+    fn on_change(&mut self, partition: u32, record: &RecordView<'_>) {
+        let (value_type, intent) = (record.header.value_type, record.header.intent);
+        let mut step = intent.name(value_type);
+        if value_type == ValueType::Topic {
+            let topic = TopicValue::take(record.body).expect("committed records can be read");
+            if intent == TopicIntent::Updated.into() {
+                step = topic.stage.name();
+            } else if intent == TopicIntent::Deleted.into() {
+                self.deleted.extend(topic.partitions());
+                self.abandon_deleted();
+            }
+        }
+        self.change_events.push((format!("{} {step}", value_type.name()).to_lowercase(), partition));
+    }
+
+    /// The instances and messages of deleted topics do not have to finish.
+    fn abandon_deleted(&mut self) {
+        self.active.retain(|key| !self.deleted.contains(&(partition_of_key(*key) as u32)));
+        self.correlations.abandon(&self.deleted);
+    }
+
+    /// Whether a key belongs to a deleted topic.
+    pub fn is_deleted(&self, key: i64) -> bool {
+        self.deleted.contains(&(partition_of_key(key) as u32))
     }
 
     /// From now on, no key that `before` has seen may be generated. An element whose activation is pending in the restored
@@ -463,7 +495,7 @@ impl Ledger {
     pub fn open_timer_count(&self) -> usize {
         let goes_on = |key: &i64| {
             let instance = self.instance_of_timer.get(key).and_then(|instance| self.instances.get(instance));
-            instance.is_some_and(|instance| !instance.is_quarantined)
+            instance.is_some_and(|instance| !instance.is_quarantined) && !self.is_deleted(*key)
         };
         let open =
             |(key, timer): &(&i64, &TimerState)| matches!(timer, TimerState::Created { .. }) && goes_on(key);

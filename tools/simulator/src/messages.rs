@@ -126,10 +126,9 @@ impl Correlations {
         if let Some(messages) = self.since_opening.get_mut(key).filter(|_| name == Model::Message.message()) {
             messages.push(operation);
         }
-        let Some(address) = Address::parse(name, key) else { return Ok(()) };
-        self.undelivered.push((operation, address));
+        self.undelivered.extend(Address::parse(name, key).map(|address| (operation, address)));
         match message.message_id.parse() {
-            Ok(id) if self.ids.insert(id) => Ok(()),
+            Ok(id) if message.time_to_live < FOREVER_MS || self.ids.insert(id) => Ok(()),
             _ => Err(format!("the message id '{}' is accepted twice", message.message_id)),
         }
     }
@@ -172,7 +171,7 @@ impl Correlations {
                 "message {operation} starts an instance for the key '{key}' while {running} is running"
             ));
         }
-        if oldest != Some(operation) {
+        if oldest.is_some_and(|oldest| oldest != operation) {
             return Err(format!(
                 "message {operation} starts an instance before the earlier message {oldest:?}"
             ));
@@ -196,6 +195,12 @@ impl Correlations {
         }
         self.undelivered.retain(|(other, _)| *other != operation);
         Ok(operation)
+    }
+
+    /// Stops waiting for the messages and instances of the topics with these partitions.
+    pub fn abandon(&mut self, deleted: &BTreeSet<u32>) {
+        self.undelivered.retain(|(_, address)| !deleted.contains(&address.topic));
+        self.receivers.retain(|_, address| !deleted.contains(&address.topic));
     }
 
     /// The operations and addresses of the messages that must still be delivered.

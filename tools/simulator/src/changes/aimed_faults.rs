@@ -11,7 +11,7 @@ use crate::swarm::SECOND_NS;
 use crate::world::World;
 
 /// The probability that an operation has a fault at a given kind of step.
-const FAULT_PERMILLE: u32 = 350;
+const FAULT_PERMILLE: u32 = 300;
 
 /// The faults of the current operation.
 #[derive(Default)]

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tidemill_cluster::{ChangeRequest, DEFAULT_TOPIC};
+use tidemill_record::TopicStage;
 
+use crate::host::directory_of;
 use crate::swarm::Swarm;
 use crate::world::World;
 
@@ -62,6 +64,9 @@ impl Expected {
         if let Some(remaining) = catalog.placement.moves_left(catalog.factors().into_iter()).first() {
             return Err(format!("the move {remaining:?} is incomplete"));
         }
+        if let Some(growing) = catalog.rows.iter().find(|row| row.stage < TopicStage::Active) {
+            return Err(format!("{growing:?} is incomplete"));
+        }
         let expected = self
             .topics
             .iter()
@@ -72,6 +77,14 @@ impl Expected {
             let process = host.process.as_ref().ok_or_else(|| format!("machine {number} is down"))?;
             if !host.site.placement.rows().eq(catalog.placement.rows()) {
                 return Err(format!("machine {number} has stored {:?}", host.site.placement));
+            }
+            if host.site.topics != catalog.rows {
+                return Err(format!("machine {number} has stored {:?}", host.site.topics));
+            }
+            for directory in world.oracle.ledger.deleted.iter().copied().map(directory_of) {
+                if let Some(path) = host.disk.paths().iter().find(|path| path.starts_with(&directory)) {
+                    return Err(format!("machine {number} still has {} of a deleted topic", path.display()));
+                }
             }
             let topics = process.view.topic_directory().topics();
             let found =

@@ -11,8 +11,8 @@ use tidemill_broker::shard::{ClusterRequest, FailoverHandle, FailoverPhase, Fail
 use tidemill_cluster::ChangeRequest;
 use tidemill_partition::Partition;
 
-use super::operations::create_topic_with;
 use super::operator::Operator;
+use super::topics;
 use super::zone_steps::ZoneSteps;
 use crate::rng::Rng;
 use crate::swarm::{MS_NS, SECOND_NS};
@@ -53,7 +53,7 @@ fn operate(world: &mut World) -> Result<(), String> {
     operator.change(&ChangeRequest { preferred_zones, ..ChangeRequest::default() })?;
     if operator.world.rng.permille(300) {
         let factor = operator.world.swarm.replication_factor;
-        create_topic_with(&mut operator, 1, factor)?;
+        topics::create_with(&mut operator, 1, factor)?;
     }
     operator.wait_for_completion()?;
     let mut zone = operator.world.rng.pick(&ZONES);

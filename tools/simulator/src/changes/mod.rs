@@ -10,6 +10,7 @@ pub mod failover;
 mod operations;
 mod operator;
 mod steps;
+mod topics;
 mod zone_steps;
 
 use crate::rng::Rng;
@@ -23,7 +24,7 @@ use operator::Operator;
 pub use steps::Steps;
 
 /// A run has at least this many operations, however long they take.
-const OPERATION_COUNT_MIN: usize = 3;
+const OPERATION_COUNT_MIN: usize = 4;
 /// A single broker has a random cluster id, which the brokers that join it must adopt.
 const SINGLE_BROKER_CLUSTER_ID: u64 = CLUSTER_ID + 1_000;
 

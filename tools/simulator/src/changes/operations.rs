@@ -1,10 +1,10 @@
 //! The operations that the operator chooses from.
 
-use tidemill_cluster::{ChangeRequest, Topic};
-use tidemill_dispatch::commands::CreateTopic;
+use tidemill_cluster::ChangeRequest;
 
 use super::expected::ExpectedTopic;
 use super::operator::Operator;
+use super::topics;
 
 /// The cost of a run grows with the number of replicas.
 const PARTITION_COUNT_MAX: u32 = 5;
@@ -20,7 +20,7 @@ pub struct Operation {
 }
 
 pub const OPERATIONS: &[Operation] = &[
-    Operation { name: "grow", weight: |it| when(it.broker_count() < 3, 30), run: grow },
+    Operation { name: "grow", weight: |it| when(it.broker_count() < 3, 50), run: grow },
     Operation { name: "add broker", weight: |it| when(!it.spares().is_empty(), 4), run: add_broker },
     Operation { name: "remove broker", weight: |it| when(it.broker_count() > 1, 4), run: remove_broker },
     Operation { name: "replace broker", weight: |it| when(!it.spares().is_empty(), 4), run: replace_broker },
@@ -38,8 +38,18 @@ pub const OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "create topic",
-        weight: |it| when(it.expected.partition_count() < PARTITION_COUNT_MAX, 6),
-        run: create_topic,
+        weight: |it| when(it.expected.partition_count() < PARTITION_COUNT_MAX, 9),
+        run: topics::create,
+    },
+    Operation {
+        name: "add partitions",
+        weight: |it| when(it.expected.partition_count() < PARTITION_COUNT_MAX, 16),
+        run: topics::add_partitions,
+    },
+    Operation {
+        name: "delete topic",
+        weight: |it| when(it.expected.topics.len() > 1, 16),
+        run: topics::delete,
     },
 ];
 
@@ -158,25 +168,4 @@ fn prefer_zone(operator: &mut Operator<'_>) -> Result<(), String> {
         remaining.retain(|it| world.leader_of(*it).is_none_or(|host| world.hosts[host].site.zone != zone));
         remaining.is_empty()
     })
-}
-
-fn create_topic(operator: &mut Operator<'_>) -> Result<(), String> {
-    let partition_count = operator.world.rng.pick(&[1, 2]);
-    let factor = operator.world.rng.pick(&[1, 2, 3, 3, 3, 3]).min(operator.broker_count());
-    create_topic_with(operator, partition_count, factor)
-}
-
-pub fn create_topic_with(
-    operator: &mut Operator<'_>,
-    partition_count: u32,
-    factor: u32,
-) -> Result<(), String> {
-    let name = format!("topic-{}", operator.world.now_ns / 1_000_000);
-    let topic = Topic { name: name.clone(), ..Topic::default_one(partition_count, factor) };
-    operator.send_until(
-        || CreateTopic(topic.clone()).into(),
-        |world| world.oracle.catalog.topics.iter().any(|topic| topic.name == name),
-    )?;
-    operator.expected.topics.insert(name, ExpectedTopic { partition_count, factor });
-    Ok(())
 }

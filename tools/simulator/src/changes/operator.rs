@@ -1,7 +1,7 @@
 //! The actions that operations consist of. Aimed faults are injected whenever the operator lets time pass.
 
 use tidemill_broker::shard::ClusterRequest;
-use tidemill_cluster::ChangeRequest;
+use tidemill_cluster::{ChangeRequest, ClusterView};
 use tidemill_dispatch::simulated::ClientCall;
 
 use super::aimed_faults::AimedFaults;
@@ -121,7 +121,7 @@ impl<'w> Operator<'w> {
         let placement = view.catalog().placement();
         let Some(row) = view.plan_change(&placement, request)? else {
             let is_current = placement.change() == catalog.placement.change()
-                && view.topic_directory().topics().len() == catalog.topics.len();
+                && view.catalog().len() == catalog.rows.len();
             return if is_current { Ok(()) } else { Err(format!("machine {host} has an old catalog")) };
         };
         self.submit(host, ClusterRequest::Change(row))?;
@@ -141,7 +141,7 @@ impl<'w> Operator<'w> {
     /// Sends a command through the gateways of random brokers until its effect is committed.
     pub fn send_until(
         &mut self,
-        command: impl Fn() -> ClientCall,
+        command: impl Fn(&ClusterView) -> Result<ClientCall, String>,
         is_committed: impl Fn(&World) -> bool,
     ) -> Result<(), String> {
         self.retry(|Self { world, expected, .. }| {
@@ -150,12 +150,11 @@ impl<'w> Operator<'w> {
             }
             let host = world.rng.pick(&expected.brokers) as usize;
             let process = world.hosts[host].process.as_mut().ok_or("the broker is down")?;
+            let command = command(&process.view)?;
+            let reason = format!("{command:?} is not committed");
             process.gateway_ns = world.now_ns;
-            process
-                .gateway
-                .start_call(command(), process.monotonic_ns())
-                .map_err(|error| error.to_string())?;
-            Err(format!("{:?} is not committed", command()))
+            process.gateway.start_call(command, process.monotonic_ns()).map_err(|error| error.to_string())?;
+            Err(reason)
         })
     }
 }

@@ -88,6 +88,7 @@ impl Environment for Machine<'_> {
 
     fn delete_files(&mut self, partition: u32) -> Result<(), String> {
         remove_replica(self.disk, partition);
+        self.steps.push(("files deleted", partition));
         Ok(())
     }
 

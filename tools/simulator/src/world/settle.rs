@@ -96,7 +96,9 @@ impl World {
                 ));
             }
         }
-        linear::check(&self.history.operations, JobsEnd::ByThemselves)?;
+        let mut operations = self.history.operations.clone();
+        operations.retain(|operation| !self.oracle.ledger.is_deleted(operation.key));
+        linear::check(&operations, JobsEnd::ByThemselves)?;
         match self.history.refused.iter().find(|it| self.oracle.ledger.has_done(**it)) {
             Some(operation) => Err(format!("operation {operation} was refused, and is on the log")),
             None => Ok(()),
