@@ -228,6 +228,7 @@ def simulations() -> Iterator[Step]:
         "short": "--seeds 41..241 --seconds 5",
         "crash-everywhere": "--scenario crash-everywhere --seed 1",
         "fresh": "--full --fresh 30",
+        "cluster-changes": "--scenario cluster-changes --seeds 1..201 --seconds 10",
         "zone-failover": "--scenario zone-failover --seeds 1..101 --seconds 6",
         "backup-restore": "--scenario backup-restore --seeds 1..501 --seconds 8",
     }
