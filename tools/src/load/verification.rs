@@ -24,6 +24,8 @@ const ORDER_ITEMS: [(&str, usize, usize); 5] = [
 ];
 /// Searches wait a second for a history that lags, and are repeated this often.
 const ATTEMPTS_MAX: usize = 120;
+/// A search can time out on a busy machine.
+const RETRIES_MAX: usize = 5;
 
 /// The instances of a run.
 pub struct Expected<'a> {
@@ -70,10 +72,13 @@ pub async fn catch_up(brokers: &[RestClient]) -> Result<(), String> {
 async fn search(client: &RestClient, entity: &str, filter: &Value, limit: usize) -> Result<Value, String> {
     let (path, body) =
         (format!("/v2/{entity}/search"), json!({"filter": filter, "page": {"limit": limit}}).to_string());
+    let mut failures = 0;
     for _ in 0..ATTEMPTS_MAX {
-        let response = client.ask(&path, body.clone()).await.map_err(|status| status.message().to_owned())?;
-        if response["page"]["incompletePartitions"].is_null() {
-            return Ok(response);
+        match client.ask(&path, body.clone()).await {
+            Ok(response) if response["page"]["incompletePartitions"].is_null() => return Ok(response),
+            Ok(_) => {}
+            Err(status) if failures == RETRIES_MAX => return Err(status.message().to_owned()),
+            Err(_) => failures += 1,
         }
     }
     Err("it did not catch up with the log in time".to_owned())
@@ -109,21 +114,30 @@ async fn verify_orders(client: &RestClient, keys: &[i64]) -> Result<(), String> 
     Ok(())
 }
 
+async fn verify_batch(client: &RestClient, expected: &Expected<'_>, keys: &[i64]) -> Result<(), String> {
+    let instances = json!({"processInstanceKey": {"$in": keys}, "state": "COMPLETED", "elementInstanceState": "COMPLETED",
+                           "variables": [{"name": "bench_id", "value": {"$like": expected.id_pattern}}]});
+    expect_count(client, "process-instances", &instances, keys.len()).await?;
+    match expected.workload {
+        Some(Workload::Order) => verify_orders(client, keys).await,
+        Some(Workload::OneTask) => {
+            // A start event, a task and an end event.
+            let elements = json!({"processInstanceKey": {"$in": keys}, "state": "COMPLETED"});
+            expect_count(client, "element-instances", &elements, 3 * keys.len()).await
+        }
+        None => Ok(()),
+    }
+}
+
 /// Returns the first difference.
 pub async fn verify(client: &RestClient, expected: &Expected<'_>) -> Result<(), String> {
     let batch = if expected.workload == Some(Workload::Order) { ORDER_BATCH } else { BATCH };
-    for keys in expected.keys.chunks(batch) {
-        let instances = json!({"processInstanceKey": {"$in": keys}, "state": "COMPLETED", "elementInstanceState": "COMPLETED",
-                               "variables": [{"name": "bench_id", "value": {"$like": expected.id_pattern}}]});
-        expect_count(client, "process-instances", &instances, keys.len()).await?;
-        match expected.workload {
-            Some(Workload::Order) => verify_orders(client, keys).await?,
-            Some(Workload::OneTask) => {
-                // A start event, a task and an end event.
-                let elements = json!({"processInstanceKey": {"$in": keys}, "state": "COMPLETED"});
-                expect_count(client, "element-instances", &elements, 3 * keys.len()).await?;
-            }
-            None => {}
+    let mut pending: Vec<&[i64]> = expected.keys.chunks(batch).rev().collect();
+    while let Some(keys) = pending.pop() {
+        match verify_batch(client, expected, keys).await {
+            // The broker stops counting after a limited amount of work. Splitting also isolates a faulty instance.
+            Err(_) if keys.len() > 1 => pending.extend(keys.chunks(keys.len().div_ceil(2)).rev()),
+            outcome => outcome?,
         }
     }
     for key in expected.keys.iter().step_by(expected.keys.len().div_ceil(batch).max(1)) {
