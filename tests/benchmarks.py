@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
 """The scripts that measure Tidemill beside other systems, without those systems: turns, medians, ratios, arguments, and the
-plan of the installation."""
+plan of the installation. Also the growth detector of the soak test, and the CPUs of the scaling curve."""
 from __future__ import annotations
 
 import importlib.machinery
 import os
 import pathlib
+import random
+import runpy
 import subprocess
 import sys
 import tempfile
@@ -14,8 +16,10 @@ import types
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(ROOT / folder) for folder in ("bench", "bench/engines", "tests/broker")]
 sys.dont_write_bytecode = True
+import drift  # noqa: E402
 import in_turn  # noqa: E402
 import programs  # noqa: E402
+import scaling  # noqa: E402
 from checks import Suite, eventually, expect  # noqa: E402
 
 suite = Suite("benchmarks")
@@ -95,7 +99,7 @@ def headlines() -> None:
     found = {"one_task": {"instances/s": {"tidemill": cell, "operaton": {"median": 12.34}, "temporal": cell}},
              "events": {"events/s": {"tidemill": cell}}, "open": {"p50 ms": {"tidemill": None, "operaton": cell}}}
     rows = module.headlines(found).splitlines()
-    expect(rows[2:] == ["| one-task instances a second, 64 in flight | 1,234 | Operaton on PostgreSQL 12.3 |"], str(rows))
+    expect(rows[2:] == ["| one-task instances a second, 64 in flight | 1,234 | Operaton on PostgreSQL 12.3, Temporal on PostgreSQL 1,234 |"], str(rows))
 
 
 @suite.check("a load without figures is told with its reason")
@@ -123,9 +127,9 @@ def plans() -> None:
         expect(all("cannot be had" in step.text() for step in bare.values()), str(bare))
         some = plan("go", "etcd", "mamba", "conda")
         expect(some["load"].tool == some["nats-server"].tool == "go" and some["etcd"].tool is None, str(some))
-        expect(some["temporal"].tool == "mamba" and some["classes"].tool is None, str(some))
-        words, _ = programs.command(some["temporal"], folder)
-        expect(words[0] == "mamba" and words[-1] == "temporalio-cli" and "conda-forge" in words, str(words))
+        expect(some["postgres"].tool == "mamba" and some["classes"].tool is None, str(some))
+        words, _ = programs.command(some["postgres"], folder)
+        expect(words[0] == "mamba" and words[-1] == "postgresql" and "conda-forge" in words, str(words))
         # Debian's PostgreSQL is not in PATH.
         for version in (15, 17):
             (folder / f"usr/lib/postgresql/{version}/bin").mkdir(parents=True)
@@ -159,7 +163,59 @@ def no_start() -> None:
         done = subprocess.run([sys.executable, ROOT / "bench/engines/run", *words], capture_output=True, text=True,
                               env={**os.environ, "PATH": "/nowhere"})
         expect(done.returncode == 1 and "code 7" in done.stderr and "no such flag" in done.stderr, done.stderr)
-        expect("skipped: temporal without temporal and load" in done.stderr, done.stderr)
+        expect("skipped: temporal without temporal-server and" in done.stderr, done.stderr)
+
+
+@suite.check("the soak test distinguishes leaks from bounded series")
+def growth() -> None:
+    # Values by minute, over 90 minutes.
+    bounded = {
+        "constant": lambda t: 200,
+        "slow warm-up": lambda t: 400 - 300 * 0.5 ** (t / 12),
+        "retention limit": lambda t: 10 * min(t, 45),
+        "one late step": lambda t: 200 + 100 * (t > 62),
+        "spike at the end": lambda t: 200 + 900 * (t > 86),
+        "shrinking": lambda t: 400 - t,
+        **{f"sawtooth of {period}": lambda t, period=period: 200 + 300 * (t % period) / period for period in range(2, 40)},
+    }
+    leaking = {
+        "linear": lambda t: 200 + t,
+        "after a warm-up": lambda t: 20 * min(t, 10) + t,
+        "late start": lambda t: 200 + 3 * max(t - 40, 0),
+        "stairs": lambda t: 200 + 30 * (t // 8),
+        "square root": lambda t: 40 * t**0.5,
+        "below a sawtooth": lambda t: 200 + 60 * (t % 5) + 1.5 * t,
+    }
+    for seed in range(5):
+        noise = random.Random(seed)
+        for name, curve in (bounded | leaking).items():
+            values = [curve(sample / 12) + noise.gauss(0, 8) for sample in range(90 * 12)]
+            expect(drift.is_unbounded(values, noise=4) == (name in leaking), f"{name}, seed {seed}")
+    expect(drift.is_unbounded([80 + minute // 4 for minute in range(90)], noise=2), "one descriptor per backup")
+    expect(not drift.is_unbounded([minute / 100 for minute in range(90)], noise=2), "growth within the noise")
+
+
+@suite.check("a leak fails the soak test, and its page names the resource")
+def verdicts() -> None:
+    soak = runpy.run_path(str(ROOT / "bench/soak"))
+    with tempfile.TemporaryDirectory() as name:
+        for leaking in (None, *soak["NOISE"]):
+            findings = soak["Findings"](pathlib.Path(name) / "report.html", {})
+            for minute in range(90):
+                findings.start -= 60
+                for chart in soak["NOISE"]:
+                    findings.record(chart, "broker 0", 100 + 2 * minute * (chart == leaking))
+            findings.write(verdict := findings.judge())
+            expect(verdict == ("failed" if leaking else "passed"), f"{leaking}: {verdict}")
+            expect(not leaking or f"{leaking}, broker 0: unbounded growth" in findings.page.read_text(), "the page")
+
+
+@suite.check("the scaling curve ends at the last core, and clients have their own cores while enough remain")
+def cores() -> None:
+    expect([scaling.core_counts(count) for count in (1, 4, 6)] == [[1], [1, 2, 4], [1, 2, 4, 6]], "counts")
+    cpus = [0, 2, 4, 6, 8, 10]
+    expect(scaling.split(cpus, 4) == ([0, 2, 4, 6], [8, 10]), "separate cores")
+    expect(scaling.split(cpus, 5) == (cpus[:5], cpus), "shared cores")
 
 
 if __name__ == "__main__":

@@ -14,6 +14,7 @@ FOLDER = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", HERE.parents[1] / "targ
 CONDA = ["micromamba", "mamba", "conda"]
 # Debian keeps it out of PATH, in a folder for each version.
 DEBIAN_POSTGRES = "usr/lib/postgresql/*/bin/postgres"
+TEMPORAL_VERSION = "v1.32.0"
 
 Which = Callable[[str], str | None]
 
@@ -40,7 +41,8 @@ PROGRAMS = {
         Program("java", "conda", "openjdk>=17", "install Java 17 or newer"),
         Program("classes", "mvn", "pom.xml", "install Maven", is_ours=True),
         Program("postgres", "conda", "postgresql", "install PostgreSQL (Debian: postgresql)"),
-        Program("temporal", "conda", "temporalio-cli", "install Temporal's command line (docs.temporal.io/cli)"),
+        Program("temporal-server", "go", f"go.temporal.io/server/cmd/server@{TEMPORAL_VERSION}", "install Go"),
+        Program("temporal-sql-tool", "go", f"go.temporal.io/server/cmd/tools/sql@{TEMPORAL_VERSION}", "install Go"),
     ]
 }
 
@@ -94,6 +96,9 @@ def plan(folder: pathlib.Path, which: Which = shutil.which, root: str = "/") -> 
 def command(step: Step, folder: pathlib.Path) -> tuple[Sequence[object], pathlib.Path]:
     """What fetches a program, and the folder where it runs."""
     place = own_place(step.program, folder)
+    if step.tool == "go" and "@" in step.program.package:
+        # It is built with its own versions of all dependencies.
+        return ["go", "install", "-trimpath", "-ldflags=-s -w", step.program.package], folder
     if step.tool == "go":
         return ["go", "build", "-trimpath", "-ldflags=-s -w", "-o", place, step.program.package], HERE / "go"
     if step.tool == "mvn":
@@ -108,5 +113,9 @@ def fetch(step: Step, folder: pathlib.Path) -> bool:
         # Maven writes beside its sources.
         shutil.copytree(HERE / "java", folder / "java", dirs_exist_ok=True)
     words, where = command(step, folder)
-    done = subprocess.run([str(word) for word in words], cwd=where)
+    done = subprocess.run([str(word) for word in words], cwd=where,
+                          env={**os.environ, "GOBIN": str(folder / "bin"), "CGO_ENABLED": "0"})
+    if words[:2] == ["go", "install"] and done.returncode == 0:
+        built = folder / "bin" / step.program.package.split("@")[0].rsplit("/", 1)[1]
+        built.rename(own_place(step.program, folder))
     return done.returncode == 0 and own_place(step.program, folder).exists()

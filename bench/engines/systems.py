@@ -1,4 +1,4 @@
-"""The systems of `bench/engines/run` that are single servers, each set up as for production under this load. All of them
+"""The systems of `bench/engines/run` other than the replicated logs, each set up as for production under this load. All of them
 flush to the disk before they acknowledge."""
 from __future__ import annotations
 
@@ -14,17 +14,26 @@ from collections.abc import Sequence
 
 import programs
 from in_turn import Failed, Result, System, measured, until
-from loaded_broker import LoadedBroker, listens
+from loaded_broker import ROOT, LoadedBroker, LoadedCluster, listens
 from ports import free_address
 
 # For a Java program to start, and for an answer beyond the time of its measurement.
 JAVA_SECONDS_MAX = 600
 POSTGRES_SETTINGS = [
     "fsync=on", "synchronous_commit=on", "shared_buffers=512MB", "max_wal_size=4GB",
+    "jit=off", "default_toast_compression=lz4", "random_page_cost=1.1",
     # Rows live for milliseconds: with the default of once a minute, tables fill up with dead ones.
     "autovacuum_naptime=5s", "autovacuum_vacuum_cost_delay=0",
 ]
-TEMPORAL_PRAGMAS = ["journal_mode=WAL", "synchronous=FULL"]
+TEMPORAL_SHARDS = 16
+TEMPORAL_SETTINGS = {
+    # The first task of a workflow and its activities bypass the matching service.
+    "system.enableEagerWorkflowStart": True, "system.enableActivityEagerExecution": True,
+    # With a single worker, more partitions only add forwarding.
+    "matching.numTaskqueueReadPartitions": 1, "matching.numTaskqueueWritePartitions": 1,
+    **dict.fromkeys(["frontend.rps", "frontend.namespaceRPS", "history.rps", "matching.rps", "frontend.persistenceMaxQPS",
+                     "history.persistenceMaxQPS", "matching.persistenceMaxQPS"], 1_000_000),
+}
 KAFKA_CLUSTER = "dGlkZW1pbGwtYmVuY2hlcw"
 # Those of its own start script.
 KAFKA_HEAP = ["-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35"]
@@ -43,6 +52,30 @@ class Tidemill(LoadedBroker):
     def load(self, mode: str, amount: int, warmup: float, seconds: float) -> Result:
         size = ["--rate" if mode == "open" else "--concurrency", amount]
         return self.under_load(self.binary, "--mode", mode, *size, "--warmup", warmup, "--duration", seconds)
+
+
+class TidemillOrders(LoadedCluster):
+    """The default settings, with one partition per core."""
+
+    name, size = "tidemill", 1
+
+    def __init__(self, folder: pathlib.Path, options: argparse.Namespace) -> None:
+        # A cluster has no default for the number of partitions.
+        settings = ["--partitions", str(len(os.sched_getaffinity(0))), "--history", options.history]
+        super().__init__(self.name, options.tidemill, folder, self.size, settings)
+        self.has_history = options.history == "full"
+
+    def load(self, mode: str, amount: int, warmup: float, seconds: float) -> Result:
+        flags = ["--workload", "order", "--mode", mode, "--rate" if mode == "open" else "--concurrency", amount,
+                 "--warmup", warmup, "--duration", seconds, "--connections", self.size, "--workers", self.size]
+        result = self.with_verified_history(*flags) if self.has_history else self.under_load(self.binary, *flags)
+        ledger = result["ledger"]
+        # Refused requests are retried, and count as latency.
+        return {**result, "errors": ledger["unknown_outcomes"] + (not ledger["exactly_once"])}
+
+
+class ReplicatedOrders(TidemillOrders):
+    name, size = "tidemill-3-replicas", 3
 
 
 class Single(System):
@@ -121,28 +154,47 @@ class JavaLoad:
         return json.loads(self.answer("{", warmup + seconds + JAVA_SECONDS_MAX))
 
 
-class Operaton(Single):
-    """The engine is embedded in the load program, with PostgreSQL beside it. Both count as the server."""
+class OnPostgres(Single):
+    """A workflow engine with a PostgreSQL server of its own."""
 
-    name, needs, library = "operaton", ("java", "classes", "postgres"), "operaton-engine"
+    def order_data(self) -> pathlib.Path:
+        file = self.folder / "orders.jsonl"
+        if not file.exists():
+            file.write_bytes(subprocess.check_output([self.options.tidemill, "bench", "order-data"]))
+        return file
 
-    def start(self) -> None:
+    def prepare(self, name: str, command: Sequence[object], **more: object) -> None:
+        if self.spawn(name, command, **more).wait():
+            raise Failed(f"{name}: {(self.folder / f'{name}.log').read_text(errors='replace')[-800:]}")
+
+    def start_postgres(self) -> str:
+        """Returns its address."""
         account = postgres_account()
         data, bin_folder = self.folder / "postgres", self.program("postgres").parent
         data.mkdir()
         if account:
             os.chown(data, account["user"], account["group"])
         initialize = ["-D", data, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C"]
-        if self.spawn("initdb", [bin_folder / "initdb", *initialize], cwd=data, **account).wait():
-            raise Failed(f"PostgreSQL: {(self.folder / 'initdb.log').read_text(errors='replace')[-800:]}")
-        host, port = self.address.split(":")
+        self.prepare("initdb", [bin_folder / "initdb", *initialize], cwd=data, **account)
+        address = free_address()
+        host, port = address.split(":")
         settings = [f"listen_addresses={host}", f"port={port}", "unix_socket_directories=", *POSTGRES_SETTINGS]
         command = [bin_folder / "postgres", "-D", data, *(word for setting in settings for word in ("-c", setting))]
-        self.serve("server", command, self.address, cwd=data, **account)
+        self.serve("postgres", command, address, cwd=data, **account)
         until(lambda: is_accepting(bin_folder, host, port), "PostgreSQL")
-        url = f"jdbc:postgresql://{self.address}/postgres?user=postgres"
+        return address
+
+
+class Operaton(OnPostgres):
+    """The engine is embedded in the load program. Both it and PostgreSQL count as the server."""
+
+    name, needs, library = "operaton", ("java", "classes", "postgres"), "operaton-engine"
+
+    def start(self) -> None:
+        url = f"jdbc:postgresql://{self.start_postgres()}/postgres?user=postgres"
+        orders = [self.order_data(), ROOT / "tools/src/load/order/discount.dmn"] if self.options.is_order else []
         heap = ["-Xms1g", "-Xmx1g", "-XX:+UseParallelGC"]
-        self.load_program = JavaLoad(self, self.java("OperatonLoad", url, self.options.history_level, options=heap))
+        self.load_program = JavaLoad(self, self.java("OperatonLoad", url, self.options.history_level, *orders, options=heap))
         self.servers.append(self.load_program.process)
         self.load_program.answer("ready", JAVA_SECONDS_MAX)
 
@@ -163,26 +215,59 @@ def postgres_account() -> dict[str, object]:
     return {"user": entry.pw_uid, "group": entry.pw_gid, "extra_groups": []}
 
 
-class Temporal(Single):
-    """The server of its command line with SQLite in a file, flushed at every commit; the load program is client and
-    worker."""
+class Temporal(OnPostgres):
+    """All services run in one process, and PostgreSQL also stores the visibility data. The load program is the client and
+    the worker."""
 
-    name, needs = "temporal", ("temporal", "load")
+    name, needs = "temporal", ("temporal-server", "temporal-sql-tool", "postgres", "load")
+
+    def create_store(self, address: str, name: str, connections: int) -> dict[str, object]:
+        host, port = address.split(":")
+        tool = [self.program("temporal-sql-tool"), "--plugin", "postgres12", "--endpoint", host, "--port", port,
+                "--user", "postgres", "--database", name]
+        for step in (["create-database"], ["setup-schema", "-v", "0.0"],
+                     ["update-schema", "--schema-name", f"postgresql/v12/{name}"]):
+            self.prepare("schema", [*tool, *step])
+        return {"sql": {"pluginName": "postgres12_pgx", "databaseName": name, "connectAddr": address, "user": "postgres",
+                        "connectProtocol": "tcp", "maxConns": connections, "maxIdleConns": connections}}
 
     def start(self) -> None:
-        host, port = self.address.split(":")
-        command = [self.program("temporal"), "server", "start-dev", "--headless", "--ip", host, "--port", port,
-                   "--db-filename", self.folder / "data.db", "--log-level", "error",
-                   *(word for pragma in TEMPORAL_PRAGMAS for word in ("--sqlite-pragma", pragma))]
-        # It asks its makers for newer versions otherwise.
-        self.serve("server", command, self.address, env={**os.environ, "TEMPORAL_VERSION_CHECK_DISABLED": "1"})
-        # It listens before all of it runs, and gives up when the rest takes long. Its greeting comes last.
-        log = self.folder / "server.log"
-        until(lambda: "Temporal Server:" in log.read_text(errors="replace"), "Temporal", self.servers[0])
+        def service(address: str) -> dict[str, object]:
+            grpc, membership = (int(one.split(":")[1]) for one in (address, free_address()))
+            return {"rpc": {"grpcPort": grpc, "membershipPort": membership, "bindOnIP": host}}
+
+        host, database = self.address.split(":")[0], self.start_postgres()
+        # JSON is valid YAML.
+        static, dynamic = self.folder / "static.yaml", self.folder / "dynamic.yaml"
+        dynamic.write_text(json.dumps({name: [{"value": value}] for name, value in TEMPORAL_SETTINGS.items()}))
+        stores = {name: self.create_store(database, name, count) for name, count in (("temporal", 20), ("visibility", 4))}
+        cluster = {"enabled": True, "initialFailoverVersion": 1, "rpcAddress": self.address}
+        static.write_text(json.dumps({
+            "log": {"stdout": True, "level": "error"},
+            "persistence": {"defaultStore": "temporal", "visibilityStore": "visibility", "datastores": stores,
+                            "numHistoryShards": TEMPORAL_SHARDS},
+            "global": {"membership": {"broadcastAddress": host, "maxJoinDuration": "60s"}},
+            "services": {"frontend": service(self.address),
+                         **{name: service(free_address()) for name in ("matching", "history", "worker")}},
+            "clusterMetadata": {"failoverVersionIncrement": 10, "masterClusterName": "bench", "currentClusterName": "bench",
+                                "clusterInformation": {"bench": cluster}},
+            "dynamicConfigClient": {"filepath": str(dynamic), "pollInterval": "60s"},
+        }))
+        command = [self.program("temporal-server"), "--config-file", static, "--allow-no-auth", "start"]
+        # The version check would contact the internet. The default garbage collection costs much CPU time.
+        self.serve("server", command, self.address, env={**os.environ, "TEMPORAL_VERSION_CHECK_DISABLED": "1", "GOGC": "400"})
+        until(self.runs_workflows, "Temporal", self.servers[-1])
+
+    def runs_workflows(self) -> bool:
+        """It listens before all services run, and a new namespace takes a while to reach them."""
+        try:
+            return self.load("closed", 1, 0, 0.1)["errors"] == 0
+        except Failed:
+            return False
 
     def load(self, mode: str, amount: int, warmup: float, seconds: float) -> Result:
         command = [self.program("load"), self.name, "-addresses", self.address, "-mode", mode, "-amount", amount,
-                   "-warmup", warmup, "-seconds", seconds]
+                   "-warmup", warmup, "-seconds", seconds, *(["-orders", self.order_data()] if self.options.is_order else [])]
         return self.accounted(lambda: measured(command, attempts=3)[-1])
 
 

@@ -22,7 +22,7 @@ type operation func(ctx context.Context, number int64) error
 // What each subject does once for a measurement, and its end.
 type subject func(addresses []string, bytes int) (operation, func(), error)
 
-var subjects = map[string]subject{"etcd": putInEtcd, "nats": publishToNats, "temporal": runInTemporal}
+var subjects = map[string]subject{"etcd": putInEtcd, "nats": publishToNats, "temporal": runInTemporal(nil)}
 
 func main() {
 	if err := run(os.Args[1:]); err != nil {
@@ -42,19 +42,28 @@ func run(arguments []string) error {
 	bytes := flags.Int("bytes", 256, "size of a record")
 	seconds := flags.Float64("seconds", 8, "of a measurement")
 	warmup := flags.Float64("warmup", 2, "seconds of the same load before it")
+	orders := flags.String("orders", "", "for temporal: run the orders in this output of `tidemill bench order-data`")
 	if err := flags.Parse(arguments[1:]); err != nil {
 		return err
+	}
+	connect := subjects[arguments[0]]
+	if *orders != "" {
+		samples, err := readSamples(*orders)
+		if err != nil {
+			return err
+		}
+		connect = runInTemporal(samples)
 	}
 	for _, text := range strings.Split(*amounts, ",") {
 		amount, err := strconv.Atoi(text)
 		if err != nil || amount <= 0 || *seconds <= 0 || *warmup < 0 || (*mode != "open" && *mode != "closed") {
 			return fmt.Errorf("-mode %s -amount %s -seconds %g -warmup %g: not a load", *mode, text, *seconds, *warmup)
 		}
-		operate, end, err := subjects[arguments[0]](strings.Split(*addresses, ","), *bytes)
+		operate, end, err := connect(strings.Split(*addresses, ","), *bytes)
 		if err != nil {
 			return err
 		}
-		measured := newMeasurement(span(*warmup), span(*seconds))
+		measured := newMeasurement(span(*warmup), span(*seconds), *orders != "")
 		if *mode == "open" {
 			measured.open(operate, amount)
 		} else {

@@ -12,6 +12,7 @@ import (
 
 const (
 	operationLimit = 30 * time.Second
+	instanceLimit  = 5 * time.Minute
 	// After an error, so that a system that refuses everything is not flooded.
 	pauseAfterError = 50 * time.Millisecond
 	errorsShown     = 3
@@ -20,6 +21,9 @@ const (
 // Operations that end between from and to count.
 type measurement struct {
 	from, to time.Time
+	// Orders are slow, so those that end later count too, and extend the measured time until lastEnd.
+	isOrder bool
+	lastEnd time.Time
 
 	mutex        sync.Mutex
 	microseconds *hdrhistogram.Histogram
@@ -27,15 +31,19 @@ type measurement struct {
 	number, errors atomic.Int64
 }
 
-func newMeasurement(warmup, duration time.Duration) *measurement {
+func newMeasurement(warmup, duration time.Duration, isOrder bool) *measurement {
 	from := time.Now().Add(warmup)
-	histogram := hdrhistogram.New(1, (2 * operationLimit).Microseconds(), 3)
-	return &measurement{from: from, to: from.Add(duration), microseconds: histogram}
+	histogram := hdrhistogram.New(1, (2 * instanceLimit).Microseconds(), 3)
+	return &measurement{from: from, to: from.Add(duration), isOrder: isOrder, microseconds: histogram}
 }
 
 // Latency counts from due, the intended start.
 func (m *measurement) one(operate operation, due time.Time) {
-	ctx, cancel := context.WithTimeout(context.Background(), operationLimit)
+	limit := operationLimit
+	if m.isOrder {
+		limit = instanceLimit
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	err := operate(ctx, m.number.Add(1))
 	now := time.Now()
@@ -46,9 +54,10 @@ func (m *measurement) one(operate operation, due time.Time) {
 		time.Sleep(pauseAfterError)
 		return
 	}
-	if now.After(m.from) && now.Before(m.to) {
+	if now.After(m.from) && (m.isOrder || now.Before(m.to)) {
 		m.mutex.Lock()
 		defer m.mutex.Unlock()
+		m.lastEnd = now
 		// Within the histogram's range, as no operation outlives its limit by much.
 		_ = m.microseconds.RecordValue(now.Sub(due).Microseconds())
 	}
@@ -77,7 +86,7 @@ func (m *measurement) open(operate operation, perSecond int) {
 }
 
 func (m *measurement) report(amount int) map[string]any {
-	count, seconds := m.microseconds.TotalCount(), m.to.Sub(m.from).Seconds()
+	count, seconds := m.microseconds.TotalCount(), max(m.to.Sub(m.from), m.lastEnd.Sub(m.from)).Seconds()
 	at := func(percentile float64) float64 { return float64(m.microseconds.ValueAtPercentile(percentile)) / 1e3 }
 	return map[string]any{
 		"amount": amount, "started": m.number.Load(), "errors": m.errors.Load(),

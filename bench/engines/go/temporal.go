@@ -2,15 +2,20 @@ package main
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"time"
 
+	"go.temporal.io/api/serviceerror"
+	"go.temporal.io/api/workflowservice/v1"
 	"go.temporal.io/sdk/client"
 	"go.temporal.io/sdk/log"
 	"go.temporal.io/sdk/worker"
 	"go.temporal.io/sdk/workflow"
+	"google.golang.org/protobuf/types/known/durationpb"
 )
 
 // The variables of an instance, as `tidemill load` sends them.
@@ -28,13 +33,49 @@ func oneTask(ctx workflow.Context, given variables) error {
 	return workflow.ExecuteActivity(ctx, task, given).Get(ctx, nil)
 }
 
-// Each operation is a workflow with one activity, from its start to its end. Client and worker are this process.
-func runInTemporal(addresses []string, _ int) (operation, func(), error) {
+// Each operation is a complete workflow: an order, or a single activity if there are no samples. This process is both
+// the client and the worker.
+func runInTemporal(samples []sample) subject {
+	return func(addresses []string, _ int) (operation, func(), error) { return startWorker(addresses[0], samples) }
+}
+
+func registerNamespace(link client.Client) error {
+	ctx, cancel := context.WithTimeout(context.Background(), operationLimit)
+	defer cancel()
+	_, err := link.WorkflowService().RegisterNamespace(ctx, &workflowservice.RegisterNamespaceRequest{
+		Namespace: client.DefaultNamespace, WorkflowExecutionRetentionPeriod: durationpb.New(30 * 24 * time.Hour),
+	})
+	if _, exists := errors.AsType[*serviceerror.NamespaceAlreadyExists](err); exists {
+		return nil
+	}
+	return err
+}
+
+func runOrder(ctx context.Context, link client.Client, options client.StartWorkflowOptions, given sample) error {
+	started, err := link.ExecuteWorkflow(ctx, options, "order", json.RawMessage(given.Variables))
+	if err != nil {
+		return err
+	}
+	var receipt string
+	if err := started.Get(ctx, &receipt); err != nil {
+		return err
+	}
+	if expected := options.ID + given.Receipt; receipt != expected {
+		return fmt.Errorf("expected the receipt %s, but got %s", expected, receipt)
+	}
+	return nil
+}
+
+func startWorker(address string, samples []sample) (operation, func(), error) {
 	logger := log.NewStructuredLogger(slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{
 		Level: slog.LevelError,
 	})))
-	link, err := client.Dial(client.Options{HostPort: addresses[0], Logger: logger})
+	link, err := client.Dial(client.Options{HostPort: address, Logger: logger})
 	if err != nil {
+		return nil, nil, err
+	}
+	if err := registerNamespace(link); err != nil {
+		link.Close()
 		return nil, nil, err
 	}
 	// A queue of this run alone: what an earlier one left behind does not count.
@@ -44,6 +85,9 @@ func runInTemporal(addresses []string, _ int) (operation, func(), error) {
 	})
 	work.RegisterWorkflow(oneTask)
 	work.RegisterActivity(task)
+	work.RegisterWorkflow(order)
+	work.RegisterWorkflow(shipment)
+	work.RegisterActivity(perform)
 	if err := work.Start(); err != nil {
 		link.Close()
 		return nil, nil, err
@@ -55,6 +99,9 @@ func runInTemporal(addresses []string, _ int) (operation, func(), error) {
 	return func(ctx context.Context, number int64) error {
 		id := fmt.Sprintf("%s-%d", queue, number)
 		options := client.StartWorkflowOptions{ID: id, TaskQueue: queue, EnableEagerStart: true}
+		if len(samples) > 0 {
+			return runOrder(ctx, link, options, samples[int(number)%len(samples)])
+		}
 		started, err := link.ExecuteWorkflow(ctx, options, oneTask, variables{id})
 		if err != nil {
 			return err

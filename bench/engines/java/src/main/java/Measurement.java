@@ -14,13 +14,14 @@ final class Measurement {
         void run(Measurement measurement, String mode, int amount) throws Exception;
     }
 
-    private static final long LATENCY_US_MAX = TimeUnit.MINUTES.toMicros(2);
+    private static final long LATENCY_US_MAX = TimeUnit.MINUTES.toMicros(10);
     private static final int ERRORS_SHOWN = 3;
 
     private final long warmupNanos;
     private final long nanos;
     private volatile long from;
     private volatile long to;
+    private volatile boolean isDraining;
     private final ConcurrentHistogram microseconds = new ConcurrentHistogram(LATENCY_US_MAX, 3);
     private final AtomicInteger started = new AtomicInteger();
     private final AtomicInteger errors = new AtomicInteger();
@@ -33,6 +34,11 @@ final class Measurement {
     void begin() {
         from = System.nanoTime() + warmupNanos;
         to = from + nanos;
+    }
+
+    /** Also counts the operations that end late, and extends the measured time until the last one. */
+    void includeLateOperations() {
+        isDraining = true;
     }
 
     /** Answers each line "MODE AMOUNT WARMUP SECONDS" with one of JSON, with the keys of `tidemill load --json`. */
@@ -68,7 +74,7 @@ final class Measurement {
     void ended(long began) {
         started.incrementAndGet();
         long now = System.nanoTime();
-        if (now - from >= 0 && now - to < 0) {
+        if (now - from >= 0 && (isDraining || now - to < 0)) {
             microseconds.recordValue(Math.min((now - began) / 1000, LATENCY_US_MAX));
         }
     }
@@ -83,7 +89,7 @@ final class Measurement {
         long count = completed();
         return String.format(Locale.ROOT,
                 "{\"started\":%d,\"errors\":%d,\"completed\":%d,\"completed_per_s\":%.3f,\"latency_ms\":{\"p50\":%.3f,\"p99\":%.3f}}",
-                started.get(), errors.get(), count, count / ((to - from) / 1e9),
+                started.get(), errors.get(), count, count / (((isDraining ? System.nanoTime() : to) - from) / 1e9),
                 microseconds.getValueAtPercentile(50) / 1e3, microseconds.getValueAtPercentile(99) / 1e3);
     }
 }

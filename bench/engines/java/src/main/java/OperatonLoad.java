@@ -1,5 +1,10 @@
 import com.zaxxer.hikari.HikariConfig;
 import com.zaxxer.hikari.HikariDataSource;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
@@ -10,7 +15,9 @@ import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.locks.LockSupport;
+import java.util.stream.Collectors;
 import org.operaton.bpm.engine.ExternalTaskService;
+import org.operaton.bpm.engine.OptimisticLockingException;
 import org.operaton.bpm.engine.ProcessEngine;
 import org.operaton.bpm.engine.RuntimeService;
 import org.operaton.bpm.engine.externaltask.LockedExternalTask;
@@ -19,7 +26,7 @@ import org.operaton.bpm.engine.impl.persistence.StrongUuidGenerator;
 
 /**
  * Operaton as a part of this program, with clients that await the end of their instances and a worker that completes
- * external tasks. Arguments: JDBC URL, history level.
+ * external tasks. Arguments: JDBC URL, history level, and for the order workload the orders and the DMN file.
  */
 final class OperatonLoad implements Measurement.Load {
     private static final String PROCESS = """
@@ -39,25 +46,36 @@ final class OperatonLoad implements Measurement.Load {
     private static final int CONNECTIONS = 20;
     private static final int COMPLETERS = 8;
     private static final int TASKS_AT_ONCE = 128;
-    private static final long LOCK_MS = 30_000;
-    private static final long INSTANCE_SECONDS_MAX = 30;
+    private static final long LOCK_MS = 300_000;
+    private static final long INSTANCE_SECONDS_MAX = 300;
+    private static final int ATTEMPTS_MAX = 10;
 
+    /** Empty for the one-task workload. */
+    private final List<Orders.Order> orders;
     private final RuntimeService runtime;
     private final ExternalTaskService tasks;
     private final ExecutorService completers = Executors.newFixedThreadPool(COMPLETERS);
-    private final Map<String, CompletableFuture<Void>> awaited = new ConcurrentHashMap<>();
-    private final Semaphore started = new Semaphore(0);
+    private final Map<String, CompletableFuture<Object>> awaited = new ConcurrentHashMap<>();
+    private final Semaphore newTasks = new Semaphore(0);
     private final AtomicLong numbers = new AtomicLong();
 
-    private OperatonLoad(ProcessEngine engine) {
+    private OperatonLoad(ProcessEngine engine, List<Orders.Order> orders) {
+        this.orders = orders;
         runtime = engine.getRuntimeService();
         tasks = engine.getExternalTaskService();
     }
 
     public static void main(String[] arguments) throws Exception {
-        ProcessEngine engine = engine(pool(arguments[0]), arguments[1]);
-        engine.getRepositoryService().createDeployment().addString("one_task.bpmn", PROCESS).deploy();
-        OperatonLoad load = new OperatonLoad(engine);
+        boolean isOrder = arguments.length > 2;
+        ProcessEngine engine = engine(pool(arguments[0]), arguments[1], isOrder);
+        var deployment = engine.getRepositoryService().createDeployment();
+        if (isOrder) {
+            deployment.addClasspathResource("order.bpmn").addString("discount.dmn", Files.readString(Path.of(arguments[3])));
+        } else {
+            deployment.addString("one_task.bpmn", PROCESS);
+        }
+        deployment.deploy();
+        OperatonLoad load = new OperatonLoad(engine, isOrder ? Orders.read(Path.of(arguments[2])) : List.of());
         Thread worker = new Thread(load::work);
         worker.setDaemon(true);
         worker.start();
@@ -76,15 +94,17 @@ final class OperatonLoad implements Measurement.Load {
     }
 
     /** As its manual advises for throughput: ids without a round trip, and no queries for what is not used. */
-    private static ProcessEngine engine(HikariDataSource pool, String history) {
+    private static ProcessEngine engine(HikariDataSource pool, String history, boolean hasDecisions) {
         StandaloneProcessEngineConfiguration config = new StandaloneProcessEngineConfiguration();
         config.setDataSource(pool);
         config.setDatabaseSchemaUpdate("true");
         config.setHistory(history);
         config.setIdGenerator(new StrongUuidGenerator());
+        // No timer becomes due, and no step is asynchronous.
         config.setJobExecutorActivate(false);
         config.setCmmnEnabled(false);
-        config.setDmnEnabled(false);
+        config.setDmnEnabled(hasDecisions);
+        config.setJavaSerializationFormatEnabled(true);
         config.setStandaloneTasksEnabled(false);
         config.setTenantCheckEnabled(false);
         config.setHistoryCleanupEnabled(false);
@@ -94,51 +114,90 @@ final class OperatonLoad implements Measurement.Load {
         return config.buildProcessEngine();
     }
 
-    /** Fetches as soon as instances were started, one fetch at a time, so that fetches do not compete for rows. */
+    /** Fetches as soon as there are new tasks, one fetch at a time, so that fetches do not compete for rows. */
     private void work() {
         while (true) {
-            started.acquireUninterruptibly();
-            started.drainPermits();
+            newTasks.acquireUninterruptibly();
+            newTasks.drainPermits();
             try {
                 List<LockedExternalTask> fetched;
                 do {
-                    fetched = tasks.fetchAndLock(TASKS_AT_ONCE, WORKER).topic("bench", LOCK_MS).variables(ID).execute();
-                    fetched.forEach(task -> completers.execute(() -> complete(task)));
+                    String topic = orders.isEmpty() ? "bench" : "bench-order";
+                    fetched = tasks.fetchAndLock(TASKS_AT_ONCE, WORKER).topic(topic, LOCK_MS).execute();
+                    // The parallel tasks of an instance would conflict if they were completed concurrently.
+                    var byInstance = fetched.stream().collect(Collectors.groupingBy(
+                            LockedExternalTask::getProcessInstanceId, LinkedHashMap::new, Collectors.toList()));
+                    byInstance.values().forEach(group -> completers.execute(() -> group.forEach(this::handle)));
                 } while (fetched.size() == TASKS_AT_ONCE);
             } catch (RuntimeException error) {
-                // The next start tries again.
+                // The next new task tries again.
                 error.printStackTrace();
             }
         }
     }
 
-    /** The end of the instance is committed with its task. A client of an instance that failed hears of it by its limit. */
-    private void complete(LockedExternalTask task) {
-        tasks.complete(task.getId(), WORKER);
-        CompletableFuture<Void> end = awaited.remove(task.getVariables().get(ID));
-        if (end != null) {
-            end.complete(null);
+    /** The end of an instance is committed together with its last task. */
+    private void handle(LockedExternalTask task) {
+        CompletableFuture<Object> end = awaited.getOrDefault(task.getVariables().get(ID), new CompletableFuture<>());
+        try {
+            Map<String, Object> output = orders.isEmpty() ? Map.of() : Orders.perform(task.getActivityId(), task.getVariables());
+            complete(task, output);
+            if (output.containsKey("amount")) {
+                runtime.createMessageCorrelation("bench-payment").processInstanceId(task.getProcessInstanceId())
+                        .setVariable("paid", output.get("amount")).correlate();
+            }
+            if (orders.isEmpty() || output.containsKey("receipt")) {
+                end.complete(output.get("receipt"));
+            } else {
+                newTasks.release();
+            }
+        } catch (IOException | RuntimeException error) {
+            end.completeExceptionally(error);
+        }
+    }
+
+    private void complete(LockedExternalTask task, Map<String, Object> output) {
+        for (int attempt = 1; ; attempt++) {
+            try {
+                tasks.complete(task.getId(), WORKER, output);
+                return;
+            } catch (OptimisticLockingException conflict) {
+                if (attempt == ATTEMPTS_MAX) {
+                    throw conflict;
+                }
+            }
         }
     }
 
     private void instance(Measurement measurement, long began) {
-        String id = began + "-" + numbers.incrementAndGet();
-        CompletableFuture<Void> end = new CompletableFuture<>();
+        long number = numbers.incrementAndGet();
+        String id = began + "-" + number;
+        Orders.Order order = orders.isEmpty() ? null : orders.get((int) (number % orders.size()));
+        Map<String, Object> variables = new HashMap<>(order == null ? Map.of() : order.variables());
+        variables.put(ID, id);
+        CompletableFuture<Object> end = new CompletableFuture<>();
         awaited.put(id, end);
         try {
-            runtime.startProcessInstanceByKey("one_task", Map.of(ID, id));
-            started.release();
-            end.get(INSTANCE_SECONDS_MAX, TimeUnit.SECONDS);
+            runtime.startProcessInstanceByKey(order == null ? "one_task" : "load_order", variables);
+            newTasks.release();
+            Object receipt = end.get(INSTANCE_SECONDS_MAX, TimeUnit.SECONDS);
+            if (order != null && !(id + order.receipt()).equals(receipt)) {
+                throw new IllegalStateException("expected the receipt " + id + order.receipt() + ", but got " + receipt);
+            }
             measurement.ended(began);
         } catch (Exception error) {
-            awaited.remove(id);
             measurement.failed(error);
+        } finally {
+            awaited.remove(id);
         }
     }
 
     @Override
     public void run(Measurement measurement, String mode, int amount) throws InterruptedException {
         ExecutorService clients = Executors.newCachedThreadPool();
+        if (!orders.isEmpty()) {
+            measurement.includeLateOperations();
+        }
         measurement.begin();
         if (mode.equals("open")) {
             for (long due = System.nanoTime(); !measurement.isOver(); due += TimeUnit.SECONDS.toNanos(1) / amount) {

@@ -1,0 +1,66 @@
+"""Measures the throughput of a broker that is restricted to a number of CPUs."""
+
+import importlib
+import os
+import pathlib
+import tempfile
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+IN_FLIGHT_PER_CORE = 64
+
+
+def available_cpus() -> list[int]:
+    """One CPU of each physical core. SMT siblings are used only if there is a single core."""
+    cpus = sorted(os.sched_getaffinity(0))
+    cores: dict[str, int] = {}
+    for cpu in cpus:
+        siblings = pathlib.Path(f"/sys/devices/system/cpu/cpu{cpu}/topology/thread_siblings_list")
+        cores.setdefault(siblings.read_text() if siblings.exists() else str(cpu), cpu)
+    return list(cores.values()) if len(cores) > 1 else cpus
+
+
+def core_counts(highest: int) -> list[int]:
+    """The powers of two, and the highest count."""
+    return sorted({highest, *(1 << power for power in range(highest.bit_length()))})
+
+
+def split(cpus: Sequence[int], cores: int) -> tuple[Sequence[int], Sequence[int]]:
+    """The CPUs of the broker and of its clients. They share all CPUs if fewer than a third would remain for the clients."""
+    return cpus[:cores], cpus[cores:] if 2 * len(cpus[cores:]) >= cores else cpus
+
+
+def pinned(cpus: Sequence[int]) -> list[str]:
+    return ["taskset", "--cpu-list", ",".join(map(str, cpus))]
+
+
+def measure(binary: pathlib.Path, directory: pathlib.Path, workload: str, cores: int, seconds: float) -> dict[str, float]:
+    """Runs a new broker without a history. It has a shard, a partition and a load generator per core."""
+    # These modules have no type annotations.
+    in_turn: Any = importlib.import_module("in_turn")
+    loaded_broker: Any = importlib.import_module("loaded_broker")
+    broker_cpus, client_cpus = split(available_cpus(), cores)
+    with tempfile.TemporaryDirectory(dir=directory) as data:
+        settings = ["--history", "off", "--shards", cores, "--partitions", cores]
+        broker = loaded_broker.LoadedBroker("broker", binary, pathlib.Path(data), settings, prefix=pinned(broker_cpus))
+        try:
+            in_turn.until(broker.is_ready, "the broker", broker.servers[0])
+            # The generators complete each other's jobs. Those held by one that exits must time out soon.
+            command = [*pinned(client_cpus), binary, "load", "--address", broker.address, "--workload", workload,
+                       "--concurrency", IN_FLIGHT_PER_CORE, "--warmup", seconds / 2, "--duration", seconds,
+                       "--job-timeout", 5, "--json", "--quiet"]
+            cpu_before = broker.cpu_seconds()
+            with ThreadPoolExecutor(cores) as pool:
+                reports = [lines[-1] for lines in pool.map(in_turn.measured, [command] * cores)]
+            cpu = broker.cpu_seconds() - cpu_before
+        finally:
+            broker.end()
+    if not all(report["ledger"]["exactly_once"] for report in reports):
+        raise RuntimeError(f"{workload} on {cores} cores: {[report['ledger'] for report in reports]}")
+    return {
+        "per_second": sum(report["completed_per_s"] for report in reports),
+        "p50_ms": max(report["latency_ms"].get("p50") or 0 for report in reports),
+        "cpu_us": cpu * 1e6 / sum(report["ledger"]["acknowledged"] for report in reports),
+        "client_percent": 100 * sum(report["tool_cpu_s"] / report["seconds"] for report in reports) / min(cores, len(client_cpus)),
+    }
