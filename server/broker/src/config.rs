@@ -41,6 +41,7 @@ pub use may_lose::FlushDelay;
 pub use nearest::nearest;
 pub use peer_tls::PeerTlsFiles;
 pub use placement::PlacementChoice;
+pub(crate) use security::restrict_access;
 pub use security::{AuthChoice, ClientAuthChoice, SecurityConfig};
 pub use tidemill_connectors::Kind as ConnectorKind;
 pub use tidemill_documents::limits::DOCUMENT_BYTES_MAX;

@@ -156,7 +156,7 @@ impl SecurityConfig {
 }
 
 /// Limits a directory to its owner and group, because the log of partition 1 contains password hashes.
-fn restrict_access(directory: &Path) {
+pub(crate) fn restrict_access(directory: &Path) {
     let restricted =
         std::fs::create_dir_all(directory).and_then(|()| directory.metadata()).and_then(|metadata| {
             match metadata.permissions().mode() {

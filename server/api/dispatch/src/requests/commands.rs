@@ -256,9 +256,11 @@ impl PendingRequests {
         let link = self.link_of.get(partition_id as usize).copied().flatten();
         let link = link.filter(|_| principal.may_act_for(self.topics.tenant_of(partition_id)));
         let link = link.ok_or_else(|| error::unknown_partition(partition_id.into()))?;
-        let id = self.register(Lane::Normal, partition_id, link, timeout_ms, now_ms)?;
+        // Overload must not delay the revocation of a user. A broker sends one such query at a time.
+        let lane = if query.question == "identity" { Lane::Reserved } else { Lane::Normal };
+        let id = self.register(lane, partition_id, link, timeout_ms, now_ms)?;
         let frame = QueryFrame { request_id: id, partition_id: partition_id as i32, ..*query };
-        let sent = self.links[link].send(FrameKind::Query, &frame, encoded(&frame).len(), (Lane::Normal, id));
+        let sent = self.links[link].send(FrameKind::Query, &frame, encoded(&frame).len(), (lane, id));
         sent.map_err(|error| self.not_sent(id, error, partition_id))?;
         Ok(id)
     }

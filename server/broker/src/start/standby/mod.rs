@@ -105,6 +105,7 @@ pub(super) fn run_until_promoted(
             .map_err(|reason| unusable(format!("{reason}; a standby needs an empty one")))?;
     }
     create(&directory)?;
+    crate::config::restrict_access(&directory);
     // The log of partition 1 contains password hashes.
     if let Err(error) = std::fs::set_permissions(&directory, PermissionsExt::from_mode(0o750)) {
         tracing::warn!("cannot hide {} from other users: {error}", directory.display());
