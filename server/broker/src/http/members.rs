@@ -53,8 +53,12 @@ impl ClusterRoutes {
         let topics = self.view().created_topics();
         let rows = ranges.iter().flat_map(|range| {
             let mut partitions = topics.iter().filter(|it| it.name == range.name).flat_map(Topic::range);
-            let lacks = partitions.find(|id| !led.contains_key(id)).map(|id| format!("a leader of partition {id}"));
-            range.range().map(move |id| json!({"partition": id, "topic": range.name, "stage": range.stage.name(), "lacks": lacks}))
+            let lacks =
+                partitions.find(|id| !led.contains_key(id)).map(|id| format!("a leader of partition {id}"));
+            let (topic, stage) = (&range.name, range.stage.name());
+            range
+                .range()
+                .map(move |id| json!({"partition": id, "topic": topic, "stage": stage, "lacks": lacks}))
         });
         rows.collect()
     }

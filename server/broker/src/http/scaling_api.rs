@@ -151,5 +151,8 @@ fn brokers_of(
 fn bootstraps(placement: &ReplicaPlacement, added: &[Topic]) -> Vec<Value> {
     let partitions =
         added.iter().flat_map(|it| it.range().map(|id| (id, placement.founders(id, it.replication_factor))));
-    partitions.map(|(id, members)| json!({"operation": "PARTITION_BOOTSTRAP", "brokerId": members[0], "partitionId": id})).collect()
+    let operation = "PARTITION_BOOTSTRAP";
+    partitions
+        .map(|(id, members)| json!({"operation": operation, "brokerId": members[0], "partitionId": id}))
+        .collect()
 }

@@ -190,7 +190,10 @@ impl Reconciler {
         if level > self.placement.level() {
             environment.save_level(level)?;
             view.level().raise(level);
-            tracing::info!(release = %level, "switched to the formats of this release; earlier releases can no longer open the data");
+            tracing::info!(
+                release = %level,
+                "switched to the formats of this release; earlier releases can no longer open the data"
+            );
         }
         environment.save_placement(&placement)?;
         let is_member = |it: &ReplicaPlacement| it.brokers().contains(&(view.node() - 1));

@@ -64,7 +64,8 @@ pub(super) fn allocate(
     let left = (PARTITION_ID_MAX + 1).saturating_sub(first);
     if *partition_count as u32 > left {
         let reason = format!(
-            "Expected to {action} topic '{name}' with {partition_count} partitions, but only {left} of {PARTITION_ID_MAX} are left"
+            "Expected to {action} topic '{name}' with {partition_count} partitions, but only {left} \
+             of {PARTITION_ID_MAX} are left"
         );
         context.reject(RejectionType::InvalidState, &reason, body)?;
     }
