@@ -46,8 +46,8 @@ def create(broker, order, topic="default", process="message_wait"):
 
 
 def pay(broker, order, topic="default"):
-    """Returns 409 if the order's message was published before."""
-    body = {"name": "payment", "correlationKey": order, "messageId": order, "timeToLive": 3_600_000}
+    """Returns 409 if the order's message was published before. It never expires, because stored test data contains it."""
+    body = {"name": "payment", "correlationKey": order, "messageId": order, "timeToLive": 10**13}
     return post(broker, "/v2/messages/publication", body, topic)[0]
 
 

@@ -190,6 +190,7 @@ def compatibility() -> Iterator[Step]:
     yield suite("compat/mirror", "released/mirror.py", cores=0.3)
     yield suite("compat/released", "released/check.py", cores=0.3)
     yield suite("compat/failed-over", "released/failed_over.py", cores=0.3)
+    yield suite("compat/grown", "released/grown.py", cores=0.3)
     yield shared("compat/data", "compat/check.py")
     yield shared("compat/stores", "compat/stores.py")
     for release, commit in EARLIER_RELEASES.items():

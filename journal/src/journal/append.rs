@@ -70,6 +70,12 @@ impl Journal {
         self.options.identity
     }
 
+    /// Adds the bytes that the caller has saved by compressing an entry to the status's `content_bytes`, which thus
+    /// remains a measure of the work of replaying the log.
+    pub fn count_saved_bytes(&mut self, bytes: usize) {
+        self.status.content_bytes += bytes as u64;
+    }
+
     /// The last appended entry. Call this directly after appending it.
     ///
     /// # Panics

@@ -109,7 +109,7 @@ pub struct JournalStatus {
     pub block_count: u64,
     /// Appended entries.
     pub entry_count: u64,
-    /// Bytes of appended entries including headers.
+    /// Bytes of appended entries including headers, as if they were not compressed.
     pub content_bytes: u64,
     /// Bytes written including padding.
     pub written_bytes: u64,

@@ -14,7 +14,7 @@ use tidemill_journal::{
     ENTRY_HEADER_BYTES, EntryHeader, FORMAT_VERSION as LOG_FORMAT, Identity, LogPosition, chain_start,
 };
 use tidemill_partition::snapshot::{ROWS_VERSION as SNAPSHOT_FORMAT, SnapshotMeta};
-use tidemill_record::RecordView;
+use tidemill_record::{RecordView, compact};
 
 use crate::chunk::Progress;
 use crate::key::content_hash;
@@ -62,16 +62,22 @@ impl<'a> KeptEntry<'a> {
         header
     }
 
-    /// Its records; none for an entry of consensus.
-    pub(crate) fn records(&self) -> impl Iterator<Item = RecordView<'a>> {
-        let bytes = if self.record_count == 0 { &[] } else { self.payload };
-        tidemill_record::records(bytes).filter_map(Result::ok)
+    /// Calls `visit` with each of its records. An entry of consensus has none.
+    pub(crate) fn for_each_record(&self, visit: impl FnMut(&RecordView<'_>)) {
+        if self.record_count > 0 {
+            for_each_record(self.payload, visit);
+        }
     }
 
     /// When its first record was written, epoch ms.
     pub(crate) fn time_ms(&self) -> Option<i64> {
-        self.records().next().map(|record| record.header.timestamp)
+        compact::first_timestamp(self.payload).filter(|_| self.record_count > 0)
     }
+}
+
+/// Calls `visit` with each record in the payload of an entry.
+pub(crate) fn for_each_record(payload: &[u8], mut visit: impl FnMut(&RecordView<'_>)) {
+    tidemill_record::records(&compact::expand(payload)).flatten().for_each(|record| visit(&record));
 }
 
 /// The entries of a chunk; `None` at its end where it holds something else.

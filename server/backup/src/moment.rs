@@ -205,10 +205,13 @@ impl Moment {
     ) -> Result<(), BackupError> {
         let cut = self.begun.cuts.iter().find(|cut| cut.partition == CATALOG_PARTITION);
         let (Some(log), Some(cut)) = (&self.log, cut) else { return Ok(()) };
+        let mut visit = |record: &RecordView<'_>| {
+            if is_catalog_event(record) {
+                take(record);
+            }
+        };
         if let Some(entries) = &log.catalog {
-            let records =
-                entries.iter().flat_map(|entry| tidemill_record::records(entry).filter_map(Result::ok));
-            records.filter(is_catalog_event).for_each(|record| take(&record));
+            entries.iter().for_each(|entry| crate::content::for_each_record(entry, &mut visit));
             return Ok(());
         }
         // Positions are of no interest here.
@@ -216,7 +219,7 @@ impl Moment {
             LogPosition { index: cut.index, chain: Some(cut.chain), term: cut.term, next_position: 1 };
         let (pieces, until) = (log.archive.pieces(CATALOG_PARTITION), Until::Time(log.time_ms));
         let mut read = |_: &_, entry: crate::content::KeptEntry<'_>| {
-            entry.records().filter(is_catalog_event).for_each(|record| take(&record));
+            entry.for_each_record(&mut visit);
             Ok(())
         };
         follow(store, pieces, &mut at, until, &mut read, progress).map(drop)

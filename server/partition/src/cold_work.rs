@@ -52,8 +52,8 @@ impl Partition {
     /// Adds what committed entries behind entry `index` are likely to need to the rows that it has missed.
     pub(crate) fn rows_ahead(&self, index: u64, missing: Vec<WantedRows>) -> Vec<WantedRows> {
         let last = self.log.committed().min(index + ENTRIES_AHEAD_MAX);
-        let entries = (index + 1..=last).map_while(|next| self.log.cached_entry(next));
-        self.state.engine.rows_ahead(missing, entries.map(|entry| entry.records))
+        let entries = (index + 1..=last).map_while(|next| self.log.cached_records(next));
+        self.state.engine.rows_ahead(missing, entries)
     }
 
     /// Queries that have missed rows wait for them.

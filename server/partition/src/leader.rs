@@ -1,6 +1,7 @@
 //! The leader's work: it turns commands, and work that is due without one, into entries.
 
 use tidemill_core::ids::{Index, Position};
+use tidemill_core::level::Level;
 use tidemill_core::time::Now;
 use tidemill_engine::table::WantedRows;
 use tidemill_engine::{Command, Effects, Engine, Pending, Processed};
@@ -179,8 +180,8 @@ impl Partition {
         }
     }
 
-    /// Makes one entry: processed into `scratch`, copied into the journal's write buffer, proposed. Its effects wait
-    /// for the commit. Gives the number of records.
+    /// Processes an entry into `scratch`, compacts it, appends it to the journal and proposes it. Its effects wait
+    /// for the commit. Returns the number of records.
     fn append(
         &mut self,
         now: Now,
@@ -198,7 +199,11 @@ impl Partition {
         if let Some(records) = &mut self.records {
             records.note(out.bytes());
         }
-        let meta = self.log.append(term, first, out.bytes(), record_count, EntryKind::Normal);
+        let length = out.bytes().len();
+        let (records, spare) = scratch.split_at_mut(length);
+        let is_compact = self.state.engine.agreed_level() >= Level::RELEASE_0_3;
+        let payload = if is_compact { self.compactor.compact(records, spare) } else { records };
+        let meta = self.log.append(term, first, payload, record_count, EntryKind::Normal);
         assert_eq!(meta.index.get(), index, "the entry has the index that it was processed for");
         self.consensus.raft.propose(&meta).expect("it was asked before the entry was appended");
         self.cache_last(meta.index);

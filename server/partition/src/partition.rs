@@ -113,6 +113,7 @@ pub struct Partition {
     /// Boxed, because a partition has to be small.
     pub(crate) spill: Box<Spill>,
     pub(crate) fairness: Box<Fairness>,
+    pub(crate) compactor: tidemill_record::compact::Compactor,
     /// Counts what it writes; boxed, because a partition has to be small.
     pub(crate) records: Option<Box<RecordMetrics>>,
     pub(crate) disk_full: bool,

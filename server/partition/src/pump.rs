@@ -186,11 +186,11 @@ impl Partition {
     fn apply_next(&mut self) -> Result<Option<usize>, (ExitCode, String)> {
         let index = self.state.applied() + 1;
         let is_damaged = self.consensus.is_damaged_at(index);
-        let entry = self.log.entry_to_apply(index, is_damaged);
+        let entry = self.log.records_to_apply(index, is_damaged);
         let entry = entry.map_err(|error| (error.exit_code(), error.to_string()))?;
-        let Some(entry) = entry else { return Ok(None) };
-        let length = entry.length;
-        match self.state.apply(index, entry.records) {
+        let Some(records) = entry else { return Ok(None) };
+        let length = tidemill_journal::ENTRY_HEADER_BYTES + records.len();
+        match self.state.apply(index, records) {
             Ok(()) => self.spill.waiting.note_own_progress(),
             Err(ApplyError::Missing(rows)) => {
                 let rows = self.rows_ahead(index, rows);

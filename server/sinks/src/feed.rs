@@ -1,7 +1,7 @@
 //! Reads a log in batches of records.
 
 use tidemill_journal::{Entry, JournalHandle, ReadError, Reader};
-use tidemill_record::{Malformed, RawRecord, RecordView};
+use tidemill_record::{Malformed, RawRecord, RecordView, compact};
 
 use crate::limits::SINK_BATCH_BYTES;
 use crate::{Gap, Place};
@@ -80,7 +80,7 @@ impl Batch {
         if !entry.records().is_empty() {
             self.last_entry = self.bytes.len();
         }
-        self.bytes.extend_from_slice(entry.records());
+        compact::expand_into(entry.records(), &mut self.bytes);
         let (index, chain) = (entry.header.index, Some(entry.header.checksum));
         self.place = Some(Place { index, next_position, chain });
     }

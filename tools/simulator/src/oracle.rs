@@ -8,6 +8,7 @@ use std::rc::Rc;
 use tidemill_engine::{Engine, EngineConfig};
 use tidemill_journal::{ENTRY_HEADER_BYTES, EntryHeader, JournalHandle, ReadError, Reader};
 use tidemill_raft::Role;
+use tidemill_record::compact;
 use tidemill_record::{RecordView, records};
 use tidemill_sinks::Place;
 
@@ -436,6 +437,7 @@ impl CommittedLog {
         if index != self.chains.len() as u64 + 1 {
             return Err(format!("partition {partition}: entry {index} follows {}", self.chains.len()));
         }
+        let bytes = &*compact::expand(bytes);
         for record in records(bytes) {
             let record: RecordView<'_> =
                 record.map_err(|error| format!("partition {partition} entry {index}: {error}"))?;

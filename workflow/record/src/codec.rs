@@ -355,15 +355,7 @@ impl<'a> Field<'a> for i64 {
         input.take_signed()
     }
     fn print(&self, out: &mut String) {
-        // Exporters print about ten numbers per record, and `write!` is several times slower than this.
-        let (mut digits, mut start, mut rest) = ([b'-'; 20], 20, self.unsigned_abs());
-        while rest > 0 || start == digits.len() {
-            start -= 1;
-            digits[start] = b'0' + (rest % 10) as u8;
-            rest /= 10;
-        }
-        start -= usize::from(*self < 0);
-        out.push_str(str::from_utf8(&digits[start..]).expect("digits are ASCII"));
+        out.push_str(itoa::Buffer::new().format(*self));
     }
     fn put_json(json: &serde_json::Value, out: &mut Vec<u8>) -> bool {
         json.as_i64().map(|number| out.put_signed(number)).is_some()

@@ -3,6 +3,7 @@
 //! Integers of up to 64 bits stay integers. All other numbers become 64-bit floats in the format of Java's
 //! `Double.toString` (`1000.0`, `1.0E7`), because clients of Zeebe expect that.
 
+use crate::json_scan::{self, CHUNK_BYTES};
 use crate::message_pack::{self, DEPTH_MAX, Reader, Token};
 
 /// Appends `text` as a quoted JSON string. Characters outside of the basic multilingual plane become surrogate pairs,
@@ -11,10 +12,9 @@ pub fn escape_json(text: &str, out: &mut String) {
     use std::fmt::Write;
     out.push('"');
     let mut start = 0;
-    for (index, byte) in text.bytes().enumerate() {
-        if (0x20..0xf0).contains(&byte) && byte != b'"' && byte != b'\\' {
-            continue;
-        }
+    loop {
+        let index = start + json_scan::find(&text.as_bytes()[start..], json_scan::escaped);
+        let Some(&byte) = text.as_bytes().get(index) else { break };
         out.push_str(&text[start..index]);
         start = index + 1;
         match byte {
@@ -41,53 +41,195 @@ pub fn escape_json(text: &str, out: &mut String) {
 
 /// Appends the JSON text of one MessagePack value; `null` for malformed bytes.
 pub fn message_pack_to_json(bytes: &[u8], out: &mut String) {
+    if bytes == message_pack::EMPTY_DOCUMENT {
+        return out.push_str("{}");
+    }
     let start = out.len();
-    if print(&mut Reader::new(bytes), out, DEPTH_MAX).is_none() {
+    let mut printer = Printer { bytes, buffer: [0; BUFFER_BYTES], out };
+    let end = printer.value(Cursor { read: 0, written: 0 }, DEPTH_MAX);
+    // The last byte is the separator.
+    if end.and_then(|end| printer.flush(end.written as usize - 1)).is_none() {
         out.truncate(start);
         out.push_str("null");
     }
 }
 
-fn print(reader: &mut Reader<'_>, out: &mut String, depth: usize) -> Option<()> {
-    use std::fmt::Write;
-    match reader.token()? {
-        Token::Nil => out.push_str("null"),
-        Token::Bool(flag) => out.push_str(if flag { "true" } else { "false" }),
-        Token::Signed(number) => write!(out, "{number}").ok()?,
-        Token::Unsigned(number) => write!(out, "{number}").ok()?,
-        Token::Float(number) => print_float(number, out),
-        Token::Text(text) => escape_json(text, out),
-        Token::Binary(bytes) => crate::Field::print(&bytes, out),
-        Token::Array(length) => {
-            out.push('[');
-            for index in 0..length {
-                if index > 0 {
-                    out.push(',');
-                }
-                print(reader, out, depth.checked_sub(1)?)?;
-            }
-            out.push(']');
+const BUFFER_BYTES: usize = 1024;
+/// The space that is reserved for a token and its punctuation.
+const TOKEN_BYTES_MAX: usize = CHUNK_BYTES + 8;
+/// A decimal number of at most this many characters is the only one of its length that parses to its float.
+const UNIQUE_FLOAT_BYTES_MAX: usize = 16;
+
+/// The offsets in a printer's input and buffer. It is passed by value, so that it stays in registers.
+#[derive(Clone, Copy)]
+struct Cursor {
+    read: usize,
+    written: u32,
+}
+
+/// Collects short tokens in a buffer, where they are copied with a constant length and validated together. Each value
+/// is followed by a separator, which stays in the buffer until the next token so that a bracket can replace it.
+struct Printer<'a> {
+    bytes: &'a [u8],
+    buffer: [u8; BUFFER_BYTES],
+    out: &'a mut String,
+}
+
+impl Printer<'_> {
+    #[inline(never)]
+    fn flush(&mut self, length: usize) -> Option<()> {
+        self.out.push_str(simdutf8::basic::from_utf8(&self.buffer[..length]).ok()?);
+        Some(())
+    }
+
+    /// Appends a token. `write` returns its length.
+    #[inline(always)]
+    fn append(
+        &mut self,
+        at: Cursor,
+        write: impl FnOnce(&mut [u8; TOKEN_BYTES_MAX]) -> usize,
+    ) -> Option<Cursor> {
+        let mut start = at.written as usize;
+        if start > BUFFER_BYTES - TOKEN_BYTES_MAX {
+            self.flush(start)?;
+            start = 0;
         }
-        Token::Map(length) => {
-            out.push('{');
-            for index in 0..length {
-                if index > 0 {
-                    out.push(',');
-                }
-                escape_json(reader.text()?, out);
-                out.push(':');
-                print(reader, out, depth.checked_sub(1)?)?;
+        let length = write(self.buffer[start..].first_chunk_mut()?);
+        Some(Cursor { written: (start + length) as u32, ..at })
+    }
+
+    #[inline(always)]
+    fn word(&mut self, at: Cursor, word: &str, separator: u8) -> Option<Cursor> {
+        self.append(at, |space| {
+            space[..word.len()].copy_from_slice(word.as_bytes());
+            space[word.len()] = separator;
+            word.len() + 1
+        })
+    }
+
+    /// Appends a token that bypasses the buffer.
+    fn unbuffered(&mut self, at: Cursor, separator: u8, write: impl FnOnce(&mut String)) -> Option<Cursor> {
+        self.flush(at.written as usize)?;
+        write(self.out);
+        self.word(Cursor { written: 0, ..at }, "", separator)
+    }
+
+    #[inline(always)]
+    fn text(&mut self, at: Cursor, separator: u8) -> Option<Cursor> {
+        if let Some((length, chunk)) = message_pack::short_text(self.bytes, at.read)
+            && json_scan::escaped(chunk).trailing_zeros() as usize >= length
+        {
+            return self.append(Cursor { read: at.read + 1 + length, ..at }, |space| {
+                space[0] = b'"';
+                space[1..=CHUNK_BYTES].copy_from_slice(chunk);
+                space[length + 1..length + 3].copy_from_slice(&[b'"', separator]);
+                length + 3
+            });
+        }
+        self.any_text(at, separator)
+    }
+
+    /// Appends a string with a two-byte header, if it needs no escapes and fits into the buffer.
+    #[inline(always)]
+    fn medium_text(&mut self, at: Cursor, separator: u8) -> Option<Cursor> {
+        let [0xd9, length, rest @ ..] = &self.bytes[at.read..] else { return None };
+        let length = usize::from(*length);
+        let source = rest.get(..length.next_multiple_of(CHUNK_BYTES))?;
+        let space = self.buffer[at.written as usize..].get_mut(..source.len() + 3)?;
+        let mut plain_bytes = 0;
+        for (chunk, copy) in source.as_chunks().0.iter().zip(space[1..].as_chunks_mut().0) {
+            *copy = *chunk;
+            let escaped = json_scan::escaped(chunk);
+            plain_bytes += escaped.trailing_zeros() as usize;
+            if escaped != 0 {
+                break;
             }
-            out.push('}');
+        }
+        space[0] = b'"';
+        space[length + 1..length + 3].copy_from_slice(&[b'"', separator]);
+        (plain_bytes >= length)
+            .then_some(Cursor { read: at.read + 2 + length, written: at.written + length as u32 + 3 })
+    }
+
+    #[inline(never)]
+    fn any_text(&mut self, at: Cursor, separator: u8) -> Option<Cursor> {
+        if let Some(end) = self.medium_text(at, separator) {
+            return Some(end);
+        }
+        let mut reader = Reader::new(&self.bytes[at.read..]);
+        let text = reader.text()?;
+        self.unbuffered(Cursor { read: at.read + reader.offset(), ..at }, separator, |out| {
+            escape_json(text, out)
+        })
+    }
+
+    #[inline(always)]
+    fn value(&mut self, at: Cursor, depth: usize) -> Option<Cursor> {
+        let next = Cursor { read: at.read + 1, ..at };
+        match *self.bytes.get(at.read)? {
+            0xa0..=0xbf => self.text(at, b','),
+            0xd9 => self.any_text(at, b','),
+            header @ 0x80..=0x8f => self.items::<true>(next, usize::from(header & 0x0f), depth),
+            digit @ 0..=9 => self.append(next, |space| {
+                space[..2].copy_from_slice(&[b'0' + digit, b',']);
+                2
+            }),
+            _ => self.any_value(at, depth),
         }
     }
-    Some(())
+
+    #[inline(never)]
+    fn any_value(&mut self, at: Cursor, depth: usize) -> Option<Cursor> {
+        let mut reader = Reader::new(&self.bytes[at.read..]);
+        let token = reader.token()?;
+        let at = Cursor { read: at.read + reader.offset(), ..at };
+        match token {
+            Token::Array(count) => self.items::<false>(at, count, depth),
+            Token::Map(count) => self.items::<true>(at, count, depth),
+            Token::Nil => self.word(at, "null", b','),
+            Token::Bool(true) => self.word(at, "true", b','),
+            Token::Bool(false) => self.word(at, "false", b','),
+            Token::Signed(number) => self.word(at, itoa::Buffer::new().format(number), b','),
+            Token::Unsigned(number) => self.word(at, itoa::Buffer::new().format(number), b','),
+            Token::Float(number) => self.float(at, number),
+            Token::Text(text) => self.unbuffered(at, b',', |out| escape_json(text, out)),
+            Token::Binary(bytes) => self.unbuffered(at, b',', |out| crate::Field::print(&bytes, out)),
+        }
+    }
+
+    fn float(&mut self, at: Cursor, number: f64) -> Option<Cursor> {
+        let mut digits = zmij::Buffer::new();
+        match is_printed_without_exponent(number).then(|| digits.format_finite(number)) {
+            Some(text) if text.len() <= UNIQUE_FLOAT_BYTES_MAX => self.word(at, text, b','),
+            _ => self.unbuffered(at, b',', |out| print_float(number, out)),
+        }
+    }
+
+    #[inline(never)]
+    fn items<const IS_MAP: bool>(&mut self, at: Cursor, count: usize, depth: usize) -> Option<Cursor> {
+        let brackets = if IS_MAP { "{}" } else { "[]" };
+        if count == 0 {
+            return self.word(at, brackets, b',');
+        }
+        let depth = depth.checked_sub(1)?;
+        let mut at = self.word(at, "", brackets.as_bytes()[0])?;
+        for _ in 0..count {
+            if IS_MAP {
+                at = self.text(at, b':')?;
+            }
+            at = self.value(at, depth)?;
+        }
+        self.word(Cursor { written: at.written - 1, ..at }, &brackets[1..], b',')
+    }
+}
+
+fn is_printed_without_exponent(number: f64) -> bool {
+    number == 0.0 || (1e-3..1e7).contains(&number.abs())
 }
 
 /// Appends the shortest decimal number that parses to the same float, in the format of Java's `Double.toString`.
 pub(crate) fn print_float(number: f64, out: &mut String) {
     use std::fmt::Write;
-    let magnitude = number.abs();
     let written = if !number.is_finite() {
         write!(
             out,
@@ -100,7 +242,7 @@ pub(crate) fn print_float(number: f64, out: &mut String) {
                 "-Infinity"
             }
         )
-    } else if magnitude == 0.0 || (1e-3..1e7).contains(&magnitude) {
+    } else if is_printed_without_exponent(number) {
         write!(out, "{number:?}")
     } else {
         let scientific = format!("{number:E}");

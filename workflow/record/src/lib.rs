@@ -5,7 +5,7 @@
 //! the gateway and the shards.
 //!
 //! The gateway, the shards, the log, the replicas and the sinks all use the same encoding. Decoding is zero-copy: a
-//! decoded value borrows from its encoded bytes.
+//! decoded value borrows from its encoded bytes. The log stores the records of an entry in a [`compact`] form.
 //!
 //! # Invariants
 //!
@@ -15,6 +15,7 @@
 //! - This crate does not use disks, sockets, threads or clocks.
 
 mod codec;
+pub mod compact;
 mod enums;
 pub mod frame;
 mod header;
@@ -22,6 +23,7 @@ mod intent;
 mod json;
 mod json_length;
 pub mod json_reader;
+mod json_scan;
 mod json_text;
 mod key;
 mod key_text;

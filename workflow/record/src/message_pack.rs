@@ -1,5 +1,6 @@
 //! MessagePack, the encoding of variables: writing, reading without copies, validation.
 
+use crate::json_scan::{self, CHUNK_BYTES, Chunk};
 use crate::{Field, Input, Malformed, Out};
 
 /// The maximal nesting depth of a value. Deeper values are refused at the gateway. Recursive functions over values need
@@ -65,25 +66,30 @@ pub enum Token<'a> {
 
 impl<'a> Reader<'a> {
     /// A cursor at the start of `bytes`.
+    #[inline]
     pub fn new(bytes: &'a [u8]) -> Self {
         Self { bytes, offset: 0 }
     }
 
     /// The current offset.
+    #[inline]
     pub fn offset(&self) -> usize {
         self.offset
     }
 
+    #[inline]
     fn take(&mut self, length: usize) -> Option<&'a [u8]> {
         let taken = self.bytes.get(self.offset..self.offset.checked_add(length)?)?;
         self.offset += length;
         Some(taken)
     }
 
+    #[inline]
     fn number<const N: usize>(&mut self) -> Option<[u8; N]> {
         self.take(N)?.try_into().ok()
     }
 
+    #[inline]
     fn length(&mut self, width: usize) -> Option<usize> {
         Some(match width {
             1 => usize::from(self.number::<1>()?[0]),
@@ -93,6 +99,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads the next token. The items of an array or map follow it.
+    #[inline(always)]
     pub fn token(&mut self) -> Option<Token<'a>> {
         let header = self.number::<1>()?[0];
         Some(match header {
@@ -133,8 +140,9 @@ impl<'a> Reader<'a> {
         })
     }
 
+    #[inline]
     fn text_of(&mut self, length: usize) -> Option<Token<'a>> {
-        std::str::from_utf8(self.take(length)?).ok().map(Token::Text)
+        simdutf8::basic::from_utf8(self.take(length)?).ok().map(Token::Text)
     }
 
     /// Reads the length of a map.
@@ -153,44 +161,82 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Reads one whole value and returns its encoding.
+    /// Skips one whole value and returns its encoding. Its strings are not validated.
     pub fn value(&mut self) -> Option<&'a [u8]> {
-        let start = self.offset;
-        let mut open = 1u64;
+        let (mut reader, mut open) = (*self, 1u64);
         while open > 0 {
-            open -= 1;
-            open = open.checked_add(match self.token()? {
-                Token::Array(length) => length as u64,
-                Token::Map(length) => 2 * length as u64,
-                _ => 0,
-            })?;
+            let header = reader.number::<1>()?[0];
+            let (bytes, items) = match header {
+                0xa0..=0xbf => (usize::from(header & 0x1f), 0),
+                0x80..=0x8f => (0, 2 * usize::from(header & 0x0f)),
+                0x90..=0x9f => (0, usize::from(header & 0x0f)),
+                0xc4..=0xc6 => (reader.length(1 << (header - 0xc4))?, 0),
+                0xd9..=0xdb => (reader.length(1 << (header - 0xd9))?, 0),
+                0xdc..=0xdd => (0, reader.length(2 << (header & 1))?),
+                0xde..=0xdf => (0, 2 * reader.length(2 << (header & 1))?),
+                _ => (scalar_bytes(header)?, 0),
+            };
+            reader.offset += bytes;
+            open = (open - 1).checked_add(items as u64)?;
         }
-        self.bytes.get(start..self.offset)
+        self.take(reader.offset - self.offset)
     }
 }
 
-fn check_depth(reader: &mut Reader<'_>, depth: usize) -> Option<()> {
-    let items = match reader.token()? {
-        Token::Array(length) => length,
-        Token::Map(length) => {
-            for _ in 0..length {
-                reader.text()?;
-                check_depth(reader, depth.checked_sub(1)?)?;
-            }
-            0
-        }
-        _ => 0,
-    };
-    for _ in 0..items {
-        check_depth(reader, depth.checked_sub(1)?)?;
+/// The number of bytes that follow the header of null, a boolean or a number.
+#[inline(always)]
+fn scalar_bytes(header: u8) -> Option<usize> {
+    match header {
+        0x00..=0x7f | 0xc0 | 0xc2 | 0xc3 | 0xe0..=0xff => Some(0),
+        0xca..=0xd3 => Some(1 << (header & 3)),
+        _ => None,
     }
-    Some(())
+}
+
+/// The length of the string at `offset` and the chunk that begins with its bytes, if it has a one-byte header and is not
+/// near the end.
+#[inline(always)]
+pub(crate) fn short_text(bytes: &[u8], offset: usize) -> Option<(usize, &Chunk)> {
+    match bytes.get(offset..)?.first_chunk::<{ 1 + CHUNK_BYTES }>()? {
+        [header @ 0xa0..=0xbf, chunk @ ..] => Some((usize::from(header & 0x1f), chunk)),
+        _ => None,
+    }
+}
+
+/// The end of the short ASCII string at `offset`.
+#[inline(always)]
+fn skip_ascii(bytes: &[u8], offset: usize) -> Option<usize> {
+    let (length, chunk) = short_text(bytes, offset)?;
+    (json_scan::non_ascii(chunk).trailing_zeros() as usize >= length).then(|| offset + 1 + length)
+}
+
+/// Validates the value at `offset` and returns its end.
+fn validate(bytes: &[u8], offset: usize, depth: usize) -> Option<usize> {
+    let mut reader = Reader { bytes, offset };
+    let (count, is_map) = match reader.token()? {
+        Token::Array(count) => (count, false),
+        Token::Map(count) => (count, true),
+        _ => (0, false),
+    };
+    let mut offset = reader.offset;
+    for _ in 0..count {
+        let depth = depth.checked_sub(1)?;
+        if is_map {
+            offset = skip_ascii(bytes, offset).or_else(|| {
+                let mut reader = Reader { bytes, offset };
+                reader.text().map(|_| reader.offset)
+            })?;
+        }
+        offset = skip_ascii(bytes, offset)
+            .or_else(|| Some(offset + 1 + scalar_bytes(*bytes.get(offset)?)?))
+            .or_else(|| validate(bytes, offset, depth))?;
+    }
+    Some(offset)
 }
 
 /// Whether `bytes` are exactly one valid value with string keys in maps and a depth of at most [`DEPTH_MAX`].
 pub fn is_well_formed(bytes: &[u8]) -> bool {
-    let mut reader = Reader::new(bytes);
-    check_depth(&mut reader, DEPTH_MAX).is_some() && reader.offset == bytes.len()
+    validate(bytes, 0, DEPTH_MAX) == Some(bytes.len())
 }
 
 /// Whether `bytes` are a valid [`Document`].
@@ -266,6 +312,7 @@ pub fn put_array_header<O: Out + ?Sized>(out: &mut O, length: usize) {
     }
 }
 
+#[inline(always)]
 fn put_header<O: Out + ?Sized>(out: &mut O, header: u8, rest: &[u8]) {
     out.put(&[header]);
     out.put(rest);

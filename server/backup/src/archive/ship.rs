@@ -209,7 +209,7 @@ impl LogStream {
             gathered.end = Point { index: header.index, chain: header.checksum };
             let entry = KeptEntry::of(&header, entry.payload());
             if self.identity.partition == CATALOG_PARTITION {
-                gathered.topics.extend(entry.records().filter_map(|record| TopicChange::of_record(&record)));
+                entry.for_each_record(|record| gathered.topics.extend(TopicChange::of_record(record)));
             }
             // All records of an entry have its time.
             if let Some(time_ms) = entry.time_ms() {

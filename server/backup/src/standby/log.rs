@@ -109,10 +109,14 @@ impl LogCopy<'_> {
     ) -> (Vec<CatalogEntry>, Vec<TopicChange>) {
         let (mut catalog, mut topics) = (Vec::new(), Vec::new());
         for (_, entry) in entries.iter().filter(|_| self.identity.partition == CATALOG_PARTITION) {
-            if let Some(event) = entry.records().find(is_catalog_event) {
-                catalog.push(CatalogEntry { time_ms: event.header.timestamp, records: hex(entry.payload) });
-                topics.extend(entry.records().filter_map(|record| TopicChange::of_record(&record)));
-            }
+            let mut time_ms = None;
+            entry.for_each_record(|record| {
+                if is_catalog_event(record) {
+                    time_ms = Some(record.header.timestamp);
+                    topics.extend(TopicChange::of_record(record));
+                }
+            });
+            catalog.extend(time_ms.map(|time_ms| CatalogEntry { time_ms, records: hex(entry.payload) }));
         }
         (catalog, topics)
     }

@@ -7,6 +7,7 @@ use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::{Counter, Registry};
 use tidemill_journal::{DamagedRange, JournalHandle, ReadError};
 use tidemill_record::KeyForm;
+use tidemill_record::compact;
 use tidemill_record::print::print_record_keys;
 use tidemill_rest::{RecordRequest, RecordSource, TailRequest};
 
@@ -118,7 +119,7 @@ impl RecordSource for Records {
         reader.seek_position(start).map_err(told)?;
         while lines.len() < BATCH_BYTES {
             let Some(entry) = reader.next().map_err(told)? else { break };
-            print_entry(partition_id, entry.records(), (from, keys), lines)?;
+            print_entry(partition_id, &compact::expand(entry.records()), (from, keys), lines)?;
         }
         Ok(())
     }

@@ -7,6 +7,7 @@ use std::fmt::Write;
 
 use tidemill_core::ids::PartitionId;
 use tidemill_journal::{JournalHandle, ReadError};
+use tidemill_record::compact;
 use tidemill_record::print::print_record_keys;
 use tidemill_record::{KeyForm, RecordView};
 use tidemill_rest::{TailPosition, TailRequest};
@@ -58,7 +59,8 @@ impl<'a> Tail<'a> {
         let mut reader = journal.reader();
         reader.seek_index(first)?;
         while let Some(entry) = reader.next()? {
-            let mut rest = entry.records();
+            let records = compact::expand(entry.records());
+            let mut rest = &*records;
             while let Ok((record, length)) = RecordView::read(rest) {
                 let position = record.header.position;
                 self.unread += next_position.map_or(0, |expected| (position - expected).max(0));

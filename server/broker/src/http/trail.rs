@@ -16,6 +16,7 @@ use serde_json::{Map, Value as Json, json};
 use tidemill_core::time::Clock;
 use tidemill_history::{Masks, Shown, Span};
 use tidemill_journal::{JournalHandle, ReadError, Reader};
+use tidemill_record::compact;
 use tidemill_record::pattern::matches;
 use tidemill_record::print::print_record_keys;
 use tidemill_record::{KeyForm, Out, ValueType, records};
@@ -54,11 +55,13 @@ pub(crate) fn read(
     let (mut items, mut bytes, mut has_more) = (Vec::new(), 0, false);
     let mut end = query.after.unwrap_or(0);
     let needles = needles(query.instance);
+    let mut expander = compact::Expander::default();
     for entry_count in 1_u32.. {
         let Some(entry) = reader.next()? else { break };
         let Some(next_position) = entry.header.next_position() else { continue };
-        let of_entry = match needles.iter().any(|needle| needle.find(entry.records()).is_some()) {
-            true => read_entry(entry.records(), query, context),
+        let plain = expander.expand(entry.records());
+        let of_entry = match needles.iter().any(|needle| needle.find(plain).is_some()) {
+            true => read_entry(plain, query, context),
             false => Vec::new(),
         };
         let has_ended = of_entry.iter().any(|item| is_end(item, query.instance));
@@ -73,7 +76,8 @@ pub(crate) fn read(
         end = next_position - 1;
         let is_late = context.span.ended > 0
             && entry_count.is_multiple_of(ENTRIES_BETWEEN_CHECKS)
-            && time_of(entry.records()).is_some_and(|time| time > context.span.ended + CLOCK_SLACK_MS);
+            && compact::first_timestamp(entry.records())
+                .is_some_and(|time| time > context.span.ended + CLOCK_SLACK_MS);
         if has_ended || is_late {
             break;
         }
@@ -146,15 +150,11 @@ fn index_at(journal: &JournalHandle, reader: &mut Reader, time_ms: i64) -> Resul
 fn time_from(reader: &mut Reader, index: u64) -> Result<Option<i64>, ReadError> {
     reader.seek_index(index)?;
     while let Some(entry) = reader.next()? {
-        if let Some(time) = time_of(entry.records()) {
+        if let Some(time) = compact::first_timestamp(entry.records()) {
             return Ok(Some(time));
         }
     }
     Ok(None)
-}
-
-fn time_of(bytes: &[u8]) -> Option<i64> {
-    records(bytes).next()?.ok().map(|record| record.header.timestamp)
 }
 
 /// An entry's records of one instance, with the surrounding commands and events that name no other instance.

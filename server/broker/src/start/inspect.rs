@@ -4,6 +4,7 @@ use std::path::Path;
 
 use tidemill_core::io::{BackendChoice, Token, open_io};
 use tidemill_journal::{Identity, Journal, Options, RecoveryReport};
+use tidemill_record::compact;
 use tidemill_record::print::print_record;
 
 use super::data_directory::{DataDirectory, Wanted};
@@ -48,7 +49,7 @@ pub fn inspect_journal(path: &Path, partition: u32, mut each: impl FnMut(&str)) 
     while let Some(entry) = reader.next().map_err(|error| error.to_string())? {
         found.entry_count += 1;
         found.record_bytes += entry.records().len() as u64;
-        for record in tidemill_record::records(entry.records()) {
+        for record in tidemill_record::records(&compact::expand(entry.records())) {
             let record = record.map_err(|error| format!("entry {}: {error}", entry.header.index))?;
             line.clear();
             print_record(partition, &record, &mut line).map_err(|error| error.to_string())?;

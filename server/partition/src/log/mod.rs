@@ -14,6 +14,8 @@ mod reads;
 
 pub(crate) use entry_id::{entry_id, log_position_after, meta_of};
 
+use std::borrow::Cow;
+
 use tidemill_core::exit::Fatal;
 use tidemill_core::ids::{Index, Position, Term};
 use tidemill_core::io::{Io, IoError};
@@ -21,17 +23,11 @@ use tidemill_journal::{
     ENTRY_HEADER_BYTES, EntryHeader, Journal, JournalFatal, LogPosition, ReadError, Rebuilt,
 };
 use tidemill_raft::{Chain, EntryKind, EntryMeta};
+use tidemill_record::compact::{self, Expander};
 
 use crate::snapshot::{Helper, Task};
 use entry_cache::EntryCache;
 use reads::LogReads;
-
-/// An entry that is to be applied.
-pub(crate) struct StoredEntry<'a> {
-    pub(crate) records: &'a [u8],
-    /// Bytes that it takes.
-    pub(crate) length: usize,
-}
 
 /// The log of one replica.
 pub(crate) struct ReplicaLog {
@@ -41,6 +37,7 @@ pub(crate) struct ReplicaLog {
     /// Where the log begins: before its first entry, or behind the snapshot that it continues.
     base: LogPosition,
     cache: EntryCache,
+    expander: Expander,
     /// Reads entries for replicas that lag.
     follower_reads: LogReads,
     /// Reads entries that are to be applied and have left the cache.
@@ -52,6 +49,17 @@ pub(crate) struct ReplicaLog {
 
 pub(crate) fn fatal(error: &JournalFatal) -> Fatal {
     Fatal::new(error.exit_code(), error)
+}
+
+/// The records of a cached entry, which may be compact.
+fn stored_records(entry: &[u8]) -> &[u8] {
+    let header = EntryHeader::read(entry);
+    if header.record_count == 0 { &[] } else { &entry[ENTRY_HEADER_BYTES..header.length as usize] }
+}
+
+/// How much larger the records of an entry are when they are expanded.
+pub(crate) fn saved_bytes(payload: &[u8], record_count: u32) -> usize {
+    if record_count == 0 { 0 } else { compact::expanded_bytes(payload).saturating_sub(payload.len()) }
 }
 
 impl ReplicaLog {
@@ -68,6 +76,7 @@ impl ReplicaLog {
             committed,
             base,
             cache: EntryCache::default(),
+            expander: Expander::default(),
             follower_reads: LogReads::default(),
             apply_reads: LogReads::default(),
             rebuild: None,
@@ -127,6 +136,7 @@ impl ReplicaLog {
             Ok(index) => index,
             Err(error) => panic!("there was room, and a batch is smaller than an entry may be: {error}"),
         };
+        self.journal.count_saved_bytes(saved_bytes(content, record_count));
         let chain = Chain::new(self.journal.last_chain());
         let length = (ENTRY_HEADER_BYTES + content.len()) as u32;
         EntryMeta { index, term, chain_before, chain, length, kind }
@@ -143,6 +153,7 @@ impl ReplicaLog {
     /// Appends an entry of the leader's, which consensus has checked.
     pub(crate) fn append_received(&mut self, header: &EntryHeader, body: &[u8], wanted_from: u64) {
         self.journal.append_raw(header, body).expect("consensus checked it, and there is room");
+        self.journal.count_saved_bytes(saved_bytes(body, header.record_count));
         self.cache.push(header, body, wanted_from);
     }
 
@@ -204,34 +215,28 @@ impl ReplicaLog {
         self.cache.range(first, last)
     }
 
-    /// An entry to be applied, if memory holds it.
-    pub(crate) fn cached_entry(&self, index: u64) -> Option<StoredEntry<'_>> {
-        let bytes = self.cache.entry(index)?;
-        let header = EntryHeader::read(bytes);
-        let records = match header.record_count {
-            0 => &[],
-            _ => &bytes[ENTRY_HEADER_BYTES..header.length as usize],
-        };
-        Some(StoredEntry { records, length: bytes.len() })
+    /// The plain records of an entry, if it is in memory.
+    pub(crate) fn cached_records(&self, index: u64) -> Option<Cow<'_, [u8]>> {
+        self.cache.entry(index).map(|bytes| compact::expand(stored_records(bytes)))
     }
 
-    /// An entry to be applied, from memory or from the disk. `None` when it is not durable yet, or damaged.
+    /// The plain records of an entry, from memory or from the disk. `None` when it is not durable yet, or damaged.
     ///
     /// # Errors
     /// The disk cannot be read.
-    pub(crate) fn entry_to_apply(
+    pub(crate) fn records_to_apply(
         &mut self,
         index: u64,
         is_damaged: bool,
-    ) -> Result<Option<StoredEntry<'_>>, ReadError> {
-        if self.cache.holds(index) {
-            return Ok(self.cached_entry(index));
+    ) -> Result<Option<&[u8]>, ReadError> {
+        if let Some(bytes) = self.cache.entry(index) {
+            return Ok(Some(self.expander.expand(stored_records(bytes))));
         }
         if is_damaged {
             return Ok(None);
         }
         let entry = self.apply_reads.entry(&self.journal, index)?;
-        Ok(entry.map(|entry| StoredEntry { length: entry.header.length as usize, records: entry.records() }))
+        Ok(entry.map(|entry| self.expander.expand(entry.records())))
     }
 
     /// Appends entries from `first` on to `bytes`, up to `last` or to where memory goes on. Gives the last one; `None`

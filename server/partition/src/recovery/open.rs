@@ -122,6 +122,7 @@ impl Partition {
             id,
             spill: Box::new(spill),
             fairness: Box::default(),
+            compactor: Default::default(),
             log: ReplicaLog::new(id, journal, committed, base, helper.clone()),
             consensus: Consensus::new(id, raft, consensus.tick_ns, settings.lag),
             hard_state,

@@ -10,9 +10,10 @@ use tidemill_journal::{Journal, ReadError, RecoveryReport};
 use tidemill_raft::{
     Chain, Configuration, ConfigurationChange, Damage, EntryId, EntryKind, EntryMeta, Log, MemberSet,
 };
+use tidemill_record::compact::Expander;
 
 use super::covered_log::CoveredLog;
-use crate::log::{entry_id, meta_of};
+use crate::log::{entry_id, meta_of, saved_bytes};
 use crate::membership::{changed, take_configuration};
 use crate::snapshot::{SnapshotMeta, Snapshots};
 use crate::spill::BlockingSpill;
@@ -127,6 +128,7 @@ pub(super) fn replay(
     let recent = journal.last_index().get().saturating_sub(RECENT_ENTRY_COUNT as u64);
     let mut covered = CoveredLog::new(&journal.handle(), loaded.min(settled).min(recent));
     let mut reader = journal.handle().log_reader();
+    let mut expander = Expander::default();
     reader.seek_index(start.base.index.get() + 1).map_err(unreadable)?;
     loop {
         let at = reader.next_index();
@@ -152,14 +154,16 @@ pub(super) fn replay(
             damage.chain_of_last = meta.chain_before;
         }
         replayed.log.push(&meta);
+        let records = expander.expand(entry.records());
         if index <= loaded {
-            replayed.undelivered.note(index, entry.records());
+            replayed.undelivered.note(index, records);
             if covered.pass(&mut replayed.log) {
                 reader.seek_index(replayed.log.last().get() + 1).map_err(unreadable)?;
             }
             continue;
         }
-        replayed.bytes += u64::from(meta.length);
+        replayed.bytes +=
+            u64::from(meta.length) + saved_bytes(entry.payload(), entry.header.record_count) as u64;
         if meta.kind == EntryKind::Configuration {
             let change = ConfigurationChange::decode(entry.payload());
             let change = change
@@ -172,16 +176,16 @@ pub(super) fn replay(
             }
         }
         if index <= committed {
-            let mut applied = engine.apply(index, entry.records());
+            let mut applied = engine.apply(index, records);
             while let Err(ApplyError::Missing(rows)) = &applied {
                 let back = spill.thaw(&mut engine.spilling(), rows);
                 back.map_err(|error| failed(format!("entry {index}: {error}")))?;
-                applied = engine.apply(index, entry.records());
+                applied = engine.apply(index, records);
             }
             applied.map_err(|error| failed(format!("entry {index}: {error}")))?;
             engine.release(index);
             spill.shrink(engine.spilling());
-            replayed.undelivered.note(index, entry.records());
+            replayed.undelivered.note(index, records);
             replayed.applied = index;
             replayed.entry_count += 1;
         }

@@ -12,7 +12,7 @@ use tidemill_journal::{Identity, Journal, Options, Reader};
 use tidemill_raft::{
     Configuration, ConfigurationChange, EntryKind, HardState, MemberSet, NodeId, next_generation,
 };
-use tidemill_record::RecordView;
+use tidemill_record::compact;
 
 use crate::consensus::hard_state_file::{Found, HardStateFile, StoredState, read_vote};
 use crate::log::meta_of;
@@ -158,9 +158,7 @@ impl StoppedReplica<'_> {
                     survey.note_configuration(&configuration);
                 }
             }
-            if let Ok((record, _)) = RecordView::read(entry.records()) {
-                survey.written_ms = Some(record.header.timestamp);
-            }
+            survey.written_ms = compact::first_timestamp(entry.records()).or(survey.written_ms);
             (survey.last_term, survey.last_index) = (entry.header.term, entry.header.index);
         }
         if !is_noted {

@@ -199,7 +199,10 @@ fn read_log(host: &Host, partition: u32) -> Result<RestoredLog, Box<dyn std::err
         let mut reader = recovered.handle(files, &directory, &options).log_reader();
         reader.seek_index(log.snapshot_index + 1)?;
         while let Some(entry) = reader.next()? {
-            log.entries.push((entry.header.checksum, entry.records().to_vec()));
+            log.entries.push((
+                entry.header.checksum,
+                tidemill_record::compact::expand(entry.records()).into_owned(),
+            ));
         }
     }
     Ok(log)

@@ -149,17 +149,19 @@ impl Engine {
     }
 
     /// Adds what later entries are likely to need to the rows that one has missed, so that a replay waits less often.
-    pub fn rows_ahead<'e>(
+    pub fn rows_ahead(
         &self,
         missing: Vec<WantedRows>,
-        entries: impl Iterator<Item = &'e [u8]>,
+        entries: impl Iterator<Item = impl AsRef<[u8]>>,
     ) -> Vec<WantedRows> {
         let mut wanted = Wanted::with(&self.state, missing);
-        for record in entries.flat_map(records).flatten() {
-            if wanted.is_full() {
-                break;
+        for entry in entries {
+            for record in records(entry.as_ref()).flatten() {
+                if wanted.is_full() {
+                    return wanted.into_rows();
+                }
+                wanted.add_record(&record);
             }
-            wanted.add_record(&record);
         }
         wanted.into_rows()
     }

@@ -12,6 +12,7 @@ pub(super) struct LongHeader {
 }
 
 /// Writes the header at `start`, or adds it to `long` for [`write_all`].
+#[inline]
 pub(super) fn write(out: &mut [u8], long: &mut Vec<LongHeader>, start: usize, length: usize, is_map: bool) {
     if length <= SHORT_LENGTH_MAX {
         out[start] = if is_map { 0x80 } else { 0x90 } | length as u8;

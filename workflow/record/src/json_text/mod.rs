@@ -49,6 +49,7 @@ struct Parser<'t, 'o> {
 }
 
 impl Parser<'_, '_> {
+    #[inline(always)]
     fn byte(&self) -> Option<u8> {
         self.text.as_bytes().get(self.at).copied()
     }
@@ -58,9 +59,10 @@ impl Parser<'_, '_> {
     }
 
     /// Skips whitespace and returns the next byte without consuming it.
+    #[inline(always)]
     fn next(&mut self) -> ParseResult<u8> {
         while let Some(byte) = self.byte() {
-            if !matches!(byte, b' ' | b'\t' | b'\n' | b'\r') {
+            if byte > b' ' || !matches!(byte, b' ' | b'\t' | b'\n' | b'\r') {
                 return Ok(byte);
             }
             self.at += 1;
@@ -68,7 +70,12 @@ impl Parser<'_, '_> {
         self.unexpected()
     }
 
+    #[inline(always)]
     fn value(&mut self, depth: usize) -> ParseResult {
+        if let Some(end) = self.short_string(self.at) {
+            self.at = end;
+            return Ok(());
+        }
         match self.next()? {
             b'{' => self.object(depth.checked_sub(1).ok_or(ParseError::TooDeep)?),
             b'[' => self.array(depth.checked_sub(1).ok_or(ParseError::TooDeep)?),
@@ -87,9 +94,12 @@ impl Parser<'_, '_> {
             return self.close(start, length, true);
         }
         loop {
-            match self.next()? {
-                quote @ (b'"' | b'\'') => self.string(quote)?,
-                _ => return self.unexpected(),
+            match self.short_string(self.at) {
+                Some(end) => self.at = end,
+                None => match self.next()? {
+                    quote @ (b'"' | b'\'') => self.string(quote)?,
+                    _ => return self.unexpected(),
+                },
             }
             if self.next()? != b':' {
                 return self.unexpected();
@@ -121,6 +131,7 @@ impl Parser<'_, '_> {
     }
 
     /// Reads a comma or the closing bracket. Returns whether it was the bracket.
+    #[inline(always)]
     fn ends_with(&mut self, end: u8) -> ParseResult<bool> {
         let byte = self.next()?;
         if byte != b',' && byte != end {
@@ -130,6 +141,7 @@ impl Parser<'_, '_> {
         Ok(byte == end)
     }
 
+    #[inline(always)]
     fn close(&mut self, start: usize, length: usize, is_map: bool) -> ParseResult {
         long_header::write(self.out, &mut self.long, start, length, is_map);
         Ok(())
@@ -153,5 +165,7 @@ impl Parser<'_, '_> {
     }
 }
 
+#[cfg(test)]
+mod differential;
 #[cfg(test)]
 mod tests;

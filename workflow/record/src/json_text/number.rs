@@ -4,8 +4,42 @@ use super::Parser;
 use super::error::{ParseError, ParseResult};
 use crate::message_pack;
 
+/// The powers of ten for numbers of up to 15 digits. Both are exact as floats, so their quotient is correctly rounded.
+const POWERS_OF_TEN: [f64; 15] =
+    [1e0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14];
+
 impl Parser<'_, '_> {
+    #[inline]
     pub(super) fn number(&mut self) -> ParseResult {
+        self.short_number().map_or_else(|| self.any_number(), Ok)
+    }
+
+    /// Converts a number of up to 15 digits that has neither a sign nor an exponent.
+    #[inline]
+    fn short_number(&mut self) -> Option<()> {
+        let bytes = self.text.as_bytes()[self.at..].first_chunk::<16>()?;
+        let mut mantissa = 0i64;
+        let mut digits = |start: usize| {
+            let mut end = start;
+            while let digit @ b'0'..=b'9' = *bytes.get(end)? {
+                mantissa = mantissa * 10 + i64::from(digit - b'0');
+                end += 1;
+            }
+            (end > start).then_some(end)
+        };
+        let point = digits(0).filter(|end| *end == 1 || bytes[0] != b'0')?;
+        let end = if bytes[point] == b'.' { digits(point + 1)? } else { point };
+        match bytes[end] {
+            b'e' | b'E' => return None,
+            _ if end == point => message_pack::put_integer(self.out, mantissa),
+            _ => message_pack::put_float(self.out, mantissa as f64 / POWERS_OF_TEN[end - point - 1]),
+        }
+        self.at += end;
+        Some(())
+    }
+
+    #[inline(never)]
+    fn any_number(&mut self) -> ParseResult {
         let start = self.at;
         let is_negative = self.byte() == Some(b'-');
         self.at += usize::from(is_negative);

@@ -2,10 +2,33 @@
 
 use super::Parser;
 use super::error::{ParseError, ParseResult};
+use crate::json_scan::{self, CHUNK_BYTES};
 use crate::message_pack;
 
 impl Parser<'_, '_> {
+    /// Converts the string at `at` if it is short, has double quotes and has no escapes. Returns its end.
+    #[inline(always)]
+    pub(super) fn short_string(&mut self, at: usize) -> Option<usize> {
+        let quoted = self.text.as_bytes().get(at..)?.first_chunk::<{ 1 + CHUNK_BYTES }>()?;
+        let [b'"', chunk @ ..] = quoted else { return None };
+        let length = json_scan::delimiters(chunk, b'"').trailing_zeros() as usize;
+        if chunk.get(length) != Some(&b'"') {
+            return None;
+        }
+        // A copy of constant length needs no call to `memcpy`. The header replaces the opening quote.
+        let start = self.out.len();
+        self.out.extend_from_slice(&quoted[..CHUNK_BYTES]);
+        self.out.truncate(start + 1 + length);
+        self.out[start] = 0xa0 | length as u8;
+        Some(at + length + 2)
+    }
+
+    #[inline(never)]
     pub(super) fn string(&mut self, quote: u8) -> ParseResult {
+        if let Some(end) = self.short_string(self.at) {
+            self.at = end;
+            return Ok(());
+        }
         self.at += 1;
         let start = self.at;
         self.plain(quote)?;
@@ -32,8 +55,7 @@ impl Parser<'_, '_> {
     /// Skips to the next quote or backslash.
     fn plain(&mut self, quote: u8) -> ParseResult {
         let rest = &self.text.as_bytes()[self.at..];
-        let is_special = |byte: &u8| *byte == quote || *byte == b'\\' || *byte < b' ';
-        self.at += rest.iter().position(is_special).unwrap_or(rest.len());
+        self.at += json_scan::find(rest, |chunk| json_scan::delimiters(chunk, quote));
         if self.byte().is_some_and(|byte| byte >= b' ') { Ok(()) } else { self.unexpected() }
     }
 
