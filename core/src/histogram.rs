@@ -19,6 +19,8 @@ const BUCKETS: usize = (VALUE_BITS - PART_BITS + 1) as usize * PARTS;
 
 /// Counts durations in nanoseconds. About 9 KiB.
 #[derive(Debug)]
+// The sums of different shards must not share a cache line.
+#[repr(align(128))]
 pub struct Histogram {
     counts: Box<[AtomicU64; BUCKETS]>,
     sum_ns: AtomicU64,

@@ -25,7 +25,9 @@ const AWAKE: u32 = 0;
 const ASLEEP: u32 = 1;
 const NOTIFIED: u32 = 2;
 
+/// Aligned, because the states of all threads are allocated together, and each is written around every sleep.
 #[derive(Debug)]
+#[repr(align(128))]
 struct Shared {
     state: AtomicU32,
     event: event::Event,
