@@ -19,6 +19,9 @@ use tidemill_cluster::{Policy, Topic};
 fn world() -> (PendingRequests, Vec<Consumer>) {
     let (requests, ends) = requests(&[&[1], &[2]]);
     let topic = |name: &str, first_partition, shards: &[u16], tenant: &str| Topic {
+        added: Vec::new(),
+        extends: Default::default(),
+        stage: tidemill_record::TopicStage::Active,
         name: name.to_owned(),
         first_partition,
         partition_count: shards.len() as u32,
