@@ -5,14 +5,18 @@
 
 Each instance waits at a task and has 580 bytes of variables. At each size both brokers complete other instances in turn.
 Then the full one is killed under that load and started again, several times. A size like 10500000:2G is reached and measured
-after a start with --memory 2G. Ten million take 60 GB of disk in --folder.
+after a start with --memory 2G. Allow 3 GB of disk per million in --folder, plus the retained log.
 
-After the filling, both snapshots still have to get the new rows, and the log grows, which is written twice: see "written KB each".
-With --settle each broker completes so many instances before the rounds. At these sizes 4.5 million are enough for that to end.
+The log is written twice until it has reached its retention: see "written KB each". With --settle, each broker completes that many
+instances before the rounds.
+
+Finally, the script reports the disk use relative to the size of the rows, completes all waiting instances, and reports how much of
+the space the idle broker has released after --idle seconds. Both figures exclude the log retention.
 """
 from __future__ import annotations
 
 import argparse
+import contextlib
 import http.client
 import json
 import os
@@ -24,7 +28,8 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable
+import urllib.request
+from collections.abc import Callable, Iterable
 
 import in_turn
 from in_turn import Failed, Result
@@ -66,10 +71,11 @@ class Waiting(LoadedBroker):
     """A broker in which instances wait."""
 
     def __init__(self, name: str, folder: pathlib.Path, arguments: argparse.Namespace) -> None:
-        settings = ["--partitions", str(arguments.partitions), *shlex.split(arguments.settings)]
+        settings = ["--partitions", str(arguments.partitions), "--log-retention-bytes", str(arguments.retention),
+                    *shlex.split(arguments.settings)]
         super().__init__(name, arguments.tidemill, folder, settings)
         self.tool, self.count, self.first_command = arguments.tidemill, 0, self.command
-        self.completed_count = 0
+        self.completed_count, self.retention, self.peak_bytes = 0, arguments.retention, 0
         process, variables = folder / "waiting.bpmn", folder / "variables.json"
         process.write_text(PROCESS, encoding="utf-8")
         # The load tool adds a variable of its own.
@@ -92,7 +98,8 @@ class Waiting(LoadedBroker):
             if not made:
                 raise Failed(f"{self.name} takes no more than {self.count:,} instances")
             self.count, self.completed_count, rate = self.count + made, 0, made / seconds
-            print(f"{self.name}: {self.count:,} wait, {self.memory_mb():,.0f} MB", file=sys.stderr)
+            print(f"{self.name}: {self.count:,} wait, {self.memory_mb():,.0f} MB, {self.state_disk_bytes() / 1e6:,.0f} MB of disk",
+                  file=sys.stderr)
 
     def start_after_kill(self, after_seconds: float) -> tuple[float, float]:
         """Kills it under load. Returns the seconds from its start to the first new instance, and until all partitions serve."""
@@ -143,6 +150,7 @@ class Waiting(LoadedBroker):
         before = self.written_bytes()
         result = self.under_load(self.tool, "--duration", seconds)
         self.completed_count += result["started"]
+        self.state_disk_bytes()
         return {**result, "written_kb": (self.written_bytes() - before) / 1e3 / max(result["started"], 1), "disk_gb": self.disk_gb()}
 
     def settle(self, count: int) -> None:
@@ -156,6 +164,60 @@ class Waiting(LoadedBroker):
     def disk_gb(self) -> float:
         sizes = subprocess.run(["du", "-sb", self.data_dir], capture_output=True, text=True).stdout
         return int(sizes.split()[0]) / 1e9
+
+    def state_disk_bytes(self) -> int:
+        """The allocated space of the partitions beyond their log retention, including deleted files that are still open."""
+        total = 0
+        for partition in (self.data_dir / "partitions").iterdir():
+            log = allocated_bytes((partition / "journal").iterdir())
+            total += max(log - self.retention, 0) + allocated_bytes((partition / "snapshots").iterdir())
+        total += allocated_bytes(pathlib.Path(f"/proc/{self.servers[0].pid}/fd").iterdir(), link_count=0)
+        self.peak_bytes = max(self.peak_bytes, total)
+        return total
+
+    def metric(self, name: str) -> float:
+        """The sum of a metric over all labels."""
+        with urllib.request.urlopen(f"http://{self.http}/metrics", timeout=START_SECONDS_MAX) as response:
+            lines = response.read().decode().splitlines()
+        return sum(float(line.split()[-1]) for line in lines if line.startswith((name + "{", name + " ")))
+
+    def complete_waiting(self) -> None:
+        """Runs workers until no more instances complete."""
+        before = float("inf")
+        while (running := self.metric("tidemill_process_instances")) < before:
+            self.state_disk_bytes()
+            print(f"{self.name}: {running:,.0f} are running", file=sys.stderr)
+            command = [self.tool, "load", "--address", self.address, *self.fill_flags, "--mode", "open", "--rate", 1, "--create-only",
+                       "--job-type", "waiting", "--worker-mode", "poll", "--workers", 4, "--job-timeout", 5, "--duration", SETTLE_SECONDS]
+            # The tool fails because it has not started these instances.
+            subprocess.run([str(word) for word in command], capture_output=True)
+            before = running
+        if running > self.count / 100:
+            raise Failed(f"{running:,.0f} instances of {self.name} do not complete")
+
+
+def allocated_bytes(paths: Iterable[pathlib.Path], link_count: int = 1) -> int:
+    total = 0
+    for path in paths:
+        with contextlib.suppress(FileNotFoundError):
+            status = path.stat()
+            total += status.st_blocks * 512 if status.st_nlink == link_count else 0
+    return total
+
+
+def measure_disk(many: Waiting, idle_seconds: float) -> str:
+    """Measures the disk use before and after the waiting instances complete."""
+    rows, used = many.metric("zeebe_snapshot_size_bytes"), many.state_disk_bytes()
+    if not rows:
+        return "disk: too few instances for a snapshot"
+    many.complete_waiting()
+    for second in range(0, int(idle_seconds), SETTLE_SECONDS):
+        print(f"{many.name}: idle for {second} s, {many.state_disk_bytes() / 1e6:,.0f} MB of disk", file=sys.stderr)
+        time.sleep(SETTLE_SECONDS)
+    left = many.state_disk_bytes()
+    return (f"disk: {used / 1e6:,.0f} MB for {rows / 1e6:,.0f} MB of rows, ratio {used / rows:.2f}, "
+            f"highest sample {many.peak_bytes / rows:.2f}\n"
+            f"{idle_seconds:.0f} s after they completed: {left / 1e6:,.0f} MB, {1 - left / used:.1%} released")
 
 
 def measure(many: Waiting, few: Waiting, arguments: argparse.Namespace) -> str:
@@ -195,6 +257,8 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--duration", type=float, default=10, help="seconds of each round")
     parser.add_argument("--kills", type=int, default=5)
+    parser.add_argument("--retention", type=int, default=1 << 30, help="log retention per partition in bytes [default: %(default)s]")
+    parser.add_argument("--idle", type=float, default=600, help="idle seconds before the last disk measurement [default: %(default)s]")
     parser.add_argument("--folder", help="where the data directories lie meanwhile")
     arguments = parser.parse_args()
     if not pathlib.Path(arguments.tidemill).exists():
@@ -212,6 +276,7 @@ def main() -> None:
                 few.pause()
                 many.fill(count)
                 print(measure(many, few, arguments), end="\n\n", flush=True)
+            print(measure_disk(many, arguments.idle))
         finally:
             for broker in brokers:
                 broker.end()

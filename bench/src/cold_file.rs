@@ -10,6 +10,7 @@ use tidemill_engine::table::{ColdBatch, ColdSearch, SEGMENT_BYTES, SearchFor, Wa
 pub struct ColdFile {
     files: RealFiles,
     file: File,
+    length: u64,
     hot_bytes_max: usize,
     batch: ColdBatch,
 }
@@ -24,7 +25,7 @@ impl ColdFile {
         let options = OpenOptions { write: true, create: true, ..OpenOptions::default() };
         let file = files.open(&path, options).map_err(|error| error.to_string())?;
         files.unlink(&path).map_err(|error| error.to_string())?;
-        Ok(Self { files, file, hot_bytes_max, batch: ColdBatch::default() })
+        Ok(Self { files, file, length: 0, hot_bytes_max, batch: ColdBatch::default() })
     }
 
     /// Writes rows until few enough are in memory, a whole segment at a time.
@@ -35,9 +36,10 @@ impl ColdFile {
             if self.batch.is_empty() {
                 return;
             }
-            let range = spilling.begin_segment(self.batch.bytes().len());
-            self.files.write_at(&self.file, range.start, self.batch.bytes()).expect("the disk has room");
-            spilling.freeze(range.segment, &self.batch, SearchFor::Room);
+            let segment = spilling.begin_segment(self.length, &self.batch);
+            self.files.write_at(&self.file, self.length, self.batch.bytes()).expect("the disk has room");
+            self.length += self.batch.bytes().len() as u64;
+            spilling.freeze(segment, &self.batch, SearchFor::Room);
             self.batch.clear();
         }
     }

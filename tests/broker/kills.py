@@ -42,13 +42,6 @@ def telling_log(broker):
         raise
 
 
-def has_layers(broker):
-    """Whether the newest snapshot of a broker with one partition has format 2."""
-    with contextlib.suppress(FileNotFoundError, ValueError), max(broker.data_dir.rglob("*.snapshot")).open("rb") as newest:
-        return newest.read(8) == b"TMSN\2\0\0\0"
-    return False
-
-
 class Seen:
     """What the committed stream holds, read on from where the last look ended."""
 
@@ -163,8 +156,8 @@ class Kills:
             print(f"kills: restored {text_of(at)}: {check_waiting(new, waiting)}", flush=True)
 
     def spills(self, folder):
-        """Kills a broker while rows leave its memory, and while checkpoints and snapshots of them are written. The last start
-        has to do without a checkpoint."""
+        """Kills a broker while rows leave its memory, and while checkpoints are written. Before the last start, one
+        copy of every spill file is deleted."""
         with Broker(folder, partitions=1, flags=["--memory", "320M"]) as broker, telling_log(broker):
             broker.run("deploy", str(PROCESS))
             traffic = LongNotes([broker.http], pause=0.005)
@@ -173,12 +166,9 @@ class Kills:
                 eventually("a checkpoint", lambda: broker.metric("tidemill_checkpoints_total"), seconds=PATIENCE_SECONDS)
                 for number in range(min(SPILLS, self.left)):
                     time.sleep(self.chance.uniform(0, 2))
-                    needs_snapshot = number == SPILLS - 1
-                    if needs_snapshot:
-                        eventually("a snapshot with layers", lambda: has_layers(broker), seconds=5 * PATIENCE_SECONDS)
                     broker.kill()
-                    for checkpoint in broker.data_dir.rglob("*.checkpoint") if needs_snapshot else []:
-                        checkpoint.unlink()
+                    for copy in broker.data_dir.rglob("*.a.rows") if number == SPILLS - 1 else []:
+                        copy.unlink()
                     seconds = broker.start()
                     waiting = list(traffic.waiting())
                     traffic.check(broker, waiting[-20:] + self.chance.sample(waiting, 50))

@@ -18,7 +18,7 @@ pub struct Pauses {
     pub snapshot_us: f64,
     /// Of a snapshot, each slice at its quickest of three.
     pub snapshot_own_us: f64,
-    /// The same of a checkpoint, whose beginning and end count as slices. Without rows on the disk there is none.
+    /// The same of a checkpoint, whose beginning counts as a slice. Without rows on the disk there is none.
     pub checkpoint_own_us: Option<f64>,
 }
 
@@ -88,6 +88,5 @@ fn checkpoint(alone: &mut LoneEngine, slice: &mut Vec<u8>) -> Times {
             slice.clear();
         }
     }
-    times.of(|| engine.end_checkpoint(true));
     times
 }

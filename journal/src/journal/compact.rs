@@ -35,6 +35,13 @@ impl Journal {
         self.remove_segments(index, Some(keep_bytes), spare_bytes)
     }
 
+    /// Deletes the removed segments that are waiting to be recycled.
+    pub fn delete_recyclable(&mut self) {
+        let started_count = usize::from(self.removals.is_in_progress);
+        self.removals.queue.iter_mut().skip(started_count).for_each(|removal| removal.recycle = None);
+        self.recyclable.drain(..).for_each(|(path, _)| self.removals.add(path, None));
+    }
+
     /// Without `keep_bytes`, holds do not count either.
     fn remove_segments(&mut self, index: Index, keep_bytes: Option<u64>, spare_bytes: u64) -> usize {
         let mut segments = self.shared.lock_segments();

@@ -57,8 +57,6 @@ pub struct DiskSpace {
     gauges: DiskGauges,
     free_bytes: FreeBytes,
     free_bytes_min: u64,
-    /// At the last look.
-    known_bytes: u64,
     next_look_ns: u64,
     full: bool,
 }
@@ -74,14 +72,7 @@ impl DiskSpace {
 
     /// Watches something that tells its free bytes; it counts as full below `free_bytes_min`.
     pub fn of(free_bytes_min: u64, free_bytes: FreeBytes) -> Self {
-        Self {
-            gauges: DiskGauges::default(),
-            free_bytes_min,
-            free_bytes,
-            known_bytes: 0,
-            next_look_ns: 0,
-            full: false,
-        }
+        Self { gauges: DiskGauges::default(), free_bytes_min, free_bytes, next_look_ns: 0, full: false }
     }
 
     /// The same, telling what it finds.
@@ -97,7 +88,6 @@ impl DiskSpace {
         }
         let free = (self.free_bytes)();
         let full = free < self.free_bytes_min;
-        self.known_bytes = free;
         self.gauges.free_bytes.set(i64::try_from(free).unwrap_or(i64::MAX));
         self.gauges.is_full.set(i64::from(full));
         let near = free < self.free_bytes_min.saturating_mul(NEAR_FACTOR);
@@ -126,11 +116,6 @@ impl DiskSpace {
     /// Whether it was nearly full at the last look.
     pub fn is_full(&self) -> bool {
         self.full
-    }
-
-    /// What each of so many partitions may count on, bytes.
-    pub fn room_for_each(&self, partition_count: usize) -> u64 {
-        self.known_bytes.saturating_sub(self.free_bytes_min) / partition_count.max(1) as u64
     }
 
     /// When the next look is due, monotonic nanoseconds.

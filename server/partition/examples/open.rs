@@ -37,6 +37,7 @@ fn settings(directory: &Path, cluster: u64, partition: u32, count: u32) -> Parti
             log_bytes: u64::MAX / 2,
             retention_bytes: u64::MAX / 2,
             ahead: LoadAhead::default(),
+            last_spill_file: std::sync::Arc::default(),
             hot_bytes_max: std::env::var("HOT_BYTES_MAX")
                 .map_or(usize::MAX, |text| text.parse().expect("bytes")),
             checkpoints: CheckpointSettings::USUAL,

@@ -72,5 +72,5 @@ pub use recovery::{
     judge, judge_failover,
 };
 pub use settings::{ConsensusSettings, PartitionSettings};
-pub use spill::ColdFileSettings;
+pub use spill::{ColdFileSettings, SpillFiles};
 pub use state_machine::{EffectKind, MemoryRoom, Pressure, QueryMetrics, Refusal, aborted};

@@ -310,7 +310,7 @@ impl Partition {
             tables: self.engine().state().memory(),
             models: self.engine().compiled_bytes(),
             log: self.log.memory_bytes(),
-            cold_file: self.engine().cold_file_bytes(),
+            cold_file: self.spill.files.disk_bytes(),
         }
     }
 
@@ -358,11 +358,6 @@ impl Partition {
     /// Sets the other brokers whose disks are nearly full, so that leadership avoids them.
     pub fn set_full_peers(&mut self, peers: &[NodeId]) {
         peers.clone_into(&mut self.full_peers);
-    }
-
-    /// Tells how many of the free bytes of that disk are for this partition.
-    pub fn set_disk_room(&mut self, bytes: u64) {
-        self.snapshots.snapshots.set_disk_room(bytes);
     }
 
     /// Says who should vote from now on, as the catalog has decided and this broker's disk knows.
@@ -459,7 +454,7 @@ impl Partition {
         }
         self.hard_state.submit(io);
         let applied = self.state.applied();
-        let state = (&mut self.state.engine, applied, self.spill.file_for_checkpoint());
+        let state = (&mut self.state.engine, applied, &mut *self.spill);
         let raft = &mut self.consensus.raft;
         // No snapshot may replace a failover entry before the generation that it starts is durable.
         if generation_of(self.hard_state.term()) == generation_of(raft.hard_state().term) {
@@ -538,7 +533,7 @@ impl Partition {
         }
         if self.spill.owns(completion.token) {
             if let Err(fatal) = self.spill.on_completion(&mut self.state.engine, completion, now_ns) {
-                self.snapshots.snapshots.drop_checkpoint(&*io.files());
+                self.snapshots.snapshots.verify_at_next_start(&*io.files());
                 self.consensus.fail(fatal);
             }
             return;

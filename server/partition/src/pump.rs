@@ -277,16 +277,14 @@ impl Partition {
     }
 
     /// A received snapshot replaces the tables, and the log up to its last entry.
-    fn adopt(&mut self, Installed { meta, state, cold_file }: Installed) {
+    fn adopt(&mut self, Installed { meta, state, spill_files }: Installed) {
         let applied = self.state.applied();
         assert!(!self.consensus.is_leader(), "only a follower is sent a snapshot");
         assert!(applied <= self.log.committed(), "a follower's tables hold what is committed");
         let configuration = take_configuration(&meta.configuration).expect("it was read before");
         let (position, index) = (meta.log_position(), meta.index);
         self.state.adopt(state, index);
-        let former = self.spill.open_file().map(|file| file.path().to_owned());
-        self.snapshots.snapshots.forget_rows(former);
-        self.spill.adopt(cold_file);
+        self.spill.adopt(spill_files);
         let keeps_log = self.consensus.raft.continues_after(entry_id(position));
         self.log.continue_snapshot(position, keeps_log);
         self.membership.adopt(configuration, index, keeps_log);

@@ -274,6 +274,7 @@ fn partition_settings(swarm: &Swarm, site: &Site, replica: ReplicaSpec, seed: u6
         log_bytes: swarm.snapshot_log_bytes,
         retention_bytes: 0,
         ahead: LoadAhead::default(),
+        last_spill_file: std::sync::Arc::default(),
         hot_bytes_max: swarm.hot_bytes_max,
         checkpoints: swarm.checkpoints,
     };

@@ -71,14 +71,8 @@ impl InjectedDamage {
     /// Removes regions whose bytes have changed.
     pub fn close_healed(&mut self, disk_of: impl Fn(usize) -> SimDisk) {
         let healed = self.open.extract_if(.., |region| {
-            let disk = disk_of(region.host);
-            let has_it = |path: &PathBuf| {
-                let content = disk.content(path).unwrap_or_default();
-                content.get(region.offset..).is_some_and(|bytes| bytes.starts_with(&region.bytes))
-            };
-            // The file of a snapshot gets another name with each layer.
-            let directory = region.path.parent().filter(|_| !region.is_of_log);
-            !directory.map_or_else(|| vec![region.path.clone()], |it| snapshots(&disk, it)).iter().any(has_it)
+            let content = disk_of(region.host).content(&region.path).unwrap_or_default();
+            !content.get(region.offset..).is_some_and(|bytes| bytes.starts_with(&region.bytes))
         });
         for region in healed.filter(|region| region.is_of_log) {
             self.closed_count += 1;

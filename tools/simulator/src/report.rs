@@ -65,10 +65,8 @@ counts! {
     compacted_segments,
     /// Checkpoints taken.
     checkpoints,
-    /// Snapshots that were made of a checkpoint.
-    assembled_snapshots,
-    /// Those among them that were appended to the file of an earlier one.
-    appended_snapshots,
+    /// Copies of spill files that were corrupted.
+    damaged_spill_files,
     /// Starts of replicas from a checkpoint.
     checkpoint_starts,
     /// Variables that came back into memory.

@@ -17,7 +17,7 @@ use super::{Counts, Outcome, Plan, run_world};
 pub const SCENARIOS: [(&str, &str); 15] = [
     ("calm", "no faults at all"),
     ("cold", "variables leave memory at once, while disks are slow or full and processes are killed"),
-    ("checkpoints", "starts from checkpoints, and snapshots made of them, between kills and power losses"),
+    ("checkpoints", "starts from checkpoints between kills, power losses and corruption of spill files"),
     ("power-loss", "the power fails every 3 s, with the loss of any unflushed sectors"),
     ("kill", "the process is killed every 3 s; the page cache remains"),
     ("io-error", "disk operations fail every 3 s: the process ends with exit code 20"),
@@ -35,10 +35,7 @@ pub const SCENARIOS: [(&str, &str); 15] = [
         "crash-everywhere",
         "a short run that crashes at each of the first 500 disk operations, and at some later ones",
     ),
-    (
-        "crash-in-checkpoints",
-        "the same while rows leave memory, and checkpoints and snapshots of them are written",
-    ),
+    ("crash-in-checkpoints", "the same while rows leave memory, and checkpoints are written"),
 ];
 
 pub use cluster::CLUSTER_SCENARIOS;
@@ -67,8 +64,9 @@ pub fn run(name: &'static str, plan: &Plan, trace: Trace) -> Outcome {
         }
         "checkpoints" => {
             swarm.with_checkpoints();
-            swarm.faults = FaultTimes { kill: 3 * second, power_loss: 5 * second, ..none };
-            proof = |counts| counts.checkpoint_starts;
+            swarm.faults =
+                FaultTimes { kill: 3 * second, power_loss: 5 * second, snapshot_damage: second, ..none };
+            proof = |counts| counts.checkpoint_starts.min(counts.damaged_spill_files);
         }
         "power-loss" => {
             swarm.faults = FaultTimes { power_loss: 3 * second, ..none };
@@ -116,7 +114,7 @@ pub fn run(name: &'static str, plan: &Plan, trace: Trace) -> Outcome {
                 swarm.with_checkpoints();
                 (swarm.hot_bytes_max, swarm.partition_count) = (0, 1);
             };
-            let proof: Proof = |counts| counts.checkpoint_starts.min(counts.appended_snapshots);
+            let proof: Proof = |counts| counts.checkpoint_starts;
             return crash_everywhere(plan, trace, with_cold_rows).with(name, proof);
         }
         other => panic!("no scenario is called {other}"),

@@ -143,13 +143,8 @@ pub struct Swarm {
 }
 
 /// Checkpoints of states of any size.
-const SMALL_CHECKPOINTS: CheckpointSettings = CheckpointSettings {
-    log_bytes: 8 << 10,
-    log_factor: 0,
-    copied_above: 0,
-    percent_in_file: 0,
-    ..CheckpointSettings::USUAL
-};
+const SMALL_CHECKPOINTS: CheckpointSettings =
+    CheckpointSettings { log_factor: 0, copied_above: 0, file_bytes: 32 << 10 };
 
 /// Default duration of the faults, seconds.
 pub const FAULTS_SECONDS: u64 = 60;
@@ -163,17 +158,16 @@ impl Swarm {
         let mut alone = Self::of_one(seed, seconds);
         alone.hot_bytes_max = Rng::new(seed, 9).pick(&[usize::MAX, usize::MAX, usize::MAX, 0, 8 << 10]);
         if Rng::new(seed, 10).permille(500) {
-            let layers_max = Rng::new(seed, 11).pick(&[0, 3, 128, 128]);
-            alone.checkpoints = CheckpointSettings { layers_max, ..SMALL_CHECKPOINTS };
+            let file_bytes = Rng::new(seed, 11).pick(&[0, 32 << 10, 1 << 20]);
+            alone.checkpoints = CheckpointSettings { file_bytes, ..SMALL_CHECKPOINTS };
         }
         if broker_count == 1 { alone } else { alone.of_several(broker_count, &mut of_cluster) }
     }
 
-    /// Takes several checkpoints between two snapshots, even in a short run.
+    /// Takes many checkpoints, even in a short run.
     pub fn with_checkpoints(&mut self) {
-        self.checkpoints =
-            CheckpointSettings { log_bytes: 2 << 10, roomy_log_factor: 2, ..SMALL_CHECKPOINTS };
-        self.snapshot_log_bytes = 16 << 10;
+        self.checkpoints = SMALL_CHECKPOINTS;
+        self.snapshot_log_bytes = 4 << 10;
     }
 
     /// Spreads it over several machines.

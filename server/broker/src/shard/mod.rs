@@ -151,14 +151,12 @@ impl BrokerShard {
         self
     }
 
-    /// Tells the partitions how much room the disk has.
+    /// Notifies the partitions when the disk becomes nearly full or has space again.
     fn look_at_disk(&mut self, now_ns: u64) {
         if let Some(full) = self.disk_space.look(now_ns) {
             self.partitions.iter_mut().for_each(|partition| partition.set_disk_full(full));
             self.view.set_disk_full(full);
         }
-        let room_bytes = self.disk_space.room_for_each(self.view.map().held_count());
-        self.partitions.iter_mut().for_each(|partition| partition.set_disk_room(room_bytes));
     }
 
     /// The partitions that live here; none before the start.

@@ -135,7 +135,6 @@ impl BrokerShard {
             return Ok(opened);
         }
         partition.set_disk_full(self.disk_space.is_full());
-        partition.set_disk_room(self.disk_space.room_for_each(self.view.map().held_count()));
         if let Some(memory) = &mut self.memory {
             memory.look_soon();
         }

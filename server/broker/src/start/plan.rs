@@ -103,6 +103,7 @@ pub(super) fn settings(plan: &Plan, replica: ReplicaSpec) -> PartitionSettings {
             log_bytes: plan.config.snapshot_log_bytes,
             retention_bytes: retention_bytes(plan),
             ahead: LoadAhead::default(),
+            last_spill_file: Arc::default(),
             hot_bytes_max: plan.memory_share(HOT_ROWS_PART),
             checkpoints: CheckpointSettings {
                 log_factor: plan.config.checkpoint_log_factor,

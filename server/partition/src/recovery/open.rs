@@ -27,11 +27,11 @@ impl Partition {
     /// # Errors
     /// The journal or the hard state cannot be opened or is damaged, or the log cannot be replayed: the process ends.
     pub fn open(io: &mut dyn Io, settings: PartitionSettings) -> Result<Self, Fatal> {
-        let mut has_dropped_checkpoint = false;
-        match Self::try_open(io, settings.clone(), &mut has_dropped_checkpoint) {
-            Err(fatal) if has_dropped_checkpoint => {
-                tracing::warn!("{fatal}; falling back from the checkpoint to the snapshot");
-                Self::try_open(io, settings, &mut has_dropped_checkpoint)
+        let mut suspects_checkpoint = false;
+        match Self::try_open(io, settings.clone(), &mut suspects_checkpoint) {
+            Err(fatal) if suspects_checkpoint => {
+                tracing::warn!("{fatal}; verifying the checkpoint and trying again");
+                Self::try_open(io, settings, &mut suspects_checkpoint)
             }
             opened => opened,
         }
@@ -40,7 +40,7 @@ impl Partition {
     fn try_open(
         io: &mut dyn Io,
         settings: PartitionSettings,
-        has_dropped_checkpoint: &mut bool,
+        suspects_checkpoint: &mut bool,
     ) -> Result<Self, Fatal> {
         let kept = Box::new(settings.clone());
         let PartitionSettings { engine, mut journal, consensus, helper, .. } = settings;
@@ -58,7 +58,7 @@ impl Partition {
             hard_state_token: Token(journal.token_base.0 | 1 << Options::TOKEN_BITS),
         };
         reader.drop_superseded(&*io.files())?;
-        let Restored { mut engine, mut journal, report, mut snapshots, loaded, cold_file } =
+        let Restored { mut engine, mut journal, report, mut snapshots, loaded, spill_files } =
             reader.restore(io)?;
         let applied = loaded.as_ref().map_or(0, |loaded| loaded.index);
         journal.ignore_damage(applied);
@@ -86,15 +86,15 @@ impl Partition {
             start.base = start.snapshot;
         }
         let (files, cold) = (io.files(), settings.snapshots.cold_file());
-        let mut spill = BlockingSpill::new(&*files, &cold, cold_file);
+        let mut spill = BlockingSpill::new(&*files, &cold, spill_files);
         let tables = (&mut *engine, &mut spill);
         let mut replayed =
             replay(tables, &journal, id, &start, (committed, settled), &damages).inspect_err(|_| {
                 // Rows of it are damaged, or the log does not fit it.
-                *has_dropped_checkpoint = snapshots.status().has_loaded_checkpoint;
-                snapshots.drop_checkpoint(&*files);
+                *suspects_checkpoint = snapshots.status().has_loaded_checkpoint;
+                snapshots.verify_at_next_start(&*files);
             })?;
-        let cold_file = spill.into_file();
+        let spill_files = spill.into_files();
         if is_forced {
             let members = MemberSet::of(&[consensus.node.get()]).expect("one");
             replayed.configuration = Configuration::of_voters(members);
@@ -117,7 +117,7 @@ impl Partition {
         // The configuration may be that of an earlier entry.
         let configuration = (replayed.configuration, replayed.applied);
         let spill_token = Token(settings.snapshots.token_base.0 + (1 << Options::TOKEN_BITS));
-        let spill = Spill::new(id, cold, spill_token, helper.clone(), cold_file);
+        let spill = Spill::new(id, cold, spill_token, helper.clone(), spill_files);
         let mut partition = Self {
             id,
             spill: Box::new(spill),

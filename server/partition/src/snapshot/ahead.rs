@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tidemill_core::io::Files;
 
+use super::SnapshotSettings;
 use super::meta::SnapshotMeta;
 use super::read::{LoadedState, load_with_reader};
 use super::store::list;
-use super::{SnapshotSettings, checkpoint};
 
 /// A state and what it is of.
 pub(super) type Loaded = (SnapshotMeta, LoadedState);
@@ -69,28 +69,11 @@ impl SnapshotSettings {
     /// Loads the newest snapshot, for the partition that is opened with these settings or a clone of them. One that cannot
     /// be used is left to the opening, which goes back to the one before. Blocking.
     pub fn load_ahead(&self, files: &dyn Files) {
-        let checkpoint = checkpoint::newest(files, &self.directory);
-        let loaded = checkpoint.and_then(|index| self.load_checkpoint(files, index, true));
-        if loaded.is_some() {
-            *self.ahead.state() = loaded;
-            return;
-        }
         let found = list(files, &self.directory).ok().and_then(|found| found.into_iter().next());
         let how = (&self.ahead, &self.cold_file());
         let loaded = found
             .and_then(|found| load_with_reader(files, &found.path, self.identity, found.index, how).ok());
         *self.ahead.state() = loaded;
-    }
-
-    /// Loads the checkpoint of entry `index`, if it can be used.
-    pub(super) fn load_checkpoint(&self, files: &dyn Files, index: u64, reads_ahead: bool) -> Option<Loaded> {
-        match checkpoint::load(files, self, index, reads_ahead) {
-            Ok(loaded) => Some(loaded),
-            Err(error) => {
-                tracing::warn!(partition = self.identity.partition, "{error}; falling back to the snapshot");
-                None
-            }
-        }
     }
 }
 

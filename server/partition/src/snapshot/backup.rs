@@ -8,18 +8,20 @@ use tidemill_engine::StateCheck;
 use tidemill_engine::table::LoadError;
 use tidemill_journal::Identity;
 
+use super::block::{Kind, ROW_BYTES_USUAL};
+use super::encoder::{Encoder, first_rows};
 use super::meta::SnapshotMeta;
-use super::read::{Sink, SnapshotError, check_digests, read_file, read_meta_of};
+use super::read::{Blocks, Reading, Sink, SnapshotError, check_digests};
 use super::store::{Origin, list, name, temporary_name};
-use super::writer::BlockWriter;
+use crate::spill::SpillFiles;
 
-/// A snapshot file that is open: it can be read even when the partition has removed it.
+/// An open snapshot with its spill files. It stays readable after the partition has deleted it.
 #[derive(Clone, Debug)]
 pub struct OpenSnapshot {
-    file: File,
-    path: PathBuf,
-    identity: Identity,
-    index: u64,
+    pub(super) file: File,
+    pub(super) identity: Identity,
+    pub(super) index: u64,
+    pub(super) spill: SpillFiles,
 }
 
 /// Opens the snapshots in a directory of states up to entry `index`, newest first.
@@ -33,10 +35,16 @@ pub fn open_up_to(
     index: u64,
 ) -> Result<Vec<OpenSnapshot>, IoError> {
     let found = list(files, directory)?.into_iter().filter(|found| found.index <= index);
-    let mut open = Vec::new();
+    let (mut open, mut spill) = (Vec::new(), SpillFiles::default());
     for found in found {
         match files.open(&found.path, OpenOptions::default()) {
-            Ok(file) => open.push(OpenSnapshot { file, path: found.path, identity, index: found.index }),
+            Ok(file) => {
+                let snapshot =
+                    OpenSnapshot { file, identity, index: found.index, spill: SpillFiles::default() };
+                // If this fails, reading the snapshot tries again and reports the error.
+                let _ = snapshot.reading(files).and_then(|it| it.open_spill_files(files, &mut spill, false));
+                open.push(OpenSnapshot { spill: spill.clone(), ..snapshot });
+            }
             // A newer one has taken its place since.
             Err(error) if error.is_not_found() => {}
             Err(error) => return Err(error),
@@ -60,6 +68,10 @@ impl Sink for Checked<'_> {
 }
 
 impl OpenSnapshot {
+    pub(super) fn reading(&self, files: &dyn Files) -> Result<Reading, SnapshotError> {
+        Reading::begin(files, Blocks::of_file(files, self.file.clone(), self.identity, self.index)?)
+    }
+
     /// The entry whose state it is.
     pub fn index(&self) -> u64 {
         self.index
@@ -70,7 +82,7 @@ impl OpenSnapshot {
     /// # Errors
     /// There is no intact head.
     pub fn meta(&self, files: &dyn Files) -> Result<SnapshotMeta, SnapshotError> {
-        read_meta_of(files, (self.file.clone(), &self.path), self.identity, self.index)
+        self.reading(files).map(|reading| reading.meta)
     }
 
     /// Hands whole rows to `take`, and checks all of the file.
@@ -83,8 +95,8 @@ impl OpenSnapshot {
         take: &mut dyn FnMut(&[u8]),
     ) -> Result<SnapshotMeta, SnapshotError> {
         let mut sink = Checked { check: StateCheck::default(), take };
-        let meta = read_file(files, (self.file.clone(), &self.path), self.identity, self.index, &mut sink)?;
-        check_digests(&self.path, &meta, sink.check.sums())?;
+        let meta = self.reading(files)?.read_all(files, self.spill.clone(), &mut sink)?;
+        check_digests(self.file.path(), &meta, sink.check.sums())?;
         Ok(meta)
     }
 }
@@ -94,7 +106,10 @@ pub struct SnapshotWriter<'a> {
     files: &'a dyn Files,
     directory: PathBuf,
     index: u64,
-    blocks: BlockWriter,
+    file: File,
+    encoder: Encoder,
+    /// Rows that do not fill a block yet.
+    rows: Vec<u8>,
 }
 
 impl<'a> SnapshotWriter<'a> {
@@ -111,26 +126,52 @@ impl<'a> SnapshotWriter<'a> {
         files.create_directories(directory)?;
         let path = directory.join(temporary_name(meta.index, Origin::Installed, 1));
         let options = OpenOptions { write: true, create: true, exclusive: true, ..OpenOptions::default() };
-        let blocks = BlockWriter::begin(files, files.open(&path, options)?, identity, meta)?;
-        Ok(Self { files, directory: directory.to_owned(), index: meta.index, blocks })
+        assert!(!meta.is_checkpoint(), "a backup contains all rows");
+        let (file, encoder) = (files.open(&path, options)?, Encoder::new(identity, meta));
+        Ok(Self {
+            files,
+            directory: directory.to_owned(),
+            index: meta.index,
+            file,
+            encoder,
+            rows: Vec::new(),
+        })
+    }
+
+    fn write_output(&mut self) -> Result<(), IoError> {
+        let output = std::mem::take(&mut self.encoder.output);
+        self.files.write_at(&self.file, self.encoder.length - output.len() as u64, &output)
     }
 
     /// Writes whole rows.
     ///
     /// # Errors
     /// The disk failed. What are no rows is found by the caller, who checks them.
-    pub fn rows(&mut self, slice: &[u8]) -> Result<(), IoError> {
-        self.blocks.rows(self.files, slice)
+    pub fn rows(&mut self, mut slice: &[u8]) -> Result<(), IoError> {
+        while let length @ 1.. = first_rows(slice, ROW_BYTES_USUAL.saturating_sub(self.rows.len())) {
+            if !self.rows.is_empty() && self.rows.len() + length > ROW_BYTES_USUAL {
+                self.encoder.put(Kind::Rows, &std::mem::take(&mut self.rows));
+                self.write_output()?;
+            }
+            self.rows.extend_from_slice(&slice[..length]);
+            slice = &slice[length..];
+        }
+        Ok(())
     }
 
     /// Writes the rest. The snapshot is durable afterwards.
     ///
     /// # Errors
     /// The disk failed.
-    pub fn finish(self) -> Result<(), IoError> {
-        self.blocks.finish(self.files)?;
+    pub fn finish(mut self) -> Result<(), IoError> {
+        if !self.rows.is_empty() {
+            self.encoder.put(Kind::Rows, &self.rows);
+        }
+        self.encoder.finish();
+        self.write_output()?;
+        self.files.sync_data(&self.file)?;
         let from = self.directory.join(temporary_name(self.index, Origin::Installed, 1));
-        self.files.rename(&from, &self.directory.join(name(self.index, Origin::Installed)))?;
+        self.files.rename(&from, &self.directory.join(name(self.index, 0, Origin::Installed)))?;
         self.files.sync_directory(&self.directory)
     }
 }

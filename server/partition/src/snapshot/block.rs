@@ -15,8 +15,8 @@
 use tidemill_core::io::BLOCK_BYTES;
 use tidemill_journal::{Identity, checksum};
 
-/// The newest format of files: the one with layers. A change is a new number, and old files stay readable.
-pub const FORMAT_VERSION: u32 = 2;
+/// The newest file format, that of checkpoints. A change is a new number, and old files stay readable.
+pub const FORMAT_VERSION: u32 = 3;
 /// The format of head and rows, which are the same in all files and in backups.
 pub const ROWS_VERSION: u32 = 1;
 /// Bytes before a block's body.
@@ -41,14 +41,20 @@ pub enum Kind {
     Sums = 4,
     /// Of a checkpoint: places of rows.
     Parts = 5,
-    /// The beginning of a layer (`layers/`).
+    /// The beginning of a layer (`layers.rs`).
     Layer = 6,
+    /// The first block of a checkpoint, which lists its spill files.
+    Files = 7,
 }
 
 impl Kind {
     /// The version that such a block names.
     fn version(self) -> u32 {
-        if self == Self::Layer { FORMAT_VERSION } else { ROWS_VERSION }
+        match self {
+            Self::Layer => 2,
+            Self::Files => 3,
+            _ => ROWS_VERSION,
+        }
     }
 }
 
@@ -69,7 +75,7 @@ pub struct BlockHeader {
     pub before: u64,
 }
 
-fn u32_at(bytes: &[u8], at: usize) -> u32 {
+pub(super) fn u32_at(bytes: &[u8], at: usize) -> u32 {
     u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"))
 }
 
@@ -77,10 +83,15 @@ pub(super) fn u64_at(bytes: &[u8], at: usize) -> u64 {
     u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
 }
 
+/// The size of a block whose body has `length` bytes.
+pub(super) fn padded_bytes(length: usize) -> usize {
+    (BLOCK_HEADER_BYTES + length).next_multiple_of(BLOCK_BYTES)
+}
+
 impl BlockHeader {
     /// Bytes that the block takes in the file.
     pub fn padded_bytes(&self) -> usize {
-        (BLOCK_HEADER_BYTES + self.length).next_multiple_of(BLOCK_BYTES)
+        padded_bytes(self.length)
     }
 
     /// Reads a header; `None` when these bytes are none of this version. The checksum is told apart by
@@ -96,6 +107,7 @@ impl BlockHeader {
             4 => Kind::Sums,
             5 => Kind::Parts,
             6 => Kind::Layer,
+            7 => Kind::Files,
             _ => return None,
         };
         let length = u32_at(bytes, 48) as usize;
@@ -122,7 +134,7 @@ impl BlockHeader {
     }
 
     /// Writes header and padding around a body that is at its place in `block`; gives the checksum.
-    pub fn put_around(&self, block: &mut [u8]) -> u64 {
+    fn put_around(&self, block: &mut [u8]) -> u64 {
         assert!(self.length <= BLOCK_BODY_BYTES_MAX, "a body of {} bytes", self.length);
         assert_eq!(block.len(), self.padded_bytes(), "it is one block");
         let mut header = [0u8; BLOCK_HEADER_BYTES];

@@ -1,15 +1,19 @@
 //! When the log is cut, and how much of what is superfluous stays to be written again.
 //!
 //! Snapshots of a large state are far apart, so each makes many segments superfluous at once. They leave the log one by one, as
-//! the journal needs new ones. The disk has had room for them, and would need it again before the next snapshot.
+//! the journal needs new ones. The disk has had room for them, and would need it again before the next snapshot. All of them
+//! are deleted when the journal has not needed a segment for a while.
+
+use std::collections::VecDeque;
 
 use tidemill_core::ids::Index;
-use tidemill_journal::Journal;
+use tidemill_journal::{Journal, LogPosition};
 
 use super::Snapshots;
+use super::schedule::CLEANUP_NS;
 
-/// When the journal has needed no segment for so long, all superfluous ones go, ns.
-const IDLE_NS: u64 = 600_000_000_000;
+/// The number of deleted checkpoints whose positions are remembered.
+const FORMER_COUNT_MAX: usize = 1_024;
 
 /// What the last cut of the log has known.
 #[derive(Default)]
@@ -18,9 +22,18 @@ pub(super) struct Compaction {
     used: Option<(u64, u64)>,
     is_idle: bool,
     is_done: bool,
+    /// The positions of deleted checkpoints, oldest first.
+    former: VecDeque<LogPosition>,
 }
 
 impl Compaction {
+    pub(super) fn note_deleted_checkpoint(&mut self, position: LogPosition) {
+        if self.former.len() == FORMER_COUNT_MAX {
+            self.former.pop_front();
+        }
+        self.former.push_back(position);
+    }
+
     /// More may have become superfluous.
     pub(super) fn repeat(&mut self) {
         self.is_done = false;
@@ -30,7 +43,7 @@ impl Compaction {
     fn is_due(&mut self, segment_count: u64, now_ns: u64) -> bool {
         let known = self.used.filter(|(count, _)| *count == segment_count);
         let (_, since_ns) = *self.used.insert(known.unwrap_or((segment_count, now_ns)));
-        let is_idle = now_ns.saturating_sub(since_ns) >= IDLE_NS;
+        let is_idle = now_ns.saturating_sub(since_ns) >= CLEANUP_NS;
         let is_due = !self.is_done || known.is_none() || is_idle != self.is_idle;
         (self.is_idle, self.is_done) = (is_idle, true);
         is_due
@@ -38,6 +51,16 @@ impl Compaction {
 }
 
 impl Snapshots {
+    /// The entry after which Raft serves other replicas from the log. Checkpoints are frequent but expensive to send, so
+    /// this includes the log that is only retained for readers.
+    pub(super) fn replication_base(&self, journal: &Journal) -> Option<LogPosition> {
+        let (first, superfluous) = (journal.first_index().get(), self.superfluous()?);
+        let mut former = self.compaction.former.iter().copied();
+        former
+            .find(|position| position.index + 1 >= first && position.index < superfluous.index)
+            .or(Some(superfluous))
+    }
+
     /// Returns whether the log was cut.
     pub(super) fn compact(&mut self, journal: &mut Journal, now_ns: u64) -> bool {
         if !self.compaction.is_due(journal.status().segment_count, now_ns) {
@@ -45,11 +68,16 @@ impl Snapshots {
         }
         let Some(covered) = self.superfluous() else { return false };
         let (index, keep_bytes) = (Index::new(covered.index), self.settings.retention_bytes);
+        let spare_bytes =
+            self.store.newest().map_or(0, |newest| 2 * newest.state_bytes).min(self.interval_bytes());
         let gone = match (self.disk_full, self.compaction.is_idle) {
             (true, _) => journal.compact(index),
             (false, true) => journal.compact_keeping(index, keep_bytes),
-            (false, false) => journal.compact_gradually(index, keep_bytes, self.log_bytes_between()),
+            (false, false) => journal.compact_gradually(index, keep_bytes, spare_bytes),
         };
+        if self.compaction.is_idle && !self.disk_full {
+            journal.delete_recyclable();
+        }
         self.status.compacted_segment_count += gone as u64;
         gone > 0
     }

@@ -1,9 +1,10 @@
 //! What a snapshot or a checkpoint reads out of the tables, some bytes a turn, until it is in blocks.
 
 use tidemill_engine::Engine;
-use tidemill_engine::table::{SnapshotRows, SnapshotStep};
+use tidemill_engine::table::SnapshotStep;
 
 use super::block::Kind;
+use super::encoder::first_rows;
 
 /// Bytes of rows that are read out of the tables in one turn. With the smallest rows that takes 0.1 ms.
 const TURN_BYTES: usize = 8 << 10;
@@ -86,6 +87,7 @@ impl Content {
             true => (Kind::Parts, left.len()),
             false => (Kind::Rows, first_rows(left, self.block_bytes)),
         };
+        assert!(length > 0 || left.is_empty(), "tables write whole rows");
         if length > 0 {
             put(kind, &left[..length]);
             self.at += length;
@@ -100,18 +102,4 @@ impl Content {
     pub(super) fn is_complete(&self) -> bool {
         self.phase == Phase::Complete && self.at == self.bytes.len()
     }
-}
-
-/// Bytes of the first rows that fill a block: whole rows, at least one.
-fn first_rows(rows: &[u8], block_bytes: usize) -> usize {
-    let mut end = 0;
-    let mut walk = SnapshotRows::new(rows);
-    while let Some(row) = walk.next() {
-        row.expect("tables write whole rows");
-        if end > 0 && walk.offset() > block_bytes {
-            break;
-        }
-        end = walk.offset();
-    }
-    end
 }

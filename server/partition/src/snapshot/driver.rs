@@ -11,7 +11,7 @@
 //! follower gets a snapshot in the middle of its log when no replica can repair damaged entries.
 
 use tidemill_core::ids::{Index, PartitionId, Term};
-use tidemill_core::io::{File, Io};
+use tidemill_core::io::Io;
 use tidemill_engine::Engine;
 use tidemill_journal::LogPosition;
 use tidemill_raft::message::codec::{self, FRAME_HEADER_BYTES};
@@ -21,6 +21,7 @@ use tidemill_raft::{NodeId, Raft, SnapshotEvent};
 use super::{Arriving, Installed, Offer, Receipt, SnapshotPoint, Snapshots};
 use crate::log::{ReplicaLog, entry_id};
 use crate::membership::Membership;
+use crate::spill::Spill;
 use crate::{Peers, ReplicaFrame};
 
 /// The snapshots of one partition, and what of them is on its way to or from other replicas.
@@ -46,7 +47,7 @@ impl SnapshotDriver {
     pub(crate) fn drive(
         &mut self,
         io: &mut dyn Io,
-        (engine, applied, rows): (&mut Engine, u64, Option<&File>),
+        (engine, applied, spill): (&mut Engine, u64, &mut Spill),
         log: &mut ReplicaLog,
         raft: &mut Raft,
         membership: &Membership,
@@ -57,12 +58,17 @@ impl SnapshotDriver {
         // before a snapshot of them, and the next start would report lost writes.
         let committed = log.stored_commit();
         let configuration = |out: &mut Vec<u8>| membership.encode_as_of(applied, out);
-        let point = SnapshotPoint { log_position, committed, configuration: &configuration, rows };
+        let point = SnapshotPoint {
+            log_position,
+            committed,
+            configuration: &configuration,
+            is_copying: spill.is_copying(),
+        };
         self.snapshots.request_from(log.journal().requested_snapshot());
         self.snapshots.track_receivers(raft);
-        let is_cut = self.snapshots.drive(io, engine, log.journal_mut(), point, now_ns);
-        if let Some(superfluous) = self.snapshots.superfluous().filter(|_| is_cut) {
-            raft.compacted(entry_id(superfluous));
+        let is_cut = self.snapshots.drive(io, engine, log.journal_mut(), &mut spill.files, point, now_ns);
+        if is_cut && let Some(base) = self.snapshots.replication_base(log.journal()) {
+            raft.compacted(entry_id(base));
         }
     }
 
@@ -147,7 +153,7 @@ impl SnapshotDriver {
                         tracing::info!(partition, broker, index = %last_included.index, bytes, "sending a snapshot");
                     }
                     if !helps {
-                        // After a start from a checkpoint, consensus may know no log before its entry.
+                        // The snapshot that the log continues was discarded.
                         self.snapshots.request_from(raft.log().base().index.get());
                         raft.snapshot_unavailable(to);
                     }

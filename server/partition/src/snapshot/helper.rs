@@ -2,7 +2,6 @@
 
 use std::sync::{Arc, mpsc};
 
-use tidemill_core::background::give_way;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::io::Waker;
 use tidemill_core::shard::spawn_pinned;
@@ -17,7 +16,7 @@ const WAITING_COUNT_MAX: usize = 1024;
 #[derive(Clone)]
 pub struct Helper {
     usual: Option<Jobs>,
-    behind: Option<Jobs>,
+    lengthy: Option<Jobs>,
 }
 
 /// Work that the helper does.
@@ -39,11 +38,10 @@ impl<T> Task<T> {
     }
 }
 
-/// Starts a thread that calls `begin` and then does jobs, until nobody can send one.
-fn start_thread(name: &str, begin: fn()) -> Result<Jobs, Fatal> {
+/// Starts a thread that runs jobs, until nobody can send one.
+fn start_thread(name: &str) -> Result<Jobs, Fatal> {
     let (sender, receiver) = mpsc::sync_channel::<Job>(WAITING_COUNT_MAX);
     let thread = spawn_pinned(name, None, move |_| {
-        begin();
         receiver.into_iter().for_each(|job| job());
         Ok(())
     });
@@ -78,13 +76,13 @@ impl Helper {
     /// # Errors
     /// No thread to be had.
     pub fn start() -> Result<Self, Fatal> {
-        let (usual, behind) = (start_thread("helper", || ())?, start_thread("helper-behind", give_way)?);
-        Ok(Self { usual: Some(usual), behind: Some(behind) })
+        let (usual, lengthy) = (start_thread("helper")?, start_thread("helper-lengthy")?);
+        Ok(Self { usual: Some(usual), lengthy: Some(lengthy) })
     }
 
     /// Does all work at once, on the calling thread.
     pub fn inline() -> Self {
-        Self { usual: None, behind: None }
+        Self { usual: None, lengthy: None }
     }
 
     /// Hands `work` to the helper; `waker` wakes the shard when it is done.
@@ -95,12 +93,12 @@ impl Helper {
         run_on(self.usual.as_ref(), waker, work)
     }
 
-    /// The same for work that nobody waits for: on a busy core, shards and gateway threads go first.
-    pub fn run_behind<T: Send + 'static>(
+    /// Runs lengthy work on a second thread, so that it does not delay reads of the log.
+    pub fn run_lengthy<T: Send + 'static>(
         &self,
         waker: Waker,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Task<T> {
-        run_on(self.behind.as_ref(), waker, work)
+        run_on(self.lengthy.as_ref(), waker, work)
     }
 }

@@ -1,46 +1,40 @@
-//! Reads the rows of a checkpoint, and those in the segments that it lists. Blocking.
+//! Reads the rows of a checkpoint or layer, and the rows in the segments that it lists. Blocking.
 
 use std::collections::VecDeque;
-use std::ops::Range;
 
-use tidemill_core::io::{AlignedBuffer, BLOCK_BYTES, File, Files, IoError};
-use tidemill_engine::table::{ListedSegment, ListedSegments, LoadError, SEGMENT_BYTES, unpack_rows};
+use tidemill_core::io::{AlignedBuffer, BLOCK_BYTES, File, Files};
+use tidemill_engine::StateCheck;
+use tidemill_engine::table::{ListedSegment, LoadError, SEGMENT_BYTES, format_2_hash, unpack_rows};
 
 use super::meta::SnapshotMeta;
-use super::read::{Blocks, Reading, Sink, SnapshotError};
+use super::read::{Reading, Sink, SnapshotError};
+use crate::spill::{READ_ATTEMPTS, SpillFiles};
 
-/// What comes next in a checkpoint.
-pub(super) enum Listed<'a> {
-    /// A block was read, which has these rows or none.
-    Rows(&'a [u8]),
+/// An item of a checkpoint.
+pub(super) enum Listed {
+    /// Rows of the checkpoint itself, unpacked.
+    Rows(Vec<u8>),
     Segment(ListedSegment),
-    /// All of it was read, and is sound.
-    End,
-}
-
-/// Whether the rows in the blocks of a checkpoint are wanted.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Rows {
-    Unpacked,
-    Skipped,
 }
 
 /// A checkpoint that is read one block at a time.
 pub(super) struct Listing {
     reading: Reading,
-    found: Found,
+    decoded: Decoded,
+    segments: SegmentReader,
 }
 
-/// What the last block has brought.
-struct Found {
-    rows: Option<Vec<u8>>,
-    listed: ListedSegments,
-    segments: VecDeque<ListedSegment>,
+/// The remaining items of the last block.
+struct Decoded {
+    items: VecDeque<Listed>,
+    /// The offsets of the remaining segments of a layer.
+    offsets: Option<std::vec::IntoIter<u64>>,
 }
 
-impl Sink for Found {
+impl Sink for Decoded {
     fn rows(&mut self, slice: &[u8]) -> Result<(), LoadError> {
-        self.rows.as_mut().map_or(Ok(()), |rows| unpack_rows(slice, rows))
+        let mut rows = Vec::with_capacity(slice.len());
+        unpack_rows(slice, &mut rows).map(|()| self.items.push_back(Listed::Rows(rows)))
     }
 
     fn sums(&mut self, _body: &[u8]) -> Result<(), LoadError> {
@@ -48,102 +42,110 @@ impl Sink for Found {
     }
 
     fn parts(&mut self, mut body: &[u8]) -> Result<(), LoadError> {
-        assert!(self.segments.is_empty(), "the segments before were taken");
         while !body.is_empty() {
-            self.segments.push_back(self.listed.take(&mut body).ok_or(LoadError::Malformed { offset: 0 })?);
+            let segment = match &mut self.offsets {
+                Some(offsets) => {
+                    offsets.next().and_then(|start| ListedSegment::take_format_2(start, &mut body))
+                }
+                None => ListedSegment::take(&mut body),
+            };
+            let segment = segment.ok_or(LoadError::Malformed { offset: 0 })?;
+            self.items.extend((segment.row_bytes() > 0).then_some(Listed::Segment(segment)));
         }
         Ok(())
     }
 }
 
 impl Listing {
-    /// Reads the head.
-    pub(super) fn begin(files: &dyn Files, blocks: Blocks, rows: Rows) -> Result<Self, SnapshotError> {
-        let rows = (rows == Rows::Unpacked).then(Vec::new);
-        let found = Found { rows, listed: ListedSegments::default(), segments: VecDeque::new() };
-        Ok(Self { reading: Reading::begin(files, blocks)?, found })
+    pub(super) fn new(reading: Reading) -> Self {
+        let offsets = reading.blocks.layer.as_ref().map(|layer| layer.offsets.clone().into_iter());
+        let segments = SegmentReader { is_format_2: offsets.is_some(), ..SegmentReader::new() };
+        Self { reading, decoded: Decoded { items: VecDeque::new(), offsets }, segments }
     }
 
-    pub(super) fn meta(&self) -> &SnapshotMeta {
-        &self.reading.meta
+    pub(super) fn into_meta(self) -> SnapshotMeta {
+        self.reading.meta
     }
 
-    /// Reads one block at most.
-    pub(super) fn next(&mut self, files: &dyn Files) -> Result<Listed<'_>, SnapshotError> {
-        if let Some(segment) = self.found.segments.pop_front() {
-            return Ok(Listed::Segment(segment));
-        }
-        self.found.rows.iter_mut().for_each(Vec::clear);
-        let has_ended = self.meta().block_count > 0 || !self.reading.step(files, &mut self.found)?;
-        Ok(if has_ended { Listed::End } else { Listed::Rows(self.found.rows.as_deref().unwrap_or_default()) })
+    /// The next item, or `None` at the end of an intact file.
+    pub(super) fn next(&mut self, files: &dyn Files) -> Result<Option<Listed>, SnapshotError> {
+        while self.decoded.items.is_empty() && self.reading.step(files, &mut self.decoded)? {}
+        Ok(self.decoded.items.pop_front())
+    }
+
+    /// The rows of the next item, or `None` at the end of an intact file.
+    pub(super) fn next_rows(
+        &mut self,
+        files: &dyn Files,
+        spill: &SpillFiles,
+    ) -> Result<Option<Vec<u8>>, SnapshotError> {
+        let segment = match self.next(files)? {
+            None => return Ok(None),
+            Some(Listed::Rows(rows)) => return Ok(Some(rows)),
+            Some(Listed::Segment(segment)) => segment,
+        };
+        let blocks = &self.reading.blocks;
+        let (copies, offset) = match blocks.layer {
+            Some(_) => (std::slice::from_ref(&blocks.file), segment.start()),
+            None => spill.locate(segment.start()),
+        };
+        let rows = self.segments.read(files, copies, offset, &segment);
+        rows.map(Some).ok_or_else(|| corrupt_segment(copies.first().unwrap_or(&blocks.file), offset))
     }
 }
 
-/// Reads segments out of the file of rows, or out of a snapshot that has copies of them.
+/// The error for a segment whose rows cannot be read from any copy.
+pub(super) fn corrupt_segment(file: &File, offset: u64) -> SnapshotError {
+    let what = "the rows of a segment are unreadable or do not match their hash";
+    SnapshotError::Damaged { path: file.path().to_owned(), offset, what }
+}
+
+/// Reads and verifies segments.
 pub(super) struct SegmentReader {
-    file: File,
     buffer: AlignedBuffer,
+    check: StateCheck,
+    is_format_2: bool,
 }
 
 impl SegmentReader {
-    pub(super) fn new(file: File) -> Self {
-        Self { file, buffer: AlignedBuffer::new(SEGMENT_BYTES) }
+    pub(super) fn new() -> Self {
+        Self { buffer: AlignedBuffer::new(SEGMENT_BYTES), check: StateCheck::default(), is_format_2: false }
     }
 
-    /// Reads the pages with these bytes of the segment at `start` to their place in the buffer. Returns where they end.
-    fn fill(&mut self, files: &dyn Files, start: u64, bytes: Range<usize>) -> Result<usize, IoError> {
-        let pages = bytes.start - bytes.start % BLOCK_BYTES..bytes.end.next_multiple_of(BLOCK_BYTES);
-        assert!(!pages.is_empty(), "an empty segment is not read");
+    /// The rows of the segment at `offset`. Each part comes from the first copy in which it is intact. Returns `None` if
+    /// a part has no such copy.
+    pub(super) fn read(
+        &mut self,
+        files: &dyn Files,
+        copies: &[File],
+        offset: u64,
+        segment: &ListedSegment,
+    ) -> Option<Vec<u8>> {
+        let span = segment.span();
+        let pages = span.start - span.start % BLOCK_BYTES..span.end.next_multiple_of(BLOCK_BYTES);
         if self.buffer.len() < pages.end {
             self.buffer = AlignedBuffer::new(pages.end);
         }
-        let count = files.read_at(&self.file, start + pages.start as u64, &mut self.buffer[pages.clone()])?;
-        self.buffer[pages.start + count..pages.end].fill(0);
-        Ok(pages.end)
-    }
-
-    /// The rows of each part in what was read.
-    fn checked(&self, start: u64, segment: &ListedSegment) -> Result<Vec<&[u8]>, SnapshotError> {
-        segment.rows(&self.buffer).collect::<Result<_, _>>().map_err(|_| SnapshotError::Damaged {
-            path: self.file.path().to_owned(),
-            offset: start,
-            what: "the rows of a segment do not match their hash",
-        })
-    }
-
-    /// The rows of each part of the segment at `start`.
-    pub(super) fn rows(
-        &mut self,
-        files: &dyn Files,
-        start: u64,
-        segment: &ListedSegment,
-    ) -> Result<Vec<&[u8]>, SnapshotError> {
-        if !segment.is_empty() {
-            self.fill(files, start, segment.span())?;
+        let (mut rows, mut missing) = (Vec::with_capacity(span.len()), Vec::new());
+        for (source, hash) in segment.parts() {
+            missing.push((rows.len(), source.clone(), hash));
+            rows.resize(rows.len() + source.len(), 0);
         }
-        self.checked(start, segment)
+        for copy in copies.iter().cycle().take(READ_ATTEMPTS) {
+            let count = files.read_at(copy, offset + pages.start as u64, &mut self.buffer[pages.clone()]);
+            let read = &self.buffer[..pages.start + count.unwrap_or(0)];
+            missing.retain(|(target, source, hash)| {
+                let part = read.get(source.clone()).filter(|part| self.hash(part) == Some(*hash));
+                part.map(|part| rows[*target..][..part.len()].copy_from_slice(part)).is_none()
+            });
+            if missing.is_empty() {
+                return Some(rows);
+            }
+        }
+        None
     }
 
-    /// Hands those rows to `sink`.
-    pub(super) fn rows_into(
-        &mut self,
-        files: &dyn Files,
-        start: u64,
-        segment: &ListedSegment,
-        sink: &mut dyn Sink,
-    ) -> Result<(), SnapshotError> {
-        let taken = self.rows(files, start, segment)?.into_iter().try_for_each(|rows| sink.rows(rows));
-        taken.map_err(|error| SnapshotError::Load { path: self.file.path().to_owned(), error })
-    }
-
-    /// The pages of a segment in the file of rows, up to its last part.
-    pub(super) fn pages(
-        &mut self,
-        files: &dyn Files,
-        segment: &ListedSegment,
-    ) -> Result<&[u8], SnapshotError> {
-        let end = self.fill(files, segment.start(), 0..segment.span().end)?;
-        self.checked(segment.start(), segment)?;
-        Ok(&self.buffer[..end])
+    fn hash(&self, rows: &[u8]) -> Option<u64> {
+        if self.is_format_2 { Some(format_2_hash(rows)) } else { self.check.part_hash(rows) }
     }
 }

@@ -4,13 +4,16 @@
 //! head     0 term u64  8 chain u64  16 next position i64  24 engine time i64  32 digest version u32
 //!         36 table count u32  40 configuration length u32  44 zero u32
 //!         48 tables: number u16, zero u16, zero u32, row count u64, digest u64     then the configuration's bytes
+//! files    0 bytes of all rows u64   8 spill files: number u32, length u32       before the head of a checkpoint
 //! trailer  0 blocks u64 (itself included)   8 bytes of the file u64   16 bytes of rows u64
 //! ```
+
+use std::collections::BTreeMap;
 
 use tidemill_engine::table::{DIGEST_VERSION, TableDigest};
 use tidemill_journal::LogPosition;
 
-use super::block::{BLOCK_BODY_BYTES_MAX, u64_at};
+use super::block::{BLOCK_BODY_BYTES_MAX, u32_at, u64_at};
 
 const FIXED_BYTES: usize = 48;
 pub(super) const TABLE_BYTES: usize = 24;
@@ -42,12 +45,10 @@ pub struct SnapshotMeta {
     pub configuration: Vec<u8>,
     /// Length of the file, up to the end of its layer if it has some; 0 while it is not known.
     pub bytes: u64,
-    /// What its rows take, about. In a file without layers that is all of it.
+    /// The approximate size of all rows, including those in spill files.
     pub state_bytes: u64,
-    /// How much of that was new or superfluous, beside the layer before. Without one that is all of it.
-    pub changed_bytes: u64,
-    /// Layers of the file, up to its own.
-    pub layer_count: u64,
+    /// The number and length of each spill file that it refers to.
+    pub spill_files: BTreeMap<u32, u32>,
     /// Blocks of the file; 0 while they are not known.
     pub block_count: u64,
 }
@@ -78,6 +79,24 @@ impl SnapshotMeta {
     /// The first table that does not hold what it should; tables without rows may be absent.
     pub fn first_difference(&self, found: &[TableDigest]) -> Option<u16> {
         first_difference(&self.tables, found)
+    }
+
+    /// Whether some of its rows are in spill files.
+    pub fn is_checkpoint(&self) -> bool {
+        !self.spill_files.is_empty()
+    }
+
+    /// Encodes the first block of a checkpoint.
+    pub(super) fn encode_files(&self) -> Vec<u8> {
+        let files = self.spill_files.iter().flat_map(|(number, length)| [*number, *length]);
+        self.state_bytes.to_le_bytes().into_iter().chain(files.flat_map(u32::to_le_bytes)).collect()
+    }
+
+    /// Decodes the first block of a checkpoint. Returns `None` if it is malformed.
+    pub(super) fn decode_files(body: &[u8]) -> Option<(u64, BTreeMap<u32, u32>)> {
+        let ([state_bytes, files @ ..], []) = body.as_chunks() else { return None };
+        let files = files.iter().map(|file| (u32_at(file, 0), u32_at(file, 4)));
+        Some((u64::from_le_bytes(*state_bytes), files.collect()))
     }
 
     /// Appends the head's body.
@@ -115,15 +134,14 @@ impl SnapshotMeta {
             configuration: configuration.to_vec(),
             bytes: 0,
             state_bytes: 0,
-            changed_bytes: 0,
-            layer_count: 0,
+            spill_files: BTreeMap::new(),
             block_count: 0,
         };
         (configuration.len() == configuration_bytes && meta.next_position >= 1).then_some(meta)
     }
 }
 
-pub(super) fn put_tables(tables: &[TableDigest], out: &mut Vec<u8>) {
+fn put_tables(tables: &[TableDigest], out: &mut Vec<u8>) {
     for sum in tables {
         out.extend_from_slice(&u64::from(sum.table).to_le_bytes());
         out.extend_from_slice(&sum.row_count.to_le_bytes());
@@ -131,7 +149,7 @@ pub(super) fn put_tables(tables: &[TableDigest], out: &mut Vec<u8>) {
     }
 }
 
-pub(super) fn take_tables(bytes: &[u8]) -> Option<Vec<TableDigest>> {
+fn take_tables(bytes: &[u8]) -> Option<Vec<TableDigest>> {
     let table = |bytes: &[u8]| {
         let table = u16::try_from(u64_at(bytes, 0)).ok()?;
         Some(TableDigest { table, row_count: u64_at(bytes, 8), total: u64_at(bytes, 16) })

@@ -7,42 +7,43 @@
 //! Fault model: a crash at any operation, any bits changed at rest, a full disk. What must hold:
 //! - A snapshot counts once its entry is committed and durable in the log here, its file is durable under its final
 //!   name, and all that was written of it was read back and adds up to the digests that the tables had.
-//! - At most two are kept, and they share no byte. The log behind the *older* of two stays; with one alone the whole log
-//!   stays. So a start can do without the newest, and with one alone without any.
+//! - At most two are kept. They share only spill files, each of which has two copies. The log after the *older* snapshot
+//!   is retained, or the whole log while there is only one. A start therefore survives the loss of any one of these files.
+//! - A spill file is deleted only when neither the tables nor a retained or unfinished snapshot refer to it.
 //! - Whatever fails here fails the snapshot, never the partition.
 
 mod ahead;
-mod assembling;
-mod assembly;
 mod backup;
 mod block;
 mod checkpoint;
-mod checkpoints;
 mod compaction;
 mod content;
-mod copying;
 mod driver;
+mod encoder;
+mod export;
 mod helper;
 mod layers;
 mod listing;
 mod meta;
-mod pace;
 mod part_reader;
 mod read;
 mod receiving;
 mod restore;
+mod schedule;
 mod sending;
 mod store;
 mod stored;
 mod taking;
 #[cfg(test)]
 mod tests;
-mod writer;
+mod verification;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
 
-use tidemill_core::io::{Completion, File, Files, Io, Operation, Token};
+use tidemill_core::io::{Completion, Files, Io, Operation, Token};
 use tidemill_engine::Engine;
 use tidemill_engine::table::DIGEST_VERSION;
 use tidemill_journal::{Identity, Journal, LogPosition, Options};
@@ -58,21 +59,17 @@ pub use read::SnapshotError;
 pub use receiving::{Arriving, Installed, Receipt};
 pub use restore::{Restored, restore};
 pub use sending::Offer;
-pub(crate) use store::hexadecimal;
 pub use store::{Kept, Origin, SnapshotStore, newest_on_disk, next_on_disk};
 pub use stored::StoredState;
 
-use assembling::Assembling;
-use checkpoint::Checkpoint;
-use checkpoints::Checkpoints;
 use compaction::Compaction;
-use pace::Pace;
 use receiving::{RECEIVING, Receiving};
+use schedule::{Schedule, allows_checkpoints};
 use sending::{SENDING, Sendings};
-use store::Found;
+use taking::{Ended, TAKING, Taking};
+use verification::Verification;
 
-use crate::spill::ColdFileSettings;
-use taking::{CheckpointParts, Ended, TAKING, Taking};
+use crate::spill::{ColdFileSettings, SpillFiles};
 
 /// After a snapshot that failed the next one waits so long, nanoseconds.
 const RETRY_NS: u64 = 10_000_000_000;
@@ -92,7 +89,7 @@ pub struct SnapshotSettings {
     pub direct: bool,
     /// Bytes of rows written at a time.
     pub slice_bytes: usize,
-    /// A snapshot is taken after so many bytes of log; of a large state under load after as many as the newest one has.
+    /// A snapshot is taken after so many bytes of log; `schedule.rs` extends this for a large state.
     pub log_bytes: u64,
     /// The newest segments of at least so many bytes stay for readers of records while the disk has room.
     pub retention_bytes: u64,
@@ -102,16 +99,21 @@ pub struct SnapshotSettings {
     pub hot_bytes_max: usize,
     /// When checkpoints are taken.
     pub checkpoints: CheckpointSettings,
+    /// The last number given to a spill file, initially 0. Clones share it, so threads never choose the same number.
+    pub last_spill_file: Arc<AtomicU32>,
 }
 
 impl SnapshotSettings {
-    /// Where rows lie that are not in memory: beside the snapshots, where a start removes what is left of them.
+    /// The settings of the spill files, which are stored next to the snapshots.
     pub(crate) fn cold_file(&self) -> ColdFileSettings {
         ColdFileSettings {
             directory: self.directory.clone(),
             direct: self.direct,
             hot_bytes_max: self.hot_bytes_max,
             copied_above: self.checkpoints.copied_above,
+            file_bytes: self.checkpoints.file_bytes,
+            is_temporary: false,
+            last_number: Arc::clone(&self.last_spill_file),
         }
     }
 }
@@ -126,8 +128,8 @@ pub struct SnapshotPoint<'a> {
     pub committed: u64,
     /// Appends the group's configuration as of `log_position`, opaque here.
     pub configuration: &'a dyn Fn(&mut Vec<u8>),
-    /// The file of rows, while a checkpoint may rely on it.
-    pub rows: Option<&'a File>,
+    /// Whether rows are being copied to spill files, so that a later checkpoint would be smaller.
+    pub is_copying: bool,
 }
 
 /// Counters and facts for metrics and health.
@@ -135,10 +137,6 @@ pub struct SnapshotPoint<'a> {
 pub struct SnapshotStatus {
     /// Snapshots taken and proven.
     pub taken_count: u64,
-    /// Those among them that were made of a checkpoint.
-    pub assembled_count: u64,
-    /// Those among them that were appended to the file of an earlier one.
-    pub appended_count: u64,
     /// Snapshots that failed.
     pub failed_count: u64,
     /// Those among them whose rows were not what the tables had.
@@ -149,11 +147,11 @@ pub struct SnapshotStatus {
     pub received_from: Option<tidemill_raft::NodeId>,
     /// Entry of the newest proven one; 0 without one.
     pub newest_index: u64,
-    /// Its bytes.
+    /// The size of its rows, including those in spill files.
     pub newest_bytes: u64,
     /// Segments that left the log behind snapshots.
     pub compacted_segment_count: u64,
-    /// Checkpoints taken.
+    /// Snapshots that were taken as checkpoints.
     pub checkpoint_count: u64,
     /// Whether the last start loaded one.
     pub has_loaded_checkpoint: bool,
@@ -165,8 +163,6 @@ pub struct Snapshots {
     store: SnapshotStore,
     helper: Helper,
     taking: Option<Taking>,
-    assembling: Option<Assembling>,
-    checkpoints: Checkpoints,
     receiving: Option<Receiving>,
     sendings: Sendings,
     /// Files begun by this process.
@@ -176,36 +172,28 @@ pub struct Snapshots {
     is_requested: bool,
     /// A snapshot of this entry or a later one is wanted.
     needed_index: u64,
-    /// Bytes of log behind the last snapshot when it began, less what the journal's counter stood at.
-    log_bytes_mark: i128,
-    pace: Pace,
-    not_before_ns: u64,
+    schedule: Schedule,
+    /// The scrub round of the first checkpoint. It differs from start to start.
+    first_scrub_round: u64,
+    /// Whether the next checkpoint verifies all of its segments.
+    needs_full_scrub: bool,
     disk_full: bool,
-    /// The partition's share of what is free on the disk.
-    room_bytes: u64,
     compaction: Compaction,
     status: SnapshotStatus,
 }
 
 impl Snapshots {
-    fn new(
-        settings: SnapshotSettings,
-        store: SnapshotStore,
-        checkpoint: Option<Checkpoint>,
-        helper: Helper,
-    ) -> Self {
+    fn new(settings: SnapshotSettings, store: SnapshotStore, helper: Helper) -> Self {
         let mut status = SnapshotStatus::default();
         if let Some(meta) = store.newest() {
-            (status.newest_index, status.newest_bytes) = (meta.index, meta.bytes);
+            (status.newest_index, status.newest_bytes) = (meta.index, meta.state_bytes);
+            status.has_loaded_checkpoint = meta.is_checkpoint();
         }
-        status.has_loaded_checkpoint = checkpoint.is_some();
         Self {
             settings,
             store,
             helper,
             taking: None,
-            assembling: None,
-            checkpoints: Checkpoints::new(checkpoint),
             receiving: None,
             sendings: Sendings::default(),
             attempt_count: 0,
@@ -213,11 +201,10 @@ impl Snapshots {
             is_removing: false,
             is_requested: false,
             needed_index: 0,
-            log_bytes_mark: 0,
-            pace: Pace::default(),
-            not_before_ns: 0,
+            schedule: Schedule::default(),
+            first_scrub_round: status.newest_index,
+            needs_full_scrub: false,
             disk_full: false,
-            room_bytes: 0,
             compaction: Compaction::default(),
             status,
         }
@@ -252,8 +239,7 @@ impl Snapshots {
     pub(crate) fn is_at_rest(&self) -> bool {
         let is_taking = self.taking.as_ref().is_some_and(Taking::is_busy);
         let is_receiving = self.receiving.as_ref().is_some_and(Receiving::is_busy);
-        let is_assembling = self.assembling.as_ref().is_some_and(Assembling::is_busy);
-        !is_taking && !is_assembling && !is_receiving && !self.is_removing
+        !is_taking && !is_receiving && !self.is_removing
     }
 
     /// Takes the place of `former`, whose replica has started again within the process. Reads for other replicas may
@@ -265,7 +251,7 @@ impl Snapshots {
 
     /// Whether a snapshot is being taken.
     pub fn is_taking(&self) -> bool {
-        self.taking.is_some() || self.assembling.is_some()
+        self.taking.is_some()
     }
 
     /// Removes snapshots that were taken here behind entry `agreed`: their tables are not to be trusted. Not when that
@@ -285,9 +271,6 @@ impl Snapshots {
                 if this happens again, replace the replica's data"
                 .to_owned());
         }
-        self.drop_checkpoint(files);
-        self.distrust_checkpoints();
-        self.assembling.iter_mut().for_each(Assembling::cancel);
         let suspects = self.store.kept.extract_if(.., |kept| is_suspect(kept));
         for kept in suspects {
             files.unlink(&kept.path).map_err(|error| format!("cannot remove a snapshot: {error}"))?;
@@ -302,20 +285,18 @@ impl Snapshots {
         self.compaction.repeat();
     }
 
-    /// Tells how much of the free disk is for this partition.
-    pub fn set_disk_room(&mut self, bytes: u64) {
-        self.room_bytes = bytes;
+    /// Makes the next start verify the spill files before it relies on them. Blocking: the process is about to exit.
+    pub(crate) fn verify_at_next_start(&self, files: &dyn Files) {
+        if let Err(error) = checkpoint::request_verification(files, &self.settings.directory) {
+            tracing::error!("cannot request a verification of the spill files: {error}");
+        }
     }
 
-    /// So many bytes of log lie behind what the start has loaded.
+    /// Records the size of the log after the snapshot that was loaded at startup.
     pub fn note_log_bytes(&mut self, bytes: u64, journal: &Journal) {
-        let bytes = self.note_start(bytes);
-        self.log_bytes_mark = -i128::from(bytes);
+        self.schedule.log_mark = -i128::from(bytes);
         // Each start begins a segment: many of them make a long log of little content.
-        let between = self.settings.log_bytes.max(self.store.state_bytes());
-        let factor = self.settings.checkpoints.roomy_log_factor;
-        let count = if self.status.has_loaded_checkpoint { 3 * factor } else { 4 };
-        let usual = self.settings.retention_bytes.saturating_add(between.saturating_mul(count));
+        let usual = self.settings.retention_bytes.saturating_add(self.interval_bytes().saturating_mul(4));
         if journal.handle().segment_bytes() > usual {
             self.request_from(self.status.newest_index + 1);
         }
@@ -338,7 +319,7 @@ impl Snapshots {
 
     /// The journal starts anew behind a snapshot.
     pub fn log_restarts(&mut self, journal: &Journal) {
-        self.log_bytes_mark = i128::from(journal.status().content_bytes);
+        self.schedule.log_mark = i128::from(journal.status().content_bytes);
     }
 
     /// Takes the next steps: begins a snapshot when it is time, writes a slice of the one under way, removes what is
@@ -349,73 +330,49 @@ impl Snapshots {
         io: &mut dyn Io,
         engine: &mut Engine,
         journal: &mut Journal,
+        spill: &mut SpillFiles,
         point: SnapshotPoint<'_>,
         now_ns: u64,
     ) -> bool {
-        if let Some(log_position) = point.log_position.filter(|_| self.taking.is_none()) {
-            let checkpoint = self.due_checkpoint(engine, journal, &point, now_ns);
-            // On a slow disk the next snapshot is due when one ends, and there would never be a first checkpoint.
-            let goes_first = checkpoint.is_some() && self.checkpoints.kept.is_none() && !self.is_urgent();
-            if !goes_first && self.is_due(engine, journal, log_position.index, now_ns) {
-                match self.source_of_snapshot(engine, log_position.index) {
-                    Some(source) => self.assemble(io, engine, source),
-                    None => self.begin(engine, journal, log_position, None, point.configuration),
-                }
-                self.pace.begin(now_ns);
-            } else if checkpoint.is_some() {
-                self.begin(engine, journal, log_position, checkpoint, point.configuration);
-            }
+        self.check_files(engine, journal, spill, now_ns);
+        if let Some(position) = point.log_position.filter(|_| self.taking.is_none())
+            && self.is_due(engine, journal, position.index, point.is_copying, now_ns)
+        {
+            self.schedule.note_begin(journal);
+            self.begin(engine, spill, position, point.configuration);
         }
         if let Some(taking) = &mut self.taking {
             let now = (point.committed, now_ns);
             if let Some(ended) = taking.drive(io, engine, &self.settings, &self.helper, now) {
-                self.on_taken(engine, ended, now_ns);
+                self.on_ended(spill, ended, now_ns);
             }
         }
-        if let Some(ended) = self.assembling.as_mut().and_then(|it| it.drive(io, &self.helper, now_ns)) {
-            self.on_assembled(engine, ended, now_ns);
-        }
         self.drive_receiving(io);
-        self.drive_sending(io);
+        self.drive_sending(io, spill);
         self.drive_removals(io);
         self.compact(journal, now_ns)
-    }
-
-    fn is_due(&self, engine: &Engine, journal: &Journal, index: u64, now_ns: u64) -> bool {
-        let log_bytes = i128::from(journal.status().content_bytes) - self.log_bytes_mark;
-        let (usual_bytes, state_bytes) = (self.settings.log_bytes, self.store.state_bytes());
-        let is_due = match self.has_checkpoints(engine) {
-            true => log_bytes >= i128::from(self.log_bytes_between().max(usual_bytes)),
-            false => self.pace.is_due(log_bytes, usual_bytes, state_bytes, now_ns),
-        };
-        let newest = self.store.newest().map_or(0, |meta| meta.index);
-        let is_wanted = is_due || self.is_urgent();
-        let is_clear = self.is_clear() && self.assembling.is_none();
-        is_wanted && is_clear && now_ns >= self.not_before_ns && index > newest
-    }
-
-    /// Whether somebody waits for a snapshot.
-    fn is_urgent(&self) -> bool {
-        self.is_requested || self.store.newest().map_or(0, |meta| meta.index) < self.needed_index
-    }
-
-    /// Whether a file may be begun. One of the same name may be in removal.
-    fn is_clear(&self) -> bool {
-        self.removals.is_empty() && !self.is_removing && self.receiving.is_none()
     }
 
     fn begin(
         &mut self,
         engine: &mut Engine,
-        journal: &Journal,
+        spill: &SpillFiles,
         log_position: LogPosition,
-        checkpoint: Option<CheckpointParts>,
         put_configuration: &dyn Fn(&mut Vec<u8>),
     ) {
         let LogPosition { index, chain, term, next_position } = log_position;
         let mut configuration = Vec::new();
         put_configuration(&mut configuration);
         assert_eq!(engine.next_position(), next_position, "the state is that after the entry");
+        let files: BTreeMap<_, _> = match allows_checkpoints(engine) {
+            true => engine
+                .spilling()
+                .used_files()
+                .keys()
+                .map(|file| (*file, spill.by_number[file].clone()))
+                .collect(),
+            false => BTreeMap::new(),
+        };
         let meta = SnapshotMeta {
             index,
             term,
@@ -426,42 +383,47 @@ impl Snapshots {
             tables: engine.table_digests(),
             configuration,
             bytes: 0,
-            state_bytes: 0,
-            changed_bytes: 0,
-            layer_count: 0,
+            state_bytes: engine.row_bytes(),
+            spill_files: files.iter().map(|(number, file)| (*number, file.length)).collect(),
             block_count: 0,
         };
-        self.attempt_count += 1;
-        let log_bytes = i128::from(journal.status().content_bytes);
-        self.checkpoints.begin(log_bytes);
-        if checkpoint.is_none() {
-            self.is_requested = false;
-            self.log_bytes_mark = log_bytes;
-        }
-        self.taking = Some(Taking::begin(engine, meta, checkpoint, &self.settings, self.attempt_count));
+        let newest = self.store.kept.last();
+        let verification = meta.is_checkpoint().then(|| Verification {
+            files,
+            verified: newest
+                .filter(|_| !self.needs_full_scrub)
+                .map(|kept| kept.meta.spill_files.clone())
+                .unwrap_or_default(),
+            round: self.first_scrub_round + self.status.checkpoint_count,
+        });
+        // A revision inherits the origin, because the log may not reach the entry of a received snapshot.
+        let revised = newest.filter(|kept| kept.meta.index == index);
+        let (revision, origin) = revised.map_or((0, Origin::Taken), |kept| (kept.revision + 1, kept.origin));
+        let path = self.settings.directory.join(store::name(index, revision, origin));
+        (self.attempt_count, self.is_requested) = (self.attempt_count + 1, self.is_requested && revision > 0);
+        let target = Kept { meta, origin, revision, path };
+        self.taking = Some(Taking::begin(engine, target, verification, &self.settings, self.attempt_count));
     }
 
-    fn on_taken(&mut self, engine: &mut Engine, ended: Ended, now_ns: u64) {
-        let taking = self.taking.take().expect("it has just ended");
-        if taking.is_checkpoint() {
-            self.on_checkpoint_ended(engine, taking, ended, now_ns);
-        } else if self.on_ended(taking.index(), ended, now_ns) {
-            self.outdate_checkpoint(engine);
+    fn on_ended(&mut self, spill: &mut SpillFiles, ended: Ended, now_ns: u64) {
+        let Taking { target, verification, .. } = self.taking.take().expect("it has just ended");
+        for (number, file) in verification.into_iter().flat_map(|verification| verification.files) {
+            spill.report(number, file.health);
         }
-    }
-
-    /// The snapshot of entry `index` has ended. Returns whether it is the newest one now.
-    fn on_ended(&mut self, index: u64, ended: Ended, now_ns: u64) -> bool {
-        let partition = self.settings.identity.partition;
+        self.schedule.note_end(now_ns);
+        let (partition, index) = (self.settings.identity.partition, target.meta.index);
         let reason = match ended {
-            Ended::Proven(meta, path) => return self.on_proven(*meta, path, now_ns),
+            // A snapshot that was received in the meantime is newer.
+            Ended::Complete if !self.store.is_newer(&target) => return self.removals.push_back(target.path),
+            Ended::Complete => {
+                tracing::debug!(partition, index, bytes = target.meta.bytes, "snapshot verified");
+                self.status.taken_count += 1;
+                self.status.checkpoint_count += u64::from(target.meta.is_checkpoint());
+                self.needs_full_scrub = false;
+                return self.keep(target);
+            }
             Ended::Wrong(reason) => {
                 self.status.wrong_count += 1;
-                self.distrust_checkpoints();
-                Some(reason)
-            }
-            Ended::Unreadable(reason) => {
-                self.replace_checkpoint(None);
                 Some(reason)
             }
             Ended::Failed(reason) => reason,
@@ -469,34 +431,24 @@ impl Snapshots {
         self.status.failed_count += 1;
         self.is_requested = true;
         // Without a reason its entry was taken back: the next one may begin at once.
-        self.not_before_ns = now_ns + if reason.is_some() { RETRY_NS } else { 0 };
+        self.schedule.not_before_ns = now_ns + if reason.is_some() { RETRY_NS } else { 0 };
         if let Some(reason) = reason {
             tracing::error!(partition, index, "snapshot failed: {reason}");
         }
-        false
-    }
-
-    fn on_proven(&mut self, meta: SnapshotMeta, path: PathBuf, now_ns: u64) -> bool {
-        let partition = self.settings.identity.partition;
-        tracing::debug!(partition, index = meta.index, bytes = meta.bytes, "snapshot verified");
-        self.pace.end(now_ns);
-        if meta.index <= self.status.newest_index {
-            // One that came from a leader meanwhile goes further.
-            self.removals.push_back(path);
-            return false;
-        }
-        self.status.taken_count += 1;
-        self.keep(Kept { meta, origin: Origin::Taken, path });
-        true
     }
 
     /// A proven one: what is older than the one before it goes.
     fn keep(&mut self, kept: Kept) {
-        assert!(self.status.newest_index < kept.meta.index, "snapshots go forward");
-        (self.status.newest_index, self.status.newest_bytes) = (kept.meta.index, kept.meta.bytes);
-        let before = if kept.origin == Origin::Installed { 0 } else { 1 };
+        assert!(self.store.is_newer(&kept), "snapshots go forward");
+        (self.status.newest_index, self.status.newest_bytes) = (kept.meta.index, kept.meta.state_bytes);
+        let before = if (kept.origin, kept.revision) == (Origin::Installed, 0) { 0 } else { 1 };
         let gone = self.store.kept.len().saturating_sub(before);
-        self.removals.extend(self.store.kept.drain(..gone).map(|kept| kept.path));
+        for deleted in self.store.kept.drain(..gone) {
+            if deleted.meta.is_checkpoint() {
+                self.compaction.note_deleted_checkpoint(deleted.meta.log_position());
+            }
+            self.removals.push_back(deleted.path);
+        }
         self.store.kept.push(kept);
         self.compaction.repeat();
     }
@@ -537,15 +489,6 @@ impl Snapshots {
     pub fn next_deadline_ns(&self) -> Option<u64> {
         let reading = self.has_to_read().then_some(0);
         let taking = self.taking.as_ref().and_then(Taking::next_deadline_ns);
-        let assembling = self.assembling.as_ref().and_then(Assembling::next_deadline_ns);
-        [taking, assembling, reading].into_iter().flatten().min()
+        [taking, reading].into_iter().flatten().min()
     }
-}
-
-/// The files view that a store is opened with.
-fn open_store(
-    files: &dyn Files,
-    settings: &SnapshotSettings,
-) -> Result<(SnapshotStore, Vec<Found>), tidemill_core::io::IoError> {
-    SnapshotStore::open(files, &settings.directory)
 }

@@ -1,5 +1,6 @@
 //! Reads a snapshot file without trusting any of it. Blocking: for the start and for the helper thread.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use thiserror::Error;
@@ -10,12 +11,13 @@ use tidemill_engine::table::{LoadError, Registry, TableDigest};
 use tidemill_engine::{StateCheck, StateLoader};
 use tidemill_journal::Identity;
 
-use crate::spill::{BlockingSpill, ColdFileSettings};
+use crate::spill::{BlockingSpill, ColdFileSettings, SpillFiles};
 
 use super::ahead::LoadAhead;
 use super::block::{BlockHeader, Kind, computed_checksum, stored_checksum};
-use super::checkpoint::Checkpoint;
+use super::checkpoint;
 use super::layers::{self, Layer};
+use super::listing::Listing;
 use super::meta::{SnapshotMeta, Trailer};
 use super::part_reader::{PartReader, reading_ahead};
 
@@ -53,13 +55,11 @@ pub enum SnapshotError {
         /// Why.
         error: LoadError,
     },
-    /// A checkpoint whose file of rows cannot be used, or is not worth it.
-    #[error("ignoring {}: {what}", path.display())]
-    NotUsed {
+    /// A checkpoint whose rows and parts are not the state that they should be.
+    #[error("the snapshot {} does not match the checksum of the state", path.display())]
+    StateDigest {
         /// The file.
         path: PathBuf,
-        /// Why.
-        what: &'static str,
     },
     /// Intact rows that are not the state they should be.
     #[error("the snapshot {} does not match the checksum of table {table}", path.display())]
@@ -106,7 +106,7 @@ impl Sink for StateCheck {
 /// A snapshot file being read front to back, or the checkpoint in one of its layers.
 pub(super) struct Blocks {
     pub(super) file: File,
-    path: PathBuf,
+    pub(super) path: PathBuf,
     identity: Identity,
     index: u64,
     /// The layer that has the blocks, if the file has layers.
@@ -134,19 +134,18 @@ impl Blocks {
             Err(_) if direct => files.open(path, OpenOptions::default())?,
             file => file?,
         };
-        Self::of_file(files, file, path, identity, index)
+        Self::of_file(files, file, identity, index)
     }
 
     pub(super) fn of_file(
         files: &dyn Files,
         file: File,
-        path: &Path,
         identity: Identity,
         index: u64,
     ) -> Result<Self, SnapshotError> {
         let length = files.length(&file)?;
         let buffer = AlignedBuffer::new(SNAPSHOT_SLICE_BYTES);
-        let (path, layer, ahead) = (path.to_owned(), None, None);
+        let (path, layer, ahead) = (file.path().to_owned(), None, None);
         let mut blocks = Self {
             file,
             path,
@@ -198,7 +197,11 @@ impl Blocks {
         })
     }
 
-    fn damaged(&self, what: &'static str) -> SnapshotError {
+    pub(super) fn directory(&self) -> &Path {
+        self.path.parent().expect("a snapshot is in a directory")
+    }
+
+    pub(super) fn damaged(&self, what: &'static str) -> SnapshotError {
         SnapshotError::Damaged { path: self.path.clone(), offset: self.offset, what }
     }
 
@@ -227,7 +230,7 @@ impl Blocks {
     }
 
     /// The next block's kind and body; `None` at the end of the file.
-    fn next(&mut self, files: &dyn Files) -> Result<Option<(Kind, &[u8])>, SnapshotError> {
+    pub(super) fn next(&mut self, files: &dyn Files) -> Result<Option<(Kind, &[u8])>, SnapshotError> {
         let left = self.length - self.offset;
         if left == 0 {
             return Ok(None);
@@ -269,64 +272,25 @@ impl Blocks {
 
     fn head(&mut self, files: &dyn Files) -> Result<SnapshotMeta, SnapshotError> {
         let index = self.index;
-        let found = match self.next(files)? {
-            Some((Kind::Head, body)) => SnapshotMeta::take(index, body),
-            _ => None,
-        };
-        let mut meta = found.ok_or_else(|| self.damaged("the header is missing"))?;
-        (meta.bytes, meta.state_bytes, meta.changed_bytes) = (self.length, self.length, self.length);
-        if let Some(layer) = &self.layer {
-            (meta.state_bytes, meta.changed_bytes) = (layer.state_bytes, layer.changed_bytes);
-            meta.layer_count = layer.count;
+        let mut listed =
+            Some((self.layer.as_ref().map_or(self.length, |layer| layer.state_bytes), BTreeMap::new()));
+        let mut block = self.next(files)?;
+        if let Some((Kind::Files, body)) = block {
+            listed = SnapshotMeta::decode_files(body);
+            block = self.next(files)?;
         }
-        Ok(meta)
+        let found = block
+            .filter(|(kind, _)| *kind == Kind::Head)
+            .and_then(|(_, body)| SnapshotMeta::take(index, body));
+        let (meta, (state_bytes, spill_files)) =
+            found.zip(listed).ok_or_else(|| self.damaged("the header is missing"))?;
+        Ok(SnapshotMeta { bytes: self.length, state_bytes, spill_files, ..meta })
     }
-}
-
-/// Reads and checks all of a snapshot and hands its rows to `sink`: places, checksums, their order, totals. Whether
-/// the rows add up is for the caller, who knows the sums ([`check_digests`]).
-///
-/// # Errors
-/// [`SnapshotError`]: the file is not to be used, and neither is what `sink` was given.
-pub fn read(
-    files: &dyn Files,
-    path: &Path,
-    identity: Identity,
-    index: u64,
-    direct: bool,
-    sink: &mut dyn Sink,
-) -> Result<SnapshotMeta, SnapshotError> {
-    read_all(files, Blocks::open(files, path, identity, index, direct)?, sink)
-}
-
-/// The same for a file that is open; `path` is what it was called.
-pub(super) fn read_file(
-    files: &dyn Files,
-    (file, path): (File, &Path),
-    identity: Identity,
-    index: u64,
-    sink: &mut dyn Sink,
-) -> Result<SnapshotMeta, SnapshotError> {
-    read_all(files, Blocks::of_file(files, file, path, identity, index)?, sink)
-}
-
-pub(super) fn read_all(
-    files: &dyn Files,
-    blocks: Blocks,
-    sink: &mut dyn Sink,
-) -> Result<SnapshotMeta, SnapshotError> {
-    if blocks.layer.is_some() {
-        return layers::read_all(files, blocks, sink);
-    }
-    sink.begin(blocks.length);
-    let mut reading = Reading::begin(files, blocks)?;
-    while reading.step(files, sink)? {}
-    Ok(reading.meta)
 }
 
 /// A file that is read and checked one block at a time.
 pub(super) struct Reading {
-    blocks: Blocks,
+    pub(super) blocks: Blocks,
     /// What it is of.
     pub(super) meta: SnapshotMeta,
     row_bytes: u64,
@@ -336,6 +300,42 @@ impl Reading {
     /// Reads the head.
     pub(super) fn begin(files: &dyn Files, mut blocks: Blocks) -> Result<Self, SnapshotError> {
         Ok(Self { meta: blocks.head(files)?, blocks, row_bytes: 0 })
+    }
+
+    /// Adds the spill files that the snapshot refers to.
+    pub(super) fn open_spill_files(
+        &self,
+        files: &dyn Files,
+        spill: &mut SpillFiles,
+        direct: bool,
+    ) -> Result<(), SnapshotError> {
+        let is_complete = spill.open(files, self.blocks.directory(), &self.meta.spill_files, direct)?;
+        if is_complete {
+            Ok(())
+        } else {
+            Err(self.blocks.damaged("both copies of a spill file are missing or truncated"))
+        }
+    }
+
+    /// Passes all rows to `sink`, whatever the format, and verifies their checksums. The caller compares the digests
+    /// ([`check_digests`]). `spill` has the files that are already open.
+    pub(super) fn read_all(
+        mut self,
+        files: &dyn Files,
+        mut spill: SpillFiles,
+        sink: &mut dyn Sink,
+    ) -> Result<SnapshotMeta, SnapshotError> {
+        sink.begin(self.meta.state_bytes);
+        if self.blocks.layer.is_none() && !self.meta.is_checkpoint() {
+            while self.step(files, sink)? {}
+            return Ok(self.meta);
+        }
+        self.open_spill_files(files, &mut spill, self.blocks.file.options().direct)?;
+        let (path, mut listing) = (self.blocks.path.clone(), Listing::new(self));
+        while let Some(rows) = listing.next_rows(files, &spill)? {
+            sink.rows(&rows).map_err(|error| SnapshotError::Load { path: path.clone(), error })?;
+        }
+        Ok(listing.into_meta())
     }
 
     /// Hands the next block to `sink`. Returns false when that was the last one, and all of the file is sound.
@@ -359,7 +359,9 @@ impl Reading {
                 meta.block_count = found.block_count;
                 return Ok(false);
             }
-            Some((Kind::Head | Kind::Layer, _)) => return Err(blocks.damaged("the header appears twice")),
+            Some((Kind::Head | Kind::Layer | Kind::Files, _)) => {
+                return Err(blocks.damaged("the header appears twice"));
+            }
             None => return Err(blocks.damaged("the trailer is missing")),
         };
         taken.map(|()| true).map_err(|error| SnapshotError::Load { path: blocks.path.clone(), error })
@@ -379,16 +381,6 @@ pub fn read_meta(
     Blocks::open(files, path, identity, index, false)?.head(files)
 }
 
-/// The same for a file that is open.
-pub(super) fn read_meta_of(
-    files: &dyn Files,
-    (file, path): (File, &Path),
-    identity: Identity,
-    index: u64,
-) -> Result<SnapshotMeta, SnapshotError> {
-    Blocks::of_file(files, file, path, identity, index)?.head(files)
-}
-
 /// Proves a snapshot: all of it is there, and its rows add up to what the tables held.
 ///
 /// # Errors
@@ -401,17 +393,16 @@ pub fn prove(
     direct: bool,
 ) -> Result<SnapshotMeta, SnapshotError> {
     let mut check = StateCheck::default();
-    let meta = read(files, path, identity, index, direct, &mut check)?;
+    let reading = Reading::begin(files, Blocks::open(files, path, identity, index, direct)?)?;
+    let meta = reading.read_all(files, SpillFiles::default(), &mut check)?;
     check_digests(path, &meta, check.sums())?;
     Ok(meta)
 }
 
-/// A state that was loaded, and the file of those of its rows that are not in memory.
+/// A state that was loaded, and its spill files.
 pub(super) struct LoadedState {
     pub(super) state: Box<State>,
-    pub(super) cold_file: Option<File>,
-    /// Where it comes from, if that is no snapshot.
-    pub(super) checkpoint: Option<Checkpoint>,
+    pub(super) spill_files: SpillFiles,
 }
 
 /// Loads rows and tells how many bytes there were.
@@ -447,7 +438,7 @@ pub(super) fn load(
     index: u64,
     how: (&LoadAhead, &ColdFileSettings),
 ) -> Result<(SnapshotMeta, LoadedState), SnapshotError> {
-    load_blocks(files, Blocks::open(files, path, identity, index, false)?, how, &mut |_| {})
+    load_blocks(files, Blocks::open(files, path, identity, index, false)?, how)
 }
 
 /// The same while another thread reads the file.
@@ -459,24 +450,53 @@ pub(super) fn load_with_reader(
     how: (&LoadAhead, &ColdFileSettings),
 ) -> Result<(SnapshotMeta, LoadedState), SnapshotError> {
     let blocks = Blocks::open(files, path, identity, index, false)?;
-    blocks.with_reader(files, |blocks| load_blocks(files, blocks, how, &mut |_| {}))
+    blocks.with_reader(files, |blocks| load_blocks(files, blocks, how))
 }
 
-/// The same for a file that is open. `watch` sees all rows.
-pub(super) fn load_blocks(
+fn load_blocks(
     files: &dyn Files,
     blocks: Blocks,
     (ahead, cold): (&LoadAhead, &ColdFileSettings),
+) -> Result<(SnapshotMeta, LoadedState), SnapshotError> {
+    let mut reading = Reading::begin(files, blocks)?;
+    if reading.meta.is_checkpoint()
+        && let Some(loader) = checkpoint::load(files, &mut reading, ahead)?
+    {
+        let (Blocks { path, identity, index, .. }, mut spill_files) =
+            (&reading.blocks, SpillFiles::default());
+        reading.open_spill_files(files, &mut spill_files, cold.direct)?;
+        if checkpoint::is_verification_requested(files, reading.blocks.directory())? {
+            prove(files, path, *identity, *index, cold.direct)?;
+        }
+        let state = checked_state(path, &reading.meta, loader.finish())?;
+        return Ok((reading.meta, LoadedState { state, spill_files }));
+    }
+    load_rows(files, reading, (ahead, cold), &mut |_| {})
+}
+
+/// Loads a snapshot row by row into a state with its own spill files. `watch` sees all rows.
+pub(super) fn load_rows(
+    files: &dyn Files,
+    reading: Reading,
+    (ahead, cold): (&LoadAhead, &ColdFileSettings),
     watch: &mut dyn FnMut(&[u8]),
 ) -> Result<(SnapshotMeta, LoadedState), SnapshotError> {
-    let path = &blocks.path.clone();
-    let spill = BlockingSpill::new(files, cold, None);
+    let path = &reading.blocks.path.clone();
+    let spill = BlockingSpill::new(files, cold, SpillFiles::default());
     let mut sink = Counted { loader: StateLoader::default(), ahead, spill, watch };
-    let meta = read_all(files, blocks, &mut sink)?;
-    let state = sink.loader.finish().map_err(|error| SnapshotError::Load { path: path.to_owned(), error })?;
+    let meta = reading.read_all(files, SpillFiles::default(), &mut sink)?;
+    let state = checked_state(path, &meta, sink.loader.finish())?;
+    Ok((meta, LoadedState { state, spill_files: sink.spill.into_files() }))
+}
+
+fn checked_state(
+    path: &Path,
+    meta: &SnapshotMeta,
+    loaded: Result<Box<State>, LoadError>,
+) -> Result<Box<State>, SnapshotError> {
+    let state = loaded.map_err(|error| SnapshotError::Load { path: path.to_owned(), error })?;
     let sums: Vec<TableDigest> = state.table_digests().collect();
-    check_digests(path, &meta, &sums)?;
-    Ok((meta, LoadedState { state, cold_file: sink.spill.into_file(), checkpoint: None }))
+    check_digests(path, meta, &sums).map(|()| state)
 }
 
 pub(super) fn check_digests(

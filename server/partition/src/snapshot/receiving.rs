@@ -17,10 +17,11 @@ use tidemill_engine::state::State;
 
 use super::helper::Task;
 use super::meta::SnapshotMeta;
-use super::read::{LoadedState, SnapshotError, load};
+use super::read::{Blocks, LoadedState, Reading, SnapshotError, load_rows};
 use super::store::{Kept, Origin, name, temporary_name};
 use super::{LoadAhead, Snapshots};
 use crate::membership::take_configuration;
+use crate::spill::{SpillFile, SpillFiles};
 
 /// Our part of a token.
 pub(super) const RECEIVING: u64 = 3;
@@ -59,8 +60,8 @@ pub struct Installed {
     pub meta: SnapshotMeta,
     /// The state; see `Engine::adopt`.
     pub state: Box<State>,
-    /// The file of its rows that are not in memory.
-    pub cold_file: Option<File>,
+    /// The files of its rows that are not in memory.
+    pub spill_files: SpillFiles,
 }
 
 type Loaded = Result<(SnapshotMeta, LoadedState), SnapshotError>;
@@ -107,6 +108,13 @@ impl Receiving {
         }
     }
 
+    /// The files to delete if the snapshot is abandoned.
+    fn into_paths(self) -> impl Iterator<Item = PathBuf> {
+        let spill_files =
+            self.loaded.into_iter().flat_map(|(_, loaded)| loaded.spill_files.by_number.into_values());
+        spill_files.flat_map(SpillFile::into_paths).chain(self.file.map(|_| self.temporary))
+    }
+
     pub(super) fn is_busy(&self) -> bool {
         self.is_under_way
     }
@@ -133,8 +141,7 @@ impl Snapshots {
             let temporary =
                 self.settings.directory.join(temporary_name(index, Origin::Installed, self.attempt_count));
             let before = self.receiving.replace(Receiving::new(what, temporary));
-            self.removals
-                .extend(before.filter(|before| before.file.is_some()).map(|before| before.temporary));
+            self.removals.extend(before.into_iter().flat_map(Receiving::into_paths));
         } else if !is_known {
             return Receipt::Wanted(0);
         }
@@ -183,11 +190,7 @@ impl Snapshots {
     /// Drops the received part of a snapshot, unless it is being installed or written at this moment.
     pub fn forget_receiving(&mut self) {
         let idle = |known: &mut Receiving| !known.is_under_way && !known.is_wanted;
-        if let Some(forgotten) = self.receiving.take_if(idle)
-            && forgotten.file.is_some()
-        {
-            self.removals.push_back(forgotten.temporary);
-        }
+        self.removals.extend(self.receiving.take_if(idle).into_iter().flat_map(Receiving::into_paths));
     }
 
     /// The snapshot that has arrived, once it is durable and proven, or why it cannot be used. The caller replaces
@@ -197,19 +200,18 @@ impl Snapshots {
             !known.is_under_way && matches!(known.step, Step::Arrived | Step::Failed(_))
         };
         let receiving = self.receiving.take_if(is_over)?;
-        if let Step::Failed(reason) = receiving.step {
-            if receiving.file.is_some() {
-                self.removals.push_back(receiving.temporary);
-            }
+        if let Step::Failed(reason) = &receiving.step {
+            let reason = reason.clone();
+            self.removals.extend(receiving.into_paths());
             self.status.failed_count += 1;
             return Some(Err(reason));
         }
-        let (meta, LoadedState { state, cold_file, .. }) =
+        let (meta, LoadedState { state, spill_files }) =
             receiving.loaded.expect("what has arrived is loaded");
-        let path = self.settings.directory.join(name(meta.index, Origin::Installed));
+        let path = self.settings.directory.join(name(meta.index, 0, Origin::Installed));
         self.status.installed_count += 1;
-        self.keep(Kept { meta: meta.clone(), origin: Origin::Installed, path });
-        Some(Ok(Installed { meta, state, cold_file }))
+        self.keep(Kept { meta: meta.clone(), origin: Origin::Installed, revision: 0, path });
+        Some(Ok(Installed { meta, state, spill_files }))
     }
 
     pub(super) fn drive_receiving(&mut self, io: &mut dyn Io) {
@@ -223,11 +225,18 @@ impl Snapshots {
                 let (files, identity, index) = (io.files(), self.settings.identity, receiving.what.index);
                 let temporary = receiving.temporary.clone();
                 let cold = self.settings.cold_file();
-                let work = move || load(&*files, &temporary, identity, index, (&LoadAhead::default(), &cold));
+                let work = move || {
+                    let reading =
+                        Reading::begin(&*files, Blocks::open(&*files, &temporary, identity, index, false)?)?;
+                    if reading.meta.is_checkpoint() {
+                        return Err(reading.blocks.damaged("it refers to the sender's spill files"));
+                    }
+                    load_rows(&*files, reading, (&LoadAhead::default(), &cold), &mut |_| {})
+                };
                 *task = Some(self.helper.run(io.waker(), work));
             }
             let Some(loaded) = task.as_ref().expect("just begun").poll() else { return };
-            receiving.step = match loaded {
+            receiving.step = match &loaded {
                 Ok((meta, _)) if (meta.term, meta.chain) != (receiving.what.term, receiving.what.chain) => {
                     let Arriving { index, term, chain, .. } = receiving.what;
                     let (found, own) = (meta.term, meta.chain);
@@ -239,12 +248,10 @@ impl Snapshots {
                 Ok((meta, _)) if take_configuration(&meta.configuration).is_none() => {
                     Step::Failed("the snapshot's Raft configuration has an unknown format".to_owned())
                 }
-                Ok(loaded) => {
-                    receiving.loaded = Some(loaded);
-                    Step::Rename
-                }
+                Ok(_) => Step::Rename,
                 Err(error) => Step::Failed(error.to_string()),
             };
+            receiving.loaded = loaded.ok();
             return self.drive_receiving(io);
         }
         let Some(operation) = receiving.operation(directory, self.settings.slice_bytes) else { return };
@@ -295,7 +302,7 @@ impl Receiving {
             }
             Step::Sync => Some(Operation::SyncData { file: file() }),
             Step::Rename => {
-                let to = directory.join(name(self.what.index, Origin::Installed));
+                let to = directory.join(name(self.what.index, 0, Origin::Installed));
                 Some(Operation::Rename { from: temporary(), to })
             }
             Step::SyncDirectory => Some(Operation::SyncDirectory { path: directory.to_owned() }),

@@ -1,7 +1,6 @@
-//! The start of a partition: the newest good snapshot, or a checkpoint that is not older, and the log behind it.
+//! The start of a partition: the newest good snapshot and the log behind it.
 //!
 //! ```text
-//! checkpoint, if the log goes on from its entry          else
 //! newest ── damaged ─▶ the one before ── damaged ─▶ nothing: the whole log, if it is all there
 //!    └─ good ─▶ log: what the snapshot covers is not scanned ─▶ does the log go on from the snapshot's entry?
 //! ```
@@ -14,16 +13,17 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tidemill_core::exit::{ExitCode, Fatal};
-use tidemill_core::io::{File, Files, Io};
+use tidemill_core::io::{Files, Io, IoError};
 use tidemill_engine::{Engine, EngineConfig};
 use tidemill_journal::{FlushPolicy, Journal, Options, ReadError, Recovered, RecoveryReport};
 
-use super::checkpoint::{self, Checkpoint};
+use super::checkpoint;
 use super::helper::Helper;
 use super::meta::SnapshotMeta;
-use super::read::{LoadedState, SnapshotError, load, read_meta};
-use super::store::{Found, Kept, Origin};
-use super::{SnapshotSettings, Snapshots, open_store};
+use super::read::{Blocks, LoadedState, Reading, SnapshotError, load};
+use super::store::{Found, Kept, Origin, SnapshotStore};
+use super::{SnapshotSettings, Snapshots};
+use crate::spill::SpillFiles;
 
 /// A partition's state and log as they were found.
 pub struct Restored {
@@ -37,8 +37,8 @@ pub struct Restored {
     pub snapshots: Snapshots,
     /// What was loaded, if there was something. What is behind its entry is to be replayed.
     pub loaded: Option<SnapshotMeta>,
-    /// The file of the rows that are not in memory.
-    pub cold_file: Option<File>,
+    /// The spill files of the state and of the snapshots.
+    pub spill_files: SpillFiles,
 }
 
 struct Start<'a> {
@@ -53,10 +53,9 @@ struct Start<'a> {
 /// What a snapshot and the log give together.
 struct Sound {
     engine: Box<Engine>,
-    cold_file: Option<File>,
+    spill_files: SpillFiles,
     recovered: Recovered,
     meta: SnapshotMeta,
-    checkpoint: Option<Checkpoint>,
 }
 
 /// How the log relates to a snapshot.
@@ -85,54 +84,54 @@ pub fn restore(
 ) -> Result<Restored, Fatal> {
     let (files, journal) = (io.files(), directory.join("journal"));
     let id = engine.partition_id;
-    let (mut store, found) = open_store(&*files, &settings).map_err(|error| unreadable(id, &error))?;
+    let (mut store, found) =
+        SnapshotStore::open(&*files, &settings.directory).map_err(|error| unreadable(id, &error))?;
     let start = Start { id, files, journal, options: &options, engine, settings: &settings };
-    let checkpoint = checkpoint::newest(&*start.files, &settings.directory);
-    let mut sound = checkpoint.and_then(|index| start.try_checkpoint(index).transpose()).transpose()?;
-    let mut found = found.into_iter().peekable();
-    let (mut unusable, mut last_problem) = (Vec::new(), String::new());
-    while let Some(candidate) = found.next_if(|_| sound.is_none()) {
-        match start.try_snapshot(&candidate)? {
-            Ok(loaded) => {
-                let meta = loaded.meta.clone();
-                store.kept.push(Kept { meta, origin: candidate.origin, path: candidate.path });
-                sound = Some(loaded);
-            }
-            Err(problem) => {
-                tracing::error!(partition = id, "{problem}; falling back to an earlier snapshot or the log");
-                last_problem = problem;
-                unusable.push(candidate.path);
-            }
+    let (mut sound, mut unusable, mut last_problem) = (None::<Sound>, Vec::new(), String::new());
+    for candidate in found {
+        let meta = match &mut sound {
+            None => match start.try_snapshot(&candidate)? {
+                Ok(loaded) => Some(sound.insert(loaded).meta.clone()),
+                Err(problem) => {
+                    tracing::error!(
+                        partition = id,
+                        "{problem}; falling back to an earlier snapshot or the log"
+                    );
+                    last_problem = problem;
+                    None
+                }
+            },
+            Some(sound) if store.kept.len() < 2 => start.open_older(&candidate, &mut sound.spill_files)?,
+            Some(_) => None,
+        };
+        let Found { origin, revision, path, .. } = candidate;
+        match meta {
+            Some(meta) => store.kept.insert(0, Kept { meta, origin, revision, path }),
+            None => unusable.push(path),
         }
     }
     settings.ahead.clear();
-    let is_loaded = sound.is_some();
-    let (engine, cold_file, recovered, loaded, checkpoint) = match sound {
-        Some(Sound { engine, cold_file, recovered, meta, checkpoint }) => {
-            let (index, bytes, is_checkpoint) = (meta.index, meta.bytes, checkpoint.is_some());
+    let (engine, spill_files, recovered, loaded) = match sound {
+        Some(Sound { engine, spill_files, recovered, meta }) => {
+            let (index, bytes, is_checkpoint) = (meta.index, meta.bytes, meta.is_checkpoint());
             tracing::info!(partition = id, index, bytes, is_checkpoint, "snapshot loaded");
-            while store.kept.len() < 2 && found.peek().is_some() {
-                store.kept.splice(0..0, start.older(&mut found));
-            }
-            unusable.extend(found.map(|older| older.path));
-            (engine, cold_file, recovered, Some(meta), checkpoint)
+            (engine, spill_files, recovered, Some(meta))
         }
-        None => (Box::new(Engine::new(engine.clone())), None, start.whole_log(&last_problem)?, None, None),
+        None => (
+            Box::new(Engine::new(engine.clone())),
+            SpillFiles::default(),
+            start.whole_log(&last_problem)?,
+            None,
+        ),
     };
-    let rows = cold_file.as_ref().map(File::path);
-    checkpoint::remove_others(&*start.files, &settings.directory, checkpoint.as_ref(), rows)
-        .map_err(|error| unreadable(id, &error))?;
-    // As long as nothing else was good, even a damaged file may help a person.
-    if is_loaded {
-        unusable
-            .iter()
-            .try_for_each(|path| start.files.unlink(path))
-            .map_err(|error| unreadable(id, &error))?;
+    // If no snapshot is intact, even corrupt files may help an operator.
+    if loaded.is_some() || unusable.is_empty() {
+        start.clean_up(&unusable, &spill_files).map_err(|error| unreadable(id, &error))?;
     }
     let opened = Journal::start(Arc::clone(&start.files), &start.journal, options.clone(), recovered);
     let (journal, report) = opened.map_err(|error| start.log_failed(&error))?;
-    let snapshots = Snapshots::new(settings, store, checkpoint, helper);
-    Ok(Restored { engine, journal, report, snapshots, loaded, cold_file })
+    let snapshots = Snapshots::new(settings, store, helper);
+    Ok(Restored { engine, journal, report, snapshots, loaded, spill_files })
 }
 
 fn unreadable(id: u32, error: &dyn Display) -> Fatal {
@@ -188,32 +187,23 @@ impl Start<'_> {
                 recovered.restart_at(&self.journal, meta.log_position());
             }
         }
-        Ok(Ok(self.sound(meta, loaded, recovered)))
-    }
-
-    /// Loads the checkpoint of entry `index`, if the log goes on from it.
-    fn try_checkpoint(&self, index: u64) -> Result<Option<Sound>, Fatal> {
-        let loaded = self.settings.ahead.take(index);
-        let Some((meta, loaded)) =
-            loaded.or_else(|| self.settings.load_checkpoint(&*self.files, index, false))
-        else {
-            return Ok(None);
-        };
-        let recovered =
-            Journal::recover_after_snapshot(&*self.files, &self.journal, self.options, meta.log_position());
-        let recovered = recovered.map_err(|error| self.log_failed(&error))?;
-        if !matches!(self.relation(&meta, &recovered)?, Relation::GoesOn) {
-            tracing::warn!(partition = self.id, index, "ignoring a checkpoint that does not match the log");
-            return Ok(None);
-        }
-        Ok(Some(self.sound(meta, loaded, recovered)))
-    }
-
-    fn sound(&self, meta: SnapshotMeta, loaded: LoadedState, recovered: Recovered) -> Sound {
-        let LoadedState { state, cold_file, checkpoint } = loaded;
+        let LoadedState { state, mut spill_files } = loaded;
+        // A checkpoint that was loaded row by row needs files that the state does not use.
+        let opened =
+            spill_files.open(&*self.files, &self.settings.directory, &meta.spill_files, self.settings.direct);
+        opened.map_err(|error| unreadable(self.id, &error))?;
         let mut engine = Box::new(Engine::new(self.engine.clone()));
         engine.adopt(state, meta.index);
-        Sound { engine, cold_file, recovered, meta, checkpoint }
+        Ok(Ok(Sound { engine, spill_files, recovered, meta }))
+    }
+
+    /// Deletes unused files. Snapshots are deleted first, because the numbers of their spill files may be reused.
+    fn clean_up(&self, snapshots: &[PathBuf], used: &SpillFiles) -> Result<(), IoError> {
+        if !snapshots.is_empty() {
+            snapshots.iter().try_for_each(|path| self.files.unlink(path))?;
+            self.files.sync_directory(&self.settings.directory)?;
+        }
+        checkpoint::remove_unused(&*self.files, &self.settings.directory, used)
     }
 
     fn relation(&self, meta: &SnapshotMeta, recovered: &Recovered) -> Result<Relation, Fatal> {
@@ -250,14 +240,20 @@ impl Start<'_> {
         }
     }
 
-    /// The one before the newest good one, as far as its head tells: it stays until the next one is proven.
-    fn older(&self, found: &mut impl Iterator<Item = Found>) -> Option<Kept> {
-        let Found { index, origin, path } = found.next()?;
-        match read_meta(&*self.files, &path, self.settings.identity, index) {
-            Ok(meta) => Some(Kept { meta, origin, path }),
+    /// Reads the header of the snapshot before the loaded one, and opens its spill files. Returns `None` if it is corrupt.
+    fn open_older(&self, found: &Found, spill: &mut SpillFiles) -> Result<Option<SnapshotMeta>, Fatal> {
+        let files = &*self.files;
+        let opened = Blocks::open(files, &found.path, self.settings.identity, found.index, false)
+            .and_then(|blocks| Reading::begin(files, blocks))
+            .and_then(|reading| {
+                reading.open_spill_files(files, spill, self.settings.direct).map(|()| reading.meta)
+            });
+        match opened {
+            Ok(meta) => Ok(Some(meta)),
+            Err(error @ SnapshotError::Io(_)) if !error.is_unreadable() => Err(unreadable(self.id, &error)),
             Err(error) => {
                 tracing::error!(partition = self.id, "{error}; keeping only the newer snapshot");
-                None
+                Ok(None)
             }
         }
     }

@@ -4,20 +4,27 @@
 //! offer ─▶ open ─▶ Opened: consensus asks for pieces ─▶ read, one at a time ─▶ piece ─▶ handed to the transport
 //! ```
 //!
+//! A checkpoint is sent as a full snapshot, which the helper thread generates (`export.rs`).
+//!
 //! During a transfer its file stays readable, even if newer snapshots come. The log behind its entry stays as well,
 //! unless the disk is nearly full, because the receiver goes on from there. It gets some time to do so. After a failed
 //! transfer the file may be damaged: it is read back before it is offered again, and given up when it is.
 
 use std::collections::VecDeque;
+use std::path::PathBuf;
 
 use tidemill_core::io::{AlignedBuffer, Completion, File, Io, OpenOptions, Operation, Outcome};
+use tidemill_journal::Identity;
 use tidemill_raft::message::{Message, SnapshotChunk};
 use tidemill_raft::{NodeId, Raft};
 
-use super::helper::Task;
+use super::backup::OpenSnapshot;
+use super::export::Export;
+use super::helper::{Helper, Task};
 use super::meta::SnapshotMeta;
 use super::read::{SnapshotError, prove};
 use super::{LogPosition, Snapshots};
+use crate::spill::SpillFiles;
 
 /// Our part of a token; the lower bits number the transfers.
 pub(super) const SENDING: u64 = 0x8000;
@@ -48,14 +55,19 @@ struct Sending {
     number: u64,
     to: NodeId,
     meta: SnapshotMeta,
-    path: std::path::PathBuf,
+    path: PathBuf,
     file: Option<File>,
+    /// The number of bytes to send, once the snapshot is open.
+    length: Option<u64>,
     is_under_way: bool,
     /// To be read, in this order.
     asked: VecDeque<(Message, SnapshotChunk)>,
     /// Read and not handed over.
     ready: Option<(Message, usize)>,
     buffer: Option<AlignedBuffer>,
+    /// The export of a checkpoint, unless the helper is working on it.
+    export: Option<Box<Export>>,
+    task: Option<Task<Exported>>,
 }
 
 /// A receiver that has its snapshot and catches up from the log behind it.
@@ -64,13 +76,17 @@ struct Trailing {
     log_position: LogPosition,
     /// It has caught up here.
     target: u64,
+    /// The last entry that it was known to have.
+    matched: u64,
     /// It does not catch up, after this: monotonic nanoseconds; 0 while the clock was not looked at.
     until_ns: u64,
 }
 
-/// Time that a receiver gets to catch up.
+/// How long the log is retained for a receiver that makes no progress.
 const TRAILING_NS_MAX: u64 = 60_000_000_000;
 
+/// An export after it was opened, or after a chunk was read into the buffer.
+type Exported = Result<(Box<Export>, Option<AlignedBuffer>), SnapshotError>;
 type Proof = Task<Result<SnapshotMeta, SnapshotError>>;
 
 /// All transfers of a partition.
@@ -80,16 +96,18 @@ pub(super) struct Sendings {
     trailing: Vec<Trailing>,
     offers: VecDeque<Offer>,
     pub(super) number: u64,
-    /// The entry of a snapshot whose transfer has failed, until it has been read back.
-    suspect: Option<u64>,
+    /// A snapshot whose transfer has failed, until it has been read back.
+    suspect: Option<PathBuf>,
     proof: Option<Proof>,
+    /// Whether the helper has just delivered a result, which the next iteration of the event loop passes on.
+    has_exported: bool,
 }
 
 impl Snapshots {
     /// `to` needs a snapshot: tells of it by [`Snapshots::take_offer`]. What was on its way there is given up.
     pub fn offer(&mut self, to: NodeId) {
         self.stop_sending(to);
-        let newest = self.store.kept.last().filter(|kept| self.sendings.suspect != Some(kept.meta.index));
+        let newest = self.store.kept.last().filter(|kept| self.sendings.suspect.as_ref() != Some(&kept.path));
         let Some(kept) = newest else { return self.sendings.offers.push_back(Offer::Failed { to }) };
         self.sendings.number = (self.sendings.number + 1) % SENDING;
         self.sendings.transfers.push(Sending {
@@ -98,10 +116,13 @@ impl Snapshots {
             meta: kept.meta.clone(),
             path: kept.path.clone(),
             file: None,
+            length: None,
             is_under_way: false,
             asked: VecDeque::new(),
             ready: None,
             buffer: None,
+            export: None,
+            task: None,
         });
     }
 
@@ -134,7 +155,7 @@ impl Snapshots {
         let log_position = sending.map(|sending| sending.meta.log_position());
         self.stop_sending(to);
         if let Some(log_position) = log_position {
-            self.sendings.trailing.push(Trailing { to, log_position, target, until_ns: 0 });
+            self.sendings.trailing.push(Trailing { to, log_position, target, matched: 0, until_ns: 0 });
         }
     }
 
@@ -152,7 +173,7 @@ impl Snapshots {
             // Compaction does not use the record position.
             let log_position = LogPosition { index, term, chain, next_position: 0 };
             self.sendings.trailing.retain(|trailing| trailing.to != to);
-            self.sendings.trailing.push(Trailing { to, log_position, target, until_ns: 0 });
+            self.sendings.trailing.push(Trailing { to, log_position, target, matched: 0, until_ns: 0 });
         }
     }
 
@@ -160,10 +181,11 @@ impl Snapshots {
     pub fn note_progress(&mut self, now_ns: u64, matched: impl Fn(NodeId) -> u64) {
         let before = self.sendings.trailing.len();
         self.sendings.trailing.retain_mut(|trailing| {
-            if trailing.until_ns == 0 {
+            let before = std::mem::replace(&mut trailing.matched, matched(trailing.to));
+            if trailing.until_ns == 0 || trailing.matched > before {
                 trailing.until_ns = now_ns + TRAILING_NS_MAX;
             }
-            matched(trailing.to) < trailing.target && now_ns < trailing.until_ns
+            trailing.matched < trailing.target && now_ns < trailing.until_ns
         });
         if self.sendings.trailing.len() < before {
             self.compaction.repeat();
@@ -173,11 +195,11 @@ impl Snapshots {
     /// A transfer to `to` has failed: the file may be damaged, and is read back before it is offered again.
     pub fn suspect_sent(&mut self, to: NodeId) {
         let sent = self.sendings.transfers.iter().find(|sending| sending.to == to);
-        if let Some(index) = sent.map(|sending| sending.meta.index)
-            && self.store.newest().is_some_and(|newest| newest.index == index)
+        if let Some(path) = sent.map(|sending| &sending.path)
+            && self.store.kept.last().is_some_and(|newest| newest.path == *path)
             && self.sendings.proof.is_none()
         {
-            self.sendings.suspect = Some(index);
+            self.sendings.suspect = Some(path.clone());
         }
     }
 
@@ -186,7 +208,7 @@ impl Snapshots {
         let fits = |sending: &&mut Sending| {
             sending.to == message.to
                 && sending.meta.index == chunk.last_included.index.get()
-                && sending.file.is_some()
+                && sending.length == Some(chunk.total)
         };
         let Some(sending) = self.sendings.transfers.iter_mut().find(fits) else { return };
         let known = sending.asked.iter().any(|(_, known)| known.offset == chunk.offset);
@@ -211,9 +233,9 @@ impl Snapshots {
     pub(super) fn has_to_read(&self) -> bool {
         let can = |sending: &Sending| {
             !sending.is_under_way
-                && (sending.file.is_none() || sending.ready.is_none() && !sending.asked.is_empty())
+                && (sending.length.is_none() || sending.ready.is_none() && !sending.asked.is_empty())
         };
-        self.sendings.transfers.iter().any(can)
+        self.sendings.has_exported || self.sendings.transfers.iter().any(can)
     }
 
     /// The lowest entry behind which receivers will need the log.
@@ -223,8 +245,14 @@ impl Snapshots {
             .min_by_key(|log_position| log_position.index)
     }
 
-    pub(super) fn drive_sending(&mut self, io: &mut dyn Io) {
+    pub(super) fn drive_sending(&mut self, io: &mut dyn Io, spill: &SpillFiles) {
+        let mut results = Vec::new();
         for sending in &mut self.sendings.transfers {
+            if sending.meta.is_checkpoint() && sending.file.is_some() {
+                let result = sending.drive_export(io, &self.helper, self.settings.identity, spill);
+                results.extend(result.map(|result| (sending.to, result)));
+                continue;
+            }
             if sending.is_under_way || io.in_flight() + 2 >= io.depth_max() {
                 continue;
             }
@@ -233,19 +261,25 @@ impl Snapshots {
             assert!(io.submit(token, operation).is_ok(), "room was checked above");
             sending.is_under_way = true;
         }
+        self.sendings.has_exported = !results.is_empty();
+        results.into_iter().for_each(|(to, result)| self.on_read(to, result));
         self.drive_proof(io);
     }
 
     /// The completion of an operation of transfer `number`, which may be over.
     pub(super) fn on_sent(&mut self, number: u64, completion: Completion) {
-        let Self { sendings, settings, .. } = self;
-        let found = sendings.transfers.iter_mut().find(|sending| sending.number == number);
+        let found = self.sendings.transfers.iter_mut().find(|sending| sending.number == number);
         let Some(sending) = found else { return };
         assert!(std::mem::take(&mut sending.is_under_way), "completion of what was not begun");
-        let (to, partition) = (sending.to, settings.identity.partition);
-        let problem = match sending.on_completion(completion) {
+        let (to, result) = (sending.to, sending.on_completion(completion));
+        self.on_read(to, result);
+    }
+
+    fn on_read(&mut self, to: NodeId, result: Result<Option<Offer>, String>) {
+        let partition = self.settings.identity.partition;
+        let problem = match result {
             Ok(None) => return,
-            Ok(Some(offer)) => return sendings.offers.push_back(offer),
+            Ok(Some(offer)) => return self.sendings.offers.push_back(offer),
             Err(problem) => problem,
         };
         tracing::error!(
@@ -259,13 +293,13 @@ impl Snapshots {
     }
 
     fn drive_proof(&mut self, io: &mut dyn Io) {
-        let Some(index) = self.sendings.suspect else { return };
-        let Some(at) = self.store.kept.iter().position(|kept| kept.meta.index == index) else {
-            self.sendings.suspect = None;
+        let Some(path) = self.sendings.suspect.clone() else { return };
+        let Some(at) = self.store.kept.iter().position(|kept| kept.path == path) else {
+            (self.sendings.proof, self.sendings.suspect) = (None, None);
             return;
         };
         let (helper, identity, direct) = (&self.helper, self.settings.identity, self.settings.direct);
-        let path = self.store.kept[at].path.clone();
+        let index = self.store.kept[at].meta.index;
         let proof = self.sendings.proof.get_or_insert_with(|| {
             let files = io.files();
             helper.run(io.waker(), move || prove(&*files, &path, identity, index, direct))
@@ -278,13 +312,54 @@ impl Snapshots {
             self.removals.push_back(self.store.kept.remove(at).path);
             let newest = self.store.newest();
             (self.status.newest_index, self.status.newest_bytes) =
-                newest.map_or((0, 0), |meta| (meta.index, meta.bytes));
-            self.is_requested = true;
+                newest.map_or((0, 0), |meta| (meta.index, meta.state_bytes));
+            (self.is_requested, self.needs_full_scrub) = (true, true);
         }
     }
 }
 
 impl Sending {
+    fn opened(&mut self, bytes: u64) -> Offer {
+        self.length = Some(bytes);
+        Offer::Opened { to: self.to, log_position: self.meta.log_position(), bytes }
+    }
+
+    /// Has the helper open the export of a checkpoint or read its next chunk, and takes the result.
+    fn drive_export(
+        &mut self,
+        io: &dyn Io,
+        helper: &Helper,
+        identity: Identity,
+        spill: &SpillFiles,
+    ) -> Option<Result<Option<Offer>, String>> {
+        let files = io.files();
+        if self.task.is_none() && self.length.is_none() {
+            let file = self.file.clone().expect("the checkpoint is open");
+            let source = OpenSnapshot { file, identity, index: self.meta.index, spill: spill.clone() };
+            self.task =
+                Some(helper.run(io.waker(), move || Ok((Box::new(Export::new(&*files, source)?), None))));
+        } else if self.task.is_none()
+            && let Some(Operation::Read { offset, mut buffer, length, .. }) = self.operation()
+        {
+            let mut export = self.export.take().expect("the helper has returned the export");
+            let read =
+                move || export.read(&*files, offset, &mut buffer[..length]).map(|()| (export, Some(buffer)));
+            self.task = Some(helper.run(io.waker(), read));
+        }
+        self.is_under_way = self.task.is_some();
+        let result = self.task.as_ref()?.poll()?;
+        (self.task, self.is_under_way) = (None, false);
+        Some(result.map_err(|error| error.to_string()).map(|(export, buffer)| {
+            let length = self.export.insert(export).length;
+            if buffer.is_none() {
+                return Some(self.opened(length));
+            }
+            let (message, chunk) = self.asked.pop_front().expect("it was requested");
+            (self.buffer, self.ready) = (buffer, Some((message, chunk.length as usize)));
+            None
+        }))
+    }
+
     fn operation(&mut self) -> Option<Operation> {
         let Some(file) = self.file.clone() else {
             return Some(Operation::Open { path: self.path.clone(), options: OpenOptions::default() });
@@ -303,8 +378,7 @@ impl Sending {
         match completion.result.map_err(|error| error.to_string())? {
             Outcome::Opened(file) => {
                 self.file = Some(file);
-                let (log_position, bytes) = (self.meta.log_position(), self.meta.bytes);
-                Ok(Some(Offer::Opened { to: self.to, log_position, bytes }))
+                Ok((!self.meta.is_checkpoint()).then(|| self.opened(self.meta.bytes)))
             }
             Outcome::Bytes(read) => {
                 let (message, chunk) = self.asked.pop_front().expect("it was asked for");

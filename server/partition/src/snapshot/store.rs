@@ -1,15 +1,14 @@
 //! The snapshot files of one partition: which there are, what they are called, which of them stay.
 //!
 //! ```text
-//! snapshots/   0000000000000457.snapshot    taken here, of the state after entry 0x457
-//!              0000000000000a01.installed   received from a leader, of the state after entry 0xa01
-//!              *.tmp                        being written or received; removed at start
+//! snapshots/   0000000000000457.snapshot     taken here, of the state after entry 0x457
+//!              0000000000000457-1.snapshot   a later revision of the same state, taken to release disk space
+//!              0000000000000a01.installed    received from a leader, of the state after entry 0xa01
+//!              *.rows                        spill files (`spill/files.rs`)
+//!              *.tmp                         being written or received; removed at start
 //! ```
 //!
-//! Beside them is a checkpoint with its file of rows (`checkpoint.rs`).
-//!
-//! At most two stay: the newest, and the one before it. A file gets its final name when all of it is durable, and
-//! another one with each layer that is appended to it (`layers/`).
+//! The two newest snapshots are retained. A file gets its final name when it is durable and verified.
 
 use std::path::{Path, PathBuf};
 
@@ -38,8 +37,11 @@ impl Origin {
 }
 
 /// The final name of a snapshot.
-pub(super) fn name(index: u64, origin: Origin) -> String {
-    format!("{index:016x}.{}", origin.suffix())
+pub(super) fn name(index: u64, revision: u32, origin: Origin) -> String {
+    match revision {
+        0 => format!("{index:016x}.{}", origin.suffix()),
+        _ => format!("{index:016x}-{revision}.{}", origin.suffix()),
+    }
 }
 
 /// Its name while it is written. No two attempts of a process share one: a file is never written twice.
@@ -47,33 +49,36 @@ pub(super) fn temporary_name(index: u64, origin: Origin, attempt: u64) -> String
     format!("{index:016x}.{}.{attempt}.tmp", origin.suffix())
 }
 
-/// The number with which names of files here begin.
-pub(crate) fn hexadecimal(digits: &str) -> Option<u64> {
-    let is_canonical = digits.len() == 16 && !digits.bytes().any(|byte| byte.is_ascii_uppercase());
-    is_canonical.then(|| u64::from_str_radix(digits, 16).ok()).flatten()
-}
-
-fn parse(name: &str) -> Option<(u64, Origin)> {
-    let (digits, suffix) = name.split_once('.')?;
+fn parse(file_name: &str) -> Option<(u64, u32, Origin)> {
+    let (stem, suffix) = file_name.split_once('.')?;
     let origin = [Origin::Taken, Origin::Installed].into_iter().find(|origin| origin.suffix() == suffix)?;
-    Some((hexadecimal(digits)?, origin))
+    let (index, revision) = stem.split_once('-').unwrap_or((stem, "0"));
+    let (index, revision) = (u64::from_str_radix(index, 16).ok()?, revision.parse().ok()?);
+    (name(index, revision, origin) == file_name).then_some((index, revision, origin))
 }
 
 /// A file that has its final name.
 #[derive(Clone, Debug)]
 pub(super) struct Found {
     pub(super) index: u64,
+    pub(super) revision: u32,
     pub(super) origin: Origin,
     pub(super) path: PathBuf,
 }
 
 /// Those in a directory, newest first.
 pub(super) fn list(files: &dyn Files, directory: &Path) -> Result<Vec<Found>, IoError> {
-    let parsed = |name: &str| parse(name).map(|(index, origin)| (index, origin, directory.join(name)));
-    let entries = files.list(directory)?;
-    let found = entries.iter().filter_map(|entry| parsed(&entry.name));
-    let mut found: Vec<Found> = found.map(|(index, origin, path)| Found { index, origin, path }).collect();
-    found.sort_by_key(|found| std::cmp::Reverse(found.index));
+    let parsed = |name: &str| {
+        parse(name).map(|(index, revision, origin)| Found {
+            index,
+            revision,
+            origin,
+            path: directory.join(name),
+        })
+    };
+    let mut found: Vec<Found> =
+        files.list(directory)?.iter().filter_map(|entry| parsed(&entry.name)).collect();
+    found.sort_by_key(|found| std::cmp::Reverse((found.index, found.revision)));
     Ok(found)
 }
 
@@ -106,6 +111,8 @@ pub struct Kept {
     pub meta: SnapshotMeta,
     /// How it came here.
     pub origin: Origin,
+    /// Orders the snapshots of the same entry.
+    pub(super) revision: u32,
     pub(super) path: PathBuf,
 }
 
@@ -140,20 +147,15 @@ impl SnapshotStore {
     /// What the log is not needed for any more: the older of two proven snapshots. With one alone the whole log
     /// stays, so that a start can do without it.
     pub fn covered(&self) -> Option<&SnapshotMeta> {
-        self.older().map(|older| &older.meta)
-    }
-
-    /// The older of two.
-    pub(super) fn older(&self) -> Option<&Kept> {
         match self.kept.as_slice() {
-            [older, _] => Some(older),
+            [older, _] => Some(&older.meta),
             _ => None,
         }
     }
 
-    /// What the rows of the newest one take; 0 without one.
-    pub(super) fn state_bytes(&self) -> u64 {
-        self.newest().map_or(0, |meta| meta.state_bytes)
+    /// Whether a snapshot is newer than all retained ones.
+    pub(super) fn is_newer(&self, new: &Kept) -> bool {
+        self.kept.iter().all(|kept| (kept.meta.index, kept.revision) < (new.meta.index, new.revision))
     }
 }
 
@@ -164,7 +166,9 @@ mod tests {
     #[test]
     fn names_tell_index_and_origin() {
         for (index, origin) in [(1, Origin::Taken), (0xA01, Origin::Installed), (u64::MAX, Origin::Taken)] {
-            assert_eq!(parse(&name(index, origin)), Some((index, origin)));
+            for revision in [0, 12] {
+                assert_eq!(parse(&name(index, revision, origin)), Some((index, revision, origin)));
+            }
             assert_eq!(parse(&temporary_name(index, origin, 1)), None);
         }
         for other in ["", "notes", "1.snapshot", "00000000000000zz.snapshot", "0000000000000A01.snapshot"] {

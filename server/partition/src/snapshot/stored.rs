@@ -11,7 +11,7 @@ use tidemill_journal::Identity;
 
 use super::LoadAhead;
 use super::meta::SnapshotMeta;
-use super::read::{Blocks, LoadedState, SnapshotError, load_blocks};
+use super::read::{Blocks, LoadedState, Reading, SnapshotError, load_rows};
 use super::store::list;
 use crate::spill::{BlockingSpill, ColdFileSettings};
 
@@ -37,19 +37,18 @@ impl<'a> StoredState<'a> {
     ) -> Result<Option<Self>, SnapshotError> {
         let found = list(files, directory)?.into_iter().find(|found| found.index == index);
         let Some(found) = found else { return Ok(None) };
-        let blocks = Blocks::open(files, &found.path, identity, index, false)?;
+        let reading = Reading::begin(files, Blocks::open(files, &found.path, identity, index, false)?)?;
         let mut instances = Vec::new();
         let mut watch = |slice: &[u8]| {
             instances.extend(SnapshotRows::new(slice).flatten().filter_map(|row| instance_of_row(&row)));
         };
-        let (meta, LoadedState { state, cold_file, .. }) =
-            load_blocks(files, blocks, (&LoadAhead::default(), cold), &mut watch)?;
-        cold_file.as_ref().map_or(Ok(()), |file| files.unlink(file.path()))?;
+        let (meta, LoadedState { state, spill_files }) =
+            load_rows(files, reading, (&LoadAhead::default(), cold), &mut watch)?;
         instances.sort_unstable();
         // It only tells what it has, so that it need not know of later partitions.
         let mut engine = Box::new(Engine::new(EngineConfig::new(identity.partition, identity.partition)));
         engine.adopt(state, index);
-        let spill = BlockingSpill::new(files, cold, cold_file);
+        let spill = BlockingSpill::new(files, cold, spill_files);
         Ok(Some(Self { meta, engine, instances, events: InstanceEvents::default(), spill }))
     }
 

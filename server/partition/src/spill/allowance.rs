@@ -25,6 +25,10 @@ pub(super) struct Allowance {
     period: u64,
 }
 
+fn with_overshoot(bytes: usize) -> usize {
+    bytes.saturating_add((bytes / 4).max(OVERSHOOT_BYTES_MIN))
+}
+
 impl Allowance {
     pub(super) fn new(share_bytes: usize) -> Self {
         Self { share_bytes, needed_bytes: 0, period: 0 }
@@ -37,7 +41,12 @@ impl Allowance {
 
     /// The size of rows above which large reads get backpressure.
     pub(super) fn hard_limit(&self) -> usize {
-        self.share_bytes.saturating_add((self.share_bytes / 4).max(OVERSHOOT_BYTES_MIN))
+        with_overshoot(self.share_bytes)
+    }
+
+    /// The size of rows above which compaction waits for eviction.
+    pub(super) fn compaction_limit(&self) -> usize {
+        with_overshoot(self.bytes())
     }
 
     pub(super) fn set_share(&mut self, bytes: usize) {

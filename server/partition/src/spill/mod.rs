@@ -1,22 +1,23 @@
-//! Rows of instances that wait are copied to a file for a quick start, leave memory when it is needed, and come back on use.
+//! Writes the rows of waiting instances to spill files, evicts them from memory, and reloads them on demand.
 //!
 //! ```text
 //! too many in memory ─▶ a batch of them   ─▶ segment written ─▶ their memory is free, if it is needed
 //! an entry misses rows ─▶ nothing of it remains, its command waits ─▶ rows read ─▶ processed again
 //! ```
 //!
-//! Snapshots and log have everything that is in the file. The next start uses it with a checkpoint (`snapshot/checkpoint.rs`)
-//! or removes it.
+//! Checkpoints refer to these files (`snapshot/checkpoint.rs`). A sparse or corrupt file is *compacted*: its rows are
+//! reloaded, and ordinary eviction writes them to a new file.
 //!
 //! Fault model: reads and writes fail, bytes change at rest, the disk is full.
-//! - Rows whose write failed stay in memory.
-//! - A row comes back only with the bytes that its hash in memory is of. When it cannot be read, the process ends without the
-//!   checkpoint, and the next start has all rows from snapshot and log.
+//! - Rows stay in memory unless both copies were written.
+//! - Reloaded rows must match the hash in memory. If neither copy does, the process exits, and the next start verifies
+//!   its checkpoints in full.
 
 mod allowance;
 mod backpressure;
-mod cold_file;
+mod blocking;
 mod copies;
+mod files;
 mod reads;
 mod waiting;
 
@@ -28,40 +29,41 @@ use tidemill_core::io::{
 };
 use tidemill_core::io::{IoError, WriteBuffer};
 use tidemill_engine::table::{
-    ColdBatch, ColdSearch, DamagedRows, SEGMENT_BYTES, SearchFor, SegmentId, WantedRows,
+    ColdBatch, ColdSearch, DamagedRows, Registry, SEGMENT_BYTES, SearchFor, SegmentId, WantedRows,
+    split_address,
 };
 use tidemill_engine::{Engine, Spilling};
 use tidemill_journal::Options;
 
 use crate::snapshot::{Helper, Task};
 
-pub use cold_file::ColdFileSettings;
-pub(crate) use cold_file::{BlockingSpill, ROWS_SUFFIX, open_rows};
+pub(crate) use blocking::BlockingSpill;
+pub use files::{ColdFileSettings, SpillFiles};
+pub(crate) use files::{Health, ROWS_SUFFIX, SpillFile, file_number};
 pub(crate) use waiting::{WaitingCommand, WaitingWork, Work};
 
 use allowance::Allowance;
 use backpressure::Backpressure;
 use copies::{Copies, RowUse};
+use files::COPY_COUNT;
 use reads::{Purpose, Read, Reads};
 
 /// After a failed write no rows leave memory for so long, ns.
 const RETRY_NS: u64 = 10_000_000_000;
 /// When no row in memory may leave it, the next look is after so long, ns.
 const REST_NS: u64 = 20_000_000;
-/// A read is tried so often before the process ends.
-const READ_ATTEMPTS: u32 = 3;
+/// The interval between checks for files that can be compacted or deleted, ns.
+pub(crate) const FILE_CHECK_NS: u64 = 100_000_000;
+/// The number of attempts to read rows, alternating between the copies.
+pub(crate) const READ_ATTEMPTS: usize = 3 * COPY_COUNT;
 /// An entry that has missed rows so often has priority over rows that leave memory.
 const ROUNDS_PATIENT: u32 = 2;
 /// Loaded rows are also copied for an open snapshot. Large reads wait while it has this much to write, bytes.
 const SAVED_BYTES_SOFT: usize = 4 << 20;
-/// The local value of the token of a write. Those of reads are larger.
-const WRITE: u64 = 1;
+/// The local values of the tokens of writes, one per copy. Those of reads are larger.
+const WRITES: std::ops::RangeInclusive<u64> = 1..=COPY_COUNT as u64;
 
-enum ColdFile {
-    Absent,
-    Creating(Task<Result<File, IoError>>),
-    Open(File),
-}
+type Creation = Task<Result<(u32, Vec<File>), IoError>>;
 
 /// A batch that is being written.
 struct Write {
@@ -69,6 +71,9 @@ struct Write {
     search_for: SearchFor,
     /// Whether it was for a state that a snapshot has replaced.
     is_stale: bool,
+    /// Copies that are still being written.
+    pending_count: usize,
+    error: Option<IoError>,
 }
 
 /// The rows of one partition that are not in memory, and the work that waits for some of them.
@@ -77,7 +82,11 @@ pub(crate) struct Spill {
     settings: ColdFileSettings,
     token_base: Token,
     helper: Helper,
-    file: ColdFile,
+    pub(crate) files: SpillFiles,
+    creation: Option<Creation>,
+    /// The file that is being compacted.
+    compacted: Option<u32>,
+    next_file_check_ns: u64,
     allowance: Allowance,
     backpressure: Backpressure,
     is_eviction_behind: bool,
@@ -93,13 +102,13 @@ pub(crate) struct Spill {
 }
 
 impl Spill {
-    /// Of a state whose cold rows are in `file`, if it has some.
+    /// Continues with the files of a state that was loaded.
     pub(crate) fn new(
         partition: u32,
         settings: ColdFileSettings,
         token_base: Token,
         helper: Helper,
-        file: Option<File>,
+        files: SpillFiles,
     ) -> Self {
         Self {
             partition,
@@ -107,7 +116,10 @@ impl Spill {
             settings,
             token_base,
             helper,
-            file: file.map_or(ColdFile::Absent, ColdFile::Open),
+            files,
+            creation: None,
+            compacted: None,
+            next_file_check_ns: 0,
             backpressure: Backpressure::Off,
             is_eviction_behind: false,
             copies: Copies::default(),
@@ -146,25 +158,18 @@ impl Spill {
 
     /// Whether no operation is under way.
     pub(crate) fn is_at_rest(&self) -> bool {
-        self.write.is_none() && self.reads.is_at_rest()
+        self.write.is_none() && self.reads.is_at_rest() && !self.creation.as_ref().is_some_and(Task::is_busy)
     }
 
-    /// The file of rows, unless many more are about to be copied there.
-    pub(crate) fn file_for_checkpoint(&self) -> Option<&File> {
-        self.open_file().filter(|_| !self.copies.are_looked_for())
+    /// Whether rows are being copied to the files, which makes the next checkpoint smaller.
+    pub(crate) fn is_copying(&self) -> bool {
+        self.copies.are_looked_for()
     }
 
-    /// The file of rows, if there is one.
-    pub(crate) fn open_file(&self) -> Option<&File> {
-        match &self.file {
-            ColdFile::Open(file) => Some(file),
-            ColdFile::Absent | ColdFile::Creating(_) => None,
-        }
-    }
-
-    /// The state was replaced by one whose cold rows are in `file`.
-    pub(crate) fn adopt(&mut self, file: Option<File>) {
-        self.file = file.map_or(ColdFile::Absent, ColdFile::Open);
+    /// Switches to a new state with these files. The previous files become unused.
+    pub(crate) fn adopt(&mut self, files: SpillFiles) {
+        self.files.by_number.extend(files.by_number);
+        (self.files.tail, self.compacted) = (None, None);
         self.copies = Copies::default();
         self.reads.forget();
         self.waiting.forget_own();
@@ -177,7 +182,7 @@ impl Spill {
     /// Work waits until these rows are back in memory.
     pub(crate) fn wait(&mut self, engine: &mut Engine, number: u64, rows: &[WantedRows]) {
         assert!(!rows.is_empty(), "work waits for something");
-        let count = self.reads.add_rows(&engine.spilling(), rows, number);
+        let count = self.reads.add_rows(&self.files, &engine.spilling(), rows, Some(number));
         self.waiting.expect_reads(number, count);
     }
 
@@ -190,20 +195,44 @@ impl Spill {
             && !spilling.has_saved_rows()
             && let Some(range) = spilling.wanted_segment()
         {
-            self.reads.add_segment(range, Purpose::Snapshot(range.segment));
+            self.reads.add_segment(&self.files, range);
         }
+        self.compact(&mut spilling, now_ns);
         let is_over_limit = spilling.spillable_bytes() > self.allowance.hard_limit();
         let can_evict = now_ns >= self.not_before_ns && !self.is_disk_full;
         self.is_eviction_behind = is_over_limit && can_evict;
         self.backpressure = self.backpressure.next(is_over_limit, can_evict, &self.waiting);
-        if let ColdFile::Open(file) = &self.file {
-            let has_room = spilling.saved_bytes() < SAVED_BYTES_SOFT;
-            let admits = |number| has_room && self.backpressure.admits(number, &self.waiting);
-            self.reads.submit(io, file, self.token_base, admits);
-        }
+        let has_room = spilling.saved_bytes() < SAVED_BYTES_SOFT;
+        let admits = |number| has_room && self.backpressure.admits(number, &self.waiting);
+        self.reads.submit(io, self.token_base, admits);
         if let Some(search_for) = self.wanted(&spilling).filter(|_| self.may_write(now_ns)) {
             self.spill(io, engine, search_for, now_ns);
         }
+    }
+
+    /// Reloads the next segment of the file that is being compacted.
+    fn compact(&mut self, spilling: &mut Spilling<'_>, now_ns: u64) {
+        if self.compacted.take_if(|file| !spilling.used_files().contains_key(file)).is_some() {
+            self.next_file_check_ns = 0;
+        }
+        if self.compacted.is_none() && self.write.is_none() && now_ns >= self.next_file_check_ns {
+            self.next_file_check_ns = now_ns + FILE_CHECK_NS;
+            self.compacted =
+                self.files.choose_for_compaction(spilling.used_files(), self.settings.file_bytes);
+        }
+        if let Some(file) = self.file_to_compact(spilling.spillable_bytes(), spilling.saved_bytes()) {
+            let rows = spilling.vacate_segment(file);
+            self.reads.add_rows(&self.files, spilling, &rows, None);
+        }
+    }
+
+    /// The file that is being compacted, if there is enough memory to reload its next segment.
+    fn file_to_compact(&self, hot_bytes: usize, saved_bytes: usize) -> Option<u32> {
+        self.compacted.filter(|_| {
+            !self.reads.has_segment()
+                && saved_bytes < SAVED_BYTES_SOFT
+                && hot_bytes <= self.allowance.compaction_limit()
+        })
     }
 
     /// What rows are to be written for, if there are too many in memory.
@@ -230,13 +259,8 @@ impl Spill {
 
     /// Goes on with the batch, and writes it when it is full.
     fn spill(&mut self, io: &mut dyn Io, engine: &mut Engine, search_for: SearchFor, now_ns: u64) {
-        let Some(file) = self.file(&*io, now_ns) else { return };
+        let Some(start) = self.next_address(&*io, now_ns) else { return };
         let mut spilling = engine.spilling();
-        if !self.reads.has_segment()
-            && let Some(range) = spilling.sparse_segment()
-        {
-            self.reads.add_segment(range, Purpose::Sparse(range.segment));
-        }
         let before = spilling.spillable_bytes();
         let found = spilling.search(&mut self.batch, search_for);
         self.copies.note_room(before.saturating_sub(spilling.spillable_bytes()));
@@ -249,11 +273,11 @@ impl Spill {
             self.not_before_ns = now_ns + REST_NS;
             return;
         }
-        if io.in_flight() + 2 >= io.depth_max() {
+        if io.in_flight() + 1 + COPY_COUNT >= io.depth_max() {
             return;
         }
-        let range = spilling.begin_segment(self.batch.bytes().len());
-        let length = range.length.next_multiple_of(BLOCK_BYTES);
+        let (segment, bytes) = (spilling.begin_segment(start, &self.batch), self.batch.bytes());
+        let length = bytes.len().next_multiple_of(BLOCK_BYTES);
         let buffer = match Arc::get_mut(&mut self.buffer) {
             Some(buffer) if (length..=2 * SEGMENT_BYTES).contains(&buffer.len()) => buffer,
             _ => {
@@ -261,39 +285,33 @@ impl Spill {
                 Arc::get_mut(&mut self.buffer).expect("nobody else has it yet")
             }
         };
-        buffer[..range.length].copy_from_slice(self.batch.bytes());
-        let operation = Operation::Write {
-            file,
-            offset: range.start,
-            buffer: Arc::clone(&self.buffer),
-            range: 0..length,
-            durability: Durability::Volatile,
-        };
-        assert!(io.submit(Token(self.token_base.0 | WRITE), operation).is_ok(), "room was checked above");
-        self.write = Some(Write { segment: range.segment, search_for, is_stale: false });
+        buffer[..bytes.len()].copy_from_slice(bytes);
+        buffer[bytes.len()..length].fill(0);
+        let (copies, offset) = self.files.locate(start);
+        assert_eq!(copies.len(), COPY_COUNT, "the tail has all copies");
+        for (local, file) in WRITES.zip(copies.iter().cloned()) {
+            let (buffer, durability) = (Arc::clone(&self.buffer), Durability::Volatile);
+            let operation = Operation::Write { file, offset, buffer, range: 0..length, durability };
+            assert!(io.submit(Token(self.token_base.0 | local), operation).is_ok(), "room was checked above");
+        }
+        self.write =
+            Some(Write { segment, search_for, is_stale: false, pending_count: COPY_COUNT, error: None });
     }
 
-    /// The file; `None` while it is created.
-    fn file(&mut self, io: &dyn Io, now_ns: u64) -> Option<File> {
-        if let ColdFile::Open(file) = &self.file {
-            return Some(file.clone());
-        }
-        if matches!(self.file, ColdFile::Absent) {
-            let (files, settings) = (io.files(), self.settings.clone());
-            self.file = ColdFile::Creating(self.helper.run(io.waker(), move || settings.create(&*files)));
-        }
-        let ColdFile::Creating(task) = &self.file else { return None };
-        match task.poll()? {
-            Ok(file) => {
-                self.file = ColdFile::Open(file.clone());
-                Some(file)
+    /// The address for the next segment, or `None` while a file is being created.
+    fn next_address(&mut self, io: &dyn Io, now_ns: u64) -> Option<u64> {
+        if self.files.tail.is_none() {
+            let creation = self.creation.get_or_insert_with(|| {
+                let (files, settings) = (io.files(), self.settings.clone());
+                self.helper.run(io.waker(), move || settings.create(&*files))
+            });
+            match creation.poll()? {
+                Ok(created) => self.files.start_tail(created),
+                Err(error) => self.rest(&error, now_ns),
             }
-            Err(error) => {
-                self.file = ColdFile::Absent;
-                self.rest(&error, now_ns);
-                None
-            }
+            self.creation = None;
         }
+        self.files.next_address()
     }
 
     /// Rows stay in memory for a while.
@@ -308,7 +326,7 @@ impl Spill {
     /// Takes a completion that it [`Self::owns`].
     ///
     /// # Errors
-    /// Rows are lost: the process ends, and the next start has them.
+    /// Rows cannot be read from either copy, so the process must exit.
     pub(crate) fn on_completion(
         &mut self,
         engine: &mut Engine,
@@ -316,7 +334,7 @@ impl Spill {
         now_ns: u64,
     ) -> Result<(), Fatal> {
         let local = completion.token.0 - self.token_base.0;
-        if local == WRITE {
+        if WRITES.contains(&local) {
             self.on_written(engine, completion.result, now_ns);
             return Ok(());
         }
@@ -325,7 +343,7 @@ impl Spill {
             .and_then(|bytes| give(engine, &read, bytes).map_err(|error| error.to_string()));
         match outcome {
             Ok(row_count) => {
-                if let Purpose::Rows { waiter, rows } = &read.purpose {
+                if let Purpose::Rows { waiter: Some(waiter), rows } = &read.purpose {
                     self.allowance.note_needed(rows.iter().map(|(_, place)| place.len()).sum());
                     self.thawed_row_count += row_count as u64;
                     self.waiting.on_read(*waiter);
@@ -337,6 +355,7 @@ impl Spill {
                     partition = self.partition,
                     "cannot read from the spill file: {error}; retrying"
                 );
+                self.files.report(split_address(read.start).0, Health::Degraded);
                 read.attempt_count += 1;
                 self.reads.again(read);
                 Ok(())
@@ -344,8 +363,8 @@ impl Spill {
             Err(error) => Err(Fatal::new(
                 ExitCode::IoFailure,
                 format!(
-                    "partition {}: cannot read from the spill file: {error}; the next start rebuilds these rows from the \
-                     snapshot and the log",
+                    "partition {}: cannot read from either copy of a spill file: {error}; the next start verifies the \
+                     snapshots and recovers from an intact one or from another replica",
                     self.partition
                 ),
             )),
@@ -353,11 +372,22 @@ impl Spill {
     }
 
     fn on_written(&mut self, engine: &mut Engine, result: Result<Outcome, IoError>, now_ns: u64) {
-        let Write { segment, search_for, is_stale } = self.write.take().expect("a write was under way");
+        let write = self.write.as_mut().expect("a write was under way");
+        (write.pending_count, write.error) = (write.pending_count - 1, write.error.take().or(result.err()));
+        let Some(Write { segment, search_for, is_stale, error, .. }) =
+            self.write.take_if(|write| write.pending_count == 0)
+        else {
+            return;
+        };
         if !is_stale {
-            match result {
-                Ok(_) => engine.spilling().freeze(segment, &self.batch, search_for),
-                Err(error) => {
+            match error {
+                None => {
+                    let length = self.batch.bytes().len().next_multiple_of(BLOCK_BYTES);
+                    self.files.note_appended(length, self.settings.file_bytes);
+                    engine.spilling().freeze(segment, &self.batch, search_for);
+                }
+                Some(error) => {
+                    self.files.tail = None;
                     engine.spilling().give_up(segment);
                     self.rest(&error, now_ns);
                 }
@@ -368,13 +398,16 @@ impl Spill {
 
     /// When a call of [`Self::drive`] is wanted, monotonic ns.
     pub(crate) fn next_deadline_ns(&self, engine: &Engine) -> Option<u64> {
-        let wants_out = engine.spillable_bytes() > self.allowance.bytes() || self.copies.are_looked_for();
+        let hot_bytes = engine.spillable_bytes();
+        let wants_out = hot_bytes > self.allowance.bytes() || self.copies.are_looked_for();
         // What is being created, written or read wakes the shard.
-        let can_go_on = self.write.is_none() && !matches!(self.file, ColdFile::Creating(_));
+        let can_go_on = self.write.is_none() && self.creation.is_none();
         let spills = wants_out && self.may_evict() && can_go_on && !self.is_disk_full;
         // Reads that wait for eviction must not also wait for the end of its pause.
         let deadline_ns = if self.backpressure == Backpressure::Evicting { 0 } else { self.not_before_ns };
-        spills.then_some(deadline_ns).into_iter().chain(self.waiting.has_ready().then_some(0)).min()
+        let is_ready = self.waiting.has_ready()
+            || self.file_to_compact(hot_bytes, engine.state().saved_bytes()).is_some();
+        if is_ready { Some(0) } else { spills.then_some(deadline_ns) }
     }
 }
 
@@ -396,18 +429,17 @@ fn read_bytes(completion: &Completion, length: usize) -> Result<&[u8], String> {
 fn give(engine: &mut Engine, read: &Read, bytes: &[u8]) -> Result<usize, DamagedRows> {
     let mut spilling = engine.spilling();
     match &read.purpose {
-        Purpose::Rows { rows, .. } => rows
-            .iter()
-            .try_fold(0, |sum, (rows, place)| Ok(sum + spilling.thaw(rows, &bytes[place.clone()])?)),
-        Purpose::Snapshot(segment) => match spilling.wanted_segment() {
-            // The snapshot may have been dropped meanwhile.
-            Some(range) if range.segment == *segment => {
-                spilling.give_segment(*segment, &bytes[..range.length]).map(|()| 0)
+        Purpose::Rows { rows, .. } => {
+            // Continue after a corrupt part, because the other copy may be corrupt in a later one.
+            let mut total = Ok(0);
+            for (rows, range) in rows {
+                let count = spilling.thaw(rows, &bytes[range.clone()]);
+                total = total.and_then(|total| Ok(total + count?));
             }
-            _ => Ok(0),
-        },
-        Purpose::Sparse(segment) => {
-            spilling.thaw_segment(*segment, &bytes[..read.content_length]).map(|()| 0)
+            total
         }
+        // The snapshot may have been dropped in the meantime.
+        Purpose::Snapshot(range) if spilling.wanted_segment() != Some(*range) => Ok(0),
+        Purpose::Snapshot(range) => spilling.give_segment(range.segment, &bytes[..range.length]).map(|()| 0),
     }
 }

@@ -4,7 +4,9 @@ use std::ops::Range;
 
 use tidemill_core::io::{AlignedBuffer, BLOCK_BYTES, File, Io, Operation, Token};
 use tidemill_engine::Spilling;
-use tidemill_engine::table::{SegmentId, SegmentRange, WantedRows};
+use tidemill_engine::table::{SegmentRange, WantedRows, split_address};
+
+use super::files::SpillFiles;
 
 /// Rows with at most so many bytes between them are read at once.
 const GAP_BYTES_MAX: u64 = 16 << 10;
@@ -20,23 +22,22 @@ const TOKEN_COUNT: u64 = 1 << 15;
 
 /// What a read is for.
 pub(super) enum Purpose {
-    /// Rows, each with its range in the read, for work that waits.
-    Rows { rows: Vec<(WantedRows, Range<usize>)>, waiter: u64 },
+    /// Rows, each with its range in the read. Without a waiter, they are read for compaction.
+    Rows { rows: Vec<(WantedRows, Range<usize>)>, waiter: Option<u64> },
     /// The open snapshot.
-    Snapshot(SegmentId),
-    /// A segment with few rows: they go back into memory, so that its space can be used.
-    Sparse(SegmentId),
+    Snapshot(SegmentRange),
 }
 
 /// A read, under way or not.
 pub(super) struct Read {
     token: u64,
-    start: u64,
+    /// The address of the first page.
+    pub(super) start: u64,
+    /// The copies of the file, which may be deleted in the meantime. Attempts alternate between them.
+    copies: Vec<File>,
     pub(super) length: usize,
-    /// The part of it that has rows.
-    pub(super) content_length: usize,
     pub(super) purpose: Purpose,
-    pub(super) attempt_count: u32,
+    pub(super) attempt_count: usize,
     is_under_way: bool,
 }
 
@@ -54,33 +55,41 @@ impl Reads {
         self.stale_count == 0 && self.reads.iter().all(|read| !read.is_under_way)
     }
 
-    /// Whether a whole segment is read or will be.
+    /// Whether a segment is being read for a snapshot or for compaction.
     pub(super) fn has_segment(&self) -> bool {
-        self.reads.iter().any(|read| !matches!(read.purpose, Purpose::Rows { .. }))
+        self.reads.iter().any(|read| !matches!(read.purpose, Purpose::Rows { waiter: Some(_), .. }))
     }
 
-    fn add(&mut self, start: u64, end: u64, purpose: Purpose) {
+    fn add(&mut self, files: &SpillFiles, start: u64, end: u64, purpose: Purpose) {
         let first = start / BLOCK_BYTES as u64 * BLOCK_BYTES as u64;
         self.count += 1;
         let token = TOKEN_FIRST + self.count % TOKEN_COUNT;
         assert!(self.reads.iter().all(|read| read.token != token), "the reads under way are bounded");
+        let copies = files.locate(first).0.to_vec();
+        assert!(!copies.is_empty(), "a file stays open while it has rows");
         self.reads.push(Read {
             token,
             start: first,
             length: ((end - first) as usize).next_multiple_of(BLOCK_BYTES),
-            content_length: (end - first) as usize,
+            copies,
             purpose,
             attempt_count: 1,
             is_under_way: false,
         });
     }
 
-    pub(super) fn add_segment(&mut self, range: SegmentRange, purpose: Purpose) {
-        self.add(range.start, range.start + range.length as u64, purpose);
+    pub(super) fn add_segment(&mut self, files: &SpillFiles, range: SegmentRange) {
+        self.add(files, range.start, range.start + range.length as u64, Purpose::Snapshot(range));
     }
 
     /// Reads rows, which are in the order of their places. Gives the number of reads.
-    pub(super) fn add_rows(&mut self, spilling: &Spilling<'_>, rows: &[WantedRows], waiter: u64) -> usize {
+    pub(super) fn add_rows(
+        &mut self,
+        files: &SpillFiles,
+        spilling: &Spilling<'_>,
+        rows: &[WantedRows],
+        waiter: Option<u64>,
+    ) -> usize {
         let before = self.reads.len();
         let mut together: Vec<(WantedRows, Range<u64>)> = Vec::new();
         for row in rows {
@@ -88,39 +97,38 @@ impl Reads {
             if let (Some((_, first)), Some((_, last))) = (together.first(), together.last()) {
                 let is_near = range.start >= last.start && range.start <= last.end + GAP_BYTES_MAX;
                 if !is_near || range.end - first.start > READ_BYTES_MAX {
-                    self.add_together(&mut together, waiter);
+                    self.add_together(files, &mut together, waiter);
                 }
             }
             together.push((*row, range));
         }
-        self.add_together(&mut together, waiter);
+        self.add_together(files, &mut together, waiter);
         self.reads.len() - before
     }
 
-    fn add_together(&mut self, together: &mut Vec<(WantedRows, Range<u64>)>, waiter: u64) {
+    fn add_together(
+        &mut self,
+        files: &SpillFiles,
+        together: &mut Vec<(WantedRows, Range<u64>)>,
+        waiter: Option<u64>,
+    ) {
         let (Some((_, first)), Some((_, last))) = (together.first(), together.last()) else { return };
         let (start, end) = (first.start, last.end);
         let offset = start / BLOCK_BYTES as u64 * BLOCK_BYTES as u64;
         let within = |range: &Range<u64>| (range.start - offset) as usize..(range.end - offset) as usize;
         let rows = together.drain(..).map(|(row, range)| (row, within(&range))).collect();
-        self.add(start, end, Purpose::Rows { rows, waiter });
+        self.add(files, start, end, Purpose::Rows { rows, waiter });
     }
 
     /// Submits reads while the disk accepts them. `admits` decides on large reads, by the number of their waiter.
-    pub(super) fn submit(
-        &mut self,
-        io: &mut dyn Io,
-        file: &File,
-        token_base: Token,
-        admits: impl Fn(u64) -> bool,
-    ) {
+    pub(super) fn submit(&mut self, io: &mut dyn Io, token_base: Token, admits: impl Fn(u64) -> bool) {
         let mut bytes: usize =
             self.reads.iter().filter(|read| read.is_under_way).map(|read| read.length).sum();
         for read in self.reads.iter_mut().filter(|read| !read.is_under_way) {
             if io.in_flight() + 2 >= io.depth_max() {
                 return;
             }
-            if let Purpose::Rows { waiter, .. } = read.purpose
+            if let Purpose::Rows { waiter: Some(waiter), .. } = read.purpose
                 && read.length >= LARGE_READ_BYTES
                 && (bytes >= UNDER_WAY_BYTES_SOFT || !admits(waiter))
             {
@@ -128,8 +136,8 @@ impl Reads {
             }
             bytes += read.length;
             let operation = Operation::Read {
-                file: file.clone(),
-                offset: read.start,
+                file: read.copies[(read.attempt_count - 1) % read.copies.len()].clone(),
+                offset: split_address(read.start).1.into(),
                 buffer: AlignedBuffer::new(read.length),
                 length: read.length,
             };

@@ -1,46 +1,56 @@
-//! Starts from checkpoints: quick ones, and those that cannot use theirs.
+//! Checkpoints: starts, transfers and backups, with and without corruption.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use tidemill_partition::snapshot::CheckpointSettings;
+use tidemill_core::io::Files;
+use tidemill_core::io::sim::Fault;
+use tidemill_core::level::Level;
+use tidemill_journal::{Identity, checksum};
+use tidemill_partition::snapshot::{
+    CheckpointSettings, OpenSnapshot, SnapshotMeta, SnapshotStatus, open_up_to,
+};
 
 use super::cold_rows::{complete, complete_all, create, instance_of, jobs, partition, variables_of};
 use super::jobs::deploy;
 use super::members::{decide, until_arrived};
 use super::world::{Course, QUIET, World};
 
-/// A snapshot after as much log as 40 instances write, and a checkpoint after a fifth of that.
+/// A checkpoint after about ten instances.
 pub const QUICK: Course = Course {
-    log_bytes: 64 << 10,
-    checkpoints: CheckpointSettings {
-        log_bytes: 12 << 10,
-        log_factor: 1,
-        copied_above: 0,
-        percent_in_file: 50,
-        ..CheckpointSettings::USUAL
-    },
+    log_bytes: 12 << 10,
+    checkpoints: CheckpointSettings { log_factor: 0, copied_above: 0, file_bytes: 32 << 10 },
     ..QUIET
 };
 
-pub fn add_instances(world: &mut World, count: u8) {
-    for number in 0..count {
-        create(world, b'a' + number % 20);
-        world.heal();
-    }
-    (0..40).for_each(|_| world.calm_round());
-}
-
-/// A world with instances that wait, and a checkpoint that is newer than the last snapshot.
-fn filled(seed: u64, count: usize) -> World {
-    fill(World::with(seed, count, QUICK))
-}
-
-pub fn fill(mut world: World) -> World {
+pub fn settle(world: &mut World) {
     (0..60).for_each(|_| world.calm_round());
+}
+
+/// Lets minutes pass without any command.
+pub fn idle(world: &mut World, minutes: u64) {
+    for _ in 0..2 * minutes {
+        world.now_ns += 30_000_000_000;
+        (0..2).for_each(|_| settle(world));
+    }
+}
+
+pub fn add_instances(world: &mut World, count: usize, at_once: usize) {
+    for number in 0..count {
+        create(world, b'a' + (number % 20) as u8);
+        if (number + 1) % at_once == 0 {
+            world.heal();
+        }
+    }
+    settle(world);
+}
+
+/// Adds 200 waiting instances.
+pub fn fill(mut world: World) -> World {
+    settle(&mut world);
     deploy(&mut world);
-    add_instances(&mut world, 100);
-    while paths(&world, ".checkpoint").is_empty() {
-        add_instances(&mut world, 1);
+    add_instances(&mut world, 200, 5);
+    while partition(&world, 0).journal().first_index().get() == 1 {
+        next_snapshot(&mut world);
     }
     world
 }
@@ -50,206 +60,298 @@ pub fn paths(world: &World, suffix: &str) -> Vec<PathBuf> {
     paths.into_iter().filter(|path| path.to_string_lossy().ends_with(suffix)).collect()
 }
 
-pub fn has_loaded_checkpoint(world: &World, node: usize) -> bool {
-    partition(world, node).snapshot_status().has_loaded_checkpoint
+pub fn status(world: &World) -> SnapshotStatus {
+    *partition(world, 0).snapshot_status()
 }
 
-pub fn restart(world: &mut World, count: usize) {
-    (0..count).for_each(|node| world.crash(node));
+pub fn restart(world: &mut World) {
+    (0..world.replicas.len()).for_each(|node| world.crash(node));
     world.heal();
-    (0..60).for_each(|_| world.calm_round());
+    settle(world);
 }
 
-/// So it is on a disk that takes longer for a snapshot than the log for the next one.
-#[test]
-fn checkpoints_are_taken_although_a_snapshot_is_always_due() {
-    let mut world = World::with(89, 1, Course { log_bytes: 1, ..QUICK });
-    (0..60).for_each(|_| world.calm_round());
-    deploy(&mut world);
-    add_instances(&mut world, 100);
-    let before = partition(&world, 0).snapshot_status();
-    let before = (before.checkpoint_count, before.taken_count);
-    add_instances(&mut world, 100);
-    let after = partition(&world, 0).snapshot_status();
-    assert!(after.checkpoint_count > before.0 && after.taken_count > before.1, "{before:?} {after:?}");
+/// The snapshots of a replica, newest first.
+fn opened(world: &World, node: usize) -> Vec<OpenSnapshot> {
+    let identity = Identity { cluster: 7, partition: 1 };
+    open_up_to(&world.replicas[node].disk, Path::new("partition-1/snapshots"), identity, u64::MAX).unwrap()
 }
 
-#[test]
-fn starts_go_on_from_checkpoints() {
-    for count in [1, 3] {
-        let mut world = filled(90 + count as u64, count);
-        let mut loaded_count = 0;
-        let job = jobs(&world)[7];
-        let instance = instance_of(&mut world, job);
-        for round in 0..12 {
-            restart(&mut world, count);
-            loaded_count += (0..count).filter(|node| has_loaded_checkpoint(&world, *node)).count();
-            add_instances(&mut world, round * 2);
-            assert!(paths(&world, ".checkpoint").len() < 3 && paths(&world, ".rows").len() < 3);
+/// Reads all rows of each snapshot, which must match its digests.
+pub fn read_all(world: &World, node: usize) -> Vec<SnapshotMeta> {
+    opened(world, node)
+        .iter()
+        .map(|snapshot| snapshot.read(&world.replicas[node].disk, &mut |_| {}).unwrap())
+        .collect()
+}
+
+/// Runs other instances to completion until a snapshot was taken.
+pub fn next_snapshot(world: &mut World) {
+    let before = status(world).taken_count;
+    for _ in 0..2_000 {
+        if status(world).taken_count > before {
+            return settle(world);
         }
-        assert!(loaded_count > 6 * count, "{count} replicas: {loaded_count} of 12 starts");
-        assert_eq!(variables_of(&mut world, instance), format!("{{\"note\":\"{}\"}}", "h".repeat(200)));
-        let waiting = jobs(&world).len();
-        assert!(waiting > 200, "{count} replicas: {waiting} instances");
-        complete_all(&mut world);
-        assert!(jobs(&world).is_empty(), "{count} replicas");
+        create(world, b'p');
+        world.heal();
+        complete(world, &[*jobs(world).last().expect("it waits")]);
     }
+    panic!("no snapshot is taken: {:?}", status(world));
 }
 
-/// Adds instances until so many more snapshots were made of checkpoints.
-pub fn until_assembled(world: &mut World, count: u64) {
-    let assembled = |world: &World| partition(world, 0).snapshot_status().assembled_count;
-    let wanted = assembled(world) + count;
-    for _ in 0..200 {
-        if assembled(world) >= wanted {
-            return;
-        }
-        add_instances(world, 5);
-    }
-    panic!("no snapshot is made of a checkpoint: {:?}", partition(world, 0).snapshot_status());
+/// Checks that the instances of these jobs, which [`add_instances`] has created, have their variables and can complete.
+pub fn check_instances(world: &mut World, waiting: &[i64]) {
+    assert_eq!(jobs(world), waiting);
+    let instance = instance_of(world, waiting[7]);
+    assert_eq!(variables_of(world, instance), format!("{{\"note\":\"{}\"}}", "h".repeat(200)));
+    complete_all(world);
+    assert!(jobs(world).is_empty());
 }
 
-#[test]
-fn a_disk_with_room_gets_fewer_snapshots() {
-    let factor_with = |room_in_snapshots: u64| {
-        let checkpoints = CheckpointSettings { layers_max: 0, ..QUICK.checkpoints };
-        let mut world = fill(World::with(94, 1, Course { checkpoints, ..QUICK }));
-        until_assembled(&mut world, 1);
-        let known = |world: &World| {
-            let partition = partition(world, 0);
-            (partition.snapshot_status().newest_bytes, partition.journal().status().content_bytes)
-        };
-        let (bytes, log_before) = known(&world);
-        world.replicas[0].partition.as_mut().expect("it runs").set_disk_room(room_in_snapshots * bytes);
-        until_assembled(&mut world, 1);
-        ((known(&world).1 - log_before) as f64 / bytes as f64).round()
-    };
-    assert_eq!([5, 6].map(factor_with), [2.0, 4.0]);
-}
-
-#[test]
-fn a_snapshot_that_was_made_of_a_checkpoint_has_all_rows() {
-    let mut world = filled(94, 1);
-    complete_all(&mut world);
-    add_instances(&mut world, 100);
-    until_assembled(&mut world, 2);
-    assert_eq!(partition(&world, 0).snapshot_status().failed_count, 0);
-    let (waiting, snapshot) = (jobs(&world), partition(&world, 0).snapshot_status().newest_index);
-    assert!(partition(&world, 0).journal().first_index().get() > 1, "the log alone would not do");
-    corrupt(&world, ".checkpoint");
-    corrupt(&world, ".rows");
-    restart(&mut world, 1);
-    assert!(!has_loaded_checkpoint(&world, 0));
-    assert!(partition(&world, 0).snapshot_status().newest_index >= snapshot);
-    assert_eq!(jobs(&world), waiting);
-    complete_all(&mut world);
-    assert!(jobs(&world).is_empty());
-}
-
-#[test]
-fn a_start_beside_a_new_snapshot_loads_the_checkpoint() {
-    let mut world = filled(97, 1);
-    for _ in 0..2 {
-        let before = partition(&world, 0).snapshot_status().assembled_count;
-        while partition(&world, 0).snapshot_status().assembled_count == before {
-            create(&mut world, b'a');
-            world.heal();
-        }
-        restart(&mut world, 1);
-        assert!(has_loaded_checkpoint(&world, 0));
-    }
-}
-
-/// The copies are damaged, and memory has the rows.
-#[test]
-fn a_snapshot_is_taken_of_the_tables_when_the_file_of_rows_is_damaged() {
-    let mut world = filled(98, 1);
-    corrupt(&world, ".rows");
-    let status = |world: &World| *partition(world, 0).snapshot_status();
-    let before = status(&world);
-    for _ in 0..200 {
-        if status(&world).taken_count == before.taken_count {
-            add_instances(&mut world, 5);
-        }
-    }
-    let after = status(&world);
-    assert_eq!((after.taken_count, after.failed_count), (before.taken_count + 1, before.failed_count + 1));
-    assert_eq!(after.assembled_count, before.assembled_count);
-    assert!(paths(&world, ".tmp").iter().all(|path| !path.to_string_lossy().contains("snapshots")));
-}
-
-/// Consensus knows no log before the checkpoint, so the snapshot before it is of no use to the new replica.
-#[test]
-fn a_group_of_one_grows_after_a_start_from_a_checkpoint() {
-    let mut world = World::idle(99, 2);
-    (world.founder_count, world.course, world.retired) = (1, QUICK, Some(1));
-    world.start(0);
-    let mut world = fill(world);
-    until_assembled(&mut world, 1);
-    add_instances(&mut world, 20);
-    world.course.log_bytes = QUIET.log_bytes;
-    restart(&mut world, 1);
-    assert!(has_loaded_checkpoint(&world, 0));
-    decide(&mut world, &[1, 2]);
-    world.retired = None;
-    world.start(1);
-    until_arrived(&mut world, &[1, 2], |_| {});
-    assert_eq!(partition(&world, 1).snapshot_status().installed_count, 1);
-}
-
-pub fn corrupt(world: &World, suffix: &str) {
+fn corrupt(world: &World, suffix: &str) {
     let disk = &world.replicas[0].disk;
     for path in paths(world, suffix) {
-        let length = disk.content(&path).expect("it is there").len();
+        let length = disk.content(&path).expect("it exists").len();
         (0..length).step_by(50).for_each(|offset| disk.corrupt(&path, offset, 0x10));
     }
 }
 
 #[test]
-fn a_start_does_without_a_damaged_checkpoint() {
-    let mut world = filled(95, 1);
-    corrupt(&world, ".checkpoint");
-    restart(&mut world, 1);
-    assert!(!has_loaded_checkpoint(&world, 0));
-    complete_all(&mut world);
-    assert!(jobs(&world).is_empty());
-}
-
-#[test]
-fn a_start_loads_the_snapshot_when_the_log_needs_damaged_rows_of_the_checkpoint() {
-    let mut world = filled(93, 1);
-    let (checkpoints, waiting) = (paths(&world, ".checkpoint"), jobs(&world));
-    complete(&mut world, &waiting[..1]);
-    assert_eq!(paths(&world, ".checkpoint"), checkpoints, "that is in the log alone");
-    corrupt(&world, ".rows");
-    restart(&mut world, 1);
-    assert!(!has_loaded_checkpoint(&world, 0));
-    assert_eq!(jobs(&world), waiting[1..]);
-}
-
-/// They are read when they are needed. Then the process ends, and the next start has all rows from snapshot and log.
-#[test]
-fn rows_of_a_checkpoint_that_are_damaged_are_restored() {
-    let mut world = filled(96, 1);
-    corrupt(&world, ".rows");
-    world.crash(0);
-    world.start(0);
-    assert!(has_loaded_checkpoint(&world, 0));
-    world.failing = Some(0);
-    for _ in 0..100 {
-        if let Some(partition) = &mut world.replicas[0].partition
-            && partition.is_serving()
-        {
-            let job = partition.engine().state().activatable.range_from((0, i64::MIN)).next();
-            let (_, job) = job.expect("instances wait");
-            partition.look(|state| state.job(job).is_some());
+fn starts_continue_from_checkpoints() {
+    for count in [1, 3] {
+        let mut world = fill(World::with(90 + count as u64, count, QUICK));
+        for round in 0..8 {
+            restart(&mut world);
+            assert!((0..count).all(|node| partition(&world, node).snapshot_status().has_loaded_checkpoint));
+            add_instances(&mut world, round * 2, 1);
         }
-        world.calm_round();
+        let waiting = jobs(&world);
+        assert_eq!(waiting.len(), 256);
+        check_instances(&mut world, &waiting);
     }
-    let (_, fatal) = world.ended.pop().expect("the process has ended");
-    assert!(fatal.to_string().contains("the next start rebuilds these rows"), "{fatal}");
-    restart(&mut world, 1);
-    assert!(!has_loaded_checkpoint(&world, 0));
+}
+
+#[test]
+fn a_start_survives_the_loss_of_one_checkpoint_and_one_copy_of_all_spill_files() {
+    for (snapshot, copy, is_deleted) in
+        [(0, ".a.rows", false), (1, ".a.rows", true), (1, ".b.rows", false), (0, ".b.rows", true)]
+    {
+        let mut world = fill(World::with(95, 1, QUICK));
+        let waiting = jobs(&world);
+        // The replay needs spilled rows.
+        complete(&mut world, &waiting[100..]);
+        settle(&mut world);
+        world.crash(0);
+        corrupt(&world, paths(&world, ".snapshot").iter().nth_back(snapshot).unwrap().to_str().unwrap());
+        corrupt(&world, copy);
+        paths(&world, copy)
+            .iter()
+            .filter(|_| is_deleted)
+            .for_each(|path| world.replicas[0].disk.unlink(path).unwrap());
+        world.heal();
+        assert!(status(&world).has_loaded_checkpoint);
+        check_instances(&mut world, &waiting[..100]);
+    }
+}
+
+#[test]
+fn scrubbing_restores_the_second_copy_of_rows_that_are_never_read() {
+    for [first, second] in [[".a.rows", ".b.rows"], [".b.rows", ".a.rows"]] {
+        let mut world = fill(World::with(96, 1, Course { log_bytes: 1, ..QUICK }));
+        restart(&mut world);
+        let (waiting, corrupted) = (jobs(&world), paths(&world, first));
+        corrupt(&world, first);
+        while status(&world).checkpoint_count < 135 {
+            next_snapshot(&mut world);
+        }
+        idle(&mut world, 3);
+        assert!(paths(&world, first).iter().all(|path| !corrupted.contains(path)));
+        assert_eq!(status(&world).failed_count, 0);
+        corrupt(&world, second);
+        restart(&mut world);
+        check_instances(&mut world, &waiting);
+    }
+}
+
+#[test]
+fn an_idle_partition_replaces_missing_copies() {
+    let mut world = fill(World::with(97, 1, QUICK));
+    let waiting = jobs(&world);
+    for copy in [".a.rows", ".b.rows", ".a.rows"] {
+        world.crash(0);
+        paths(&world, copy).iter().for_each(|path| world.replicas[0].disk.unlink(path).unwrap());
+        world.heal();
+        idle(&mut world, 4);
+        assert_eq!(read_all(&world, 0).len(), 2);
+    }
+    check_instances(&mut world, &waiting);
+}
+
+#[test]
+fn a_replica_that_loses_both_copies_recovers_from_the_others() {
+    let mut world = fill(World::with(98, 3, QUICK));
+    restart(&mut world);
+    let waiting = jobs(&world);
+    corrupt(&world, ".rows");
+    world.failing = Some(0);
+    world.replicas[0].partition.as_mut().unwrap().look(|state| state.job(waiting[0]).is_some());
+    for _ in 0..500 {
+        if world.ended.is_empty() {
+            world.calm_round();
+        }
+    }
+    let (_, fatal) = world.ended.pop().expect("the process has exited");
+    assert!(fatal.to_string().contains("either copy of a spill file"), "{fatal}");
+    world.heal();
+    (0..5).for_each(|_| settle(&mut world));
+    assert_eq!(status(&world).installed_count, 1);
+    check_instances(&mut world, &waiting);
+}
+
+/// One disk operation fails while rows are reloaded, rewritten and checkpointed. Later, the power fails.
+#[test]
+fn a_fault_in_any_operation_leaves_two_complete_snapshots() {
+    for fault in [Fault::Error(5), Fault::BitRot] {
+        let mut failed_count = 0;
+        for number in 0.. {
+            let checkpoints = CheckpointSettings { file_bytes: 0, ..QUICK.checkpoints };
+            let mut world =
+                World::with(99, 1, Course { hot_bytes_max: 0, checkpoints, log_bytes: 1, ..QUICK });
+            settle(&mut world);
+            deploy(&mut world);
+            add_instances(&mut world, 10, 5);
+            idle(&mut world, 2);
+            let (waiting, disk) = (jobs(&world), world.replicas[0].disk.clone());
+            let faulty = disk.index() + number;
+            disk.inject(faulty, fault);
+            world.replicas[0].partition.as_mut().unwrap().look(|state| state.job(waiting[0]).is_some());
+            idle(&mut world, 4);
+            if disk.index() <= faulty {
+                break;
+            }
+            failed_count += status(&world).failed_count;
+            world.crash(0);
+            corrupt(&world, [".a.rows", ".b.rows"][number as usize / 2 % 2]);
+            world.start(0);
+            assert_eq!(read_all(&world, 0).len(), 2, "{fault:?} in operation {number}");
+            world.heal();
+            check_instances(&mut world, &waiting);
+        }
+        assert!(failed_count > 0, "{fault:?}: {failed_count} snapshots failed");
+    }
+}
+
+/// Flips a bit in the body of a block, and recomputes the checksums of the file.
+fn falsify(world: &World, path: &Path, block_number: usize, offset: usize) {
+    let disk = &world.replicas[0].disk;
+    let (mut content, mut start, mut before) = (disk.content(path).unwrap(), 0, 0u64);
+    for number in 0.. {
+        let Some(block) = content.get_mut(start..).filter(|block| !block.is_empty()) else { break };
+        block[64 + offset] ^= u8::from(number == block_number);
+        let end = 64 + u32::from_le_bytes(block[48..52].try_into().unwrap()) as usize;
+        block[56..64].copy_from_slice(&before.to_le_bytes());
+        before = checksum(&block[16..end]);
+        block[8..16].copy_from_slice(&before.to_le_bytes());
+        start += end.next_multiple_of(4_096);
+    }
+    disk.overwrite(path, 0, &content);
+}
+
+#[test]
+fn a_checkpoint_of_a_release_with_other_tables_is_loaded_row_by_row() {
+    let mut world = fill(World::with(100, 1, Course { hot_bytes_max: 20_000, ..QUICK }));
+    let (waiting, former) = (jobs(&world), paths(&world, ".rows"));
+    // The number of the first table that can spill.
+    paths(&world, ".snapshot").iter().for_each(|path| falsify(&world, path, 2, 8));
+    restart(&mut world);
+    assert_eq!(read_all(&world, 0).len(), 2);
+    idle(&mut world, 3);
+    assert!(paths(&world, ".rows").iter().all(|path| !former.contains(path)));
+    restart(&mut world);
+    check_instances(&mut world, &waiting);
+}
+
+#[test]
+fn a_checkpoint_whose_rows_do_not_add_up_is_discarded() {
+    let mut world = fill(World::with(101, 1, QUICK));
+    for path in paths(&world, ".snapshot") {
+        let content = world.replicas[0].disk.content(&path).unwrap();
+        let kinds = content.chunks(4_096).filter(|page| page.starts_with(b"TMSN")).map(|page| page[28]);
+        // The hash of the first part.
+        falsify(&world, &path, kinds.take_while(|kind| *kind != 5).count(), 24);
+    }
+    restart(&mut world);
+    add_instances(&mut world, 60, 5);
+    assert!(status(&world).failed_count > 0 && status(&world).taken_count == 0, "{:?}", status(&world));
+    assert!(status(&world).wrong_count > 0);
+}
+
+#[test]
+fn an_open_checkpoint_stays_readable_after_its_files_are_deleted() {
+    let mut world = fill(World::with(114, 1, QUICK));
+    let (open, before, former) = (opened(&world, 0), read_all(&world, 0), paths(&world, ".rows"));
+    corrupt(&world, ".a.rows");
     complete_all(&mut world);
-    assert!(jobs(&world).is_empty());
+    idle(&mut world, 3);
+    assert!(before.iter().all(SnapshotMeta::is_checkpoint) && !paths(&world, ".rows").contains(&former[0]));
+    let after = open.iter().map(|snapshot| snapshot.read(&world.replicas[0].disk, &mut |_| {}).unwrap());
+    assert_eq!(after.collect::<Vec<_>>(), before);
+}
+
+#[test]
+fn snapshots_have_format_1_until_the_upgrade_is_finished() {
+    let mut world =
+        fill(World::with(117, 1, Course { level: Level::RELEASE_0_2, hot_bytes_max: 20_000, ..QUICK }));
+    let waiting = jobs(&world);
+    corrupt(&world, ".a.rows");
+    next_snapshot(&mut world);
+    idle(&mut world, 3);
+    for path in paths(&world, ".snapshot") {
+        assert_eq!(world.replicas[0].disk.content(&path).unwrap()[..8], *b"TMSN\x01\0\0\0");
+        assert_eq!(path.file_stem().unwrap().len(), 16, "release 0.2 knows no revisions");
+    }
+    world.course.level = Level::RELEASE_0_3;
+    restart(&mut world);
+    idle(&mut world, 1);
+    assert!(read_all(&world, 0)[0].is_checkpoint());
+    check_instances(&mut world, &waiting);
+}
+
+#[test]
+fn a_new_replica_receives_a_checkpoint_as_a_full_snapshot() {
+    let mut world = World::idle(118, 2);
+    (world.founder_count, world.course, world.retired) = (1, QUICK, Some(1));
+    world.start(0);
+    let mut world = fill(world);
+    let (sent, waiting) = (read_all(&world, 0).remove(0), jobs(&world));
+    corrupt(&world, ".a.rows");
+    decide(&mut world, &[1, 2]);
+    world.retired = None;
+    world.start(1);
+    until_arrived(&mut world, &[1, 2], |_| {});
+    assert!(sent.is_checkpoint() && partition(&world, 1).snapshot_status().installed_count == 1);
+    (0..3).for_each(|_| settle(&mut world));
+    restart(&mut world);
+    assert!(partition(&world, 1).snapshot_status().has_loaded_checkpoint);
+    assert_eq!(partition(&world, 1).engine().table_digests(), partition(&world, 0).engine().table_digests());
+    check_instances(&mut world, &waiting);
+}
+
+#[test]
+fn a_replica_that_has_missed_many_checkpoints_catches_up_from_the_retained_log() {
+    let mut world = fill(World::with(102, 3, Course { retention_bytes: 1 << 20, ..QUICK }));
+    let leader = world.leader().unwrap();
+    let (absent, before) = ((leader + 1) % 3, *partition(&world, leader).snapshot_status());
+    world.crash(absent);
+    world.retired = Some(absent);
+    while partition(&world, leader).snapshot_status().checkpoint_count < before.checkpoint_count + 4 {
+        add_instances(&mut world, 5, 5);
+    }
+    let compacted = |world: &World| partition(world, leader).snapshot_status().compacted_segment_count;
+    let count = compacted(&world);
+    while compacted(&world) == count {
+        add_instances(&mut world, 5, 5);
+    }
+    world.retired = None;
+    world.heal();
+    assert_eq!(partition(&world, absent).snapshot_status().installed_count, 0);
 }

@@ -183,7 +183,7 @@ fn a_start_restores_rows_that_cannot_be_read() {
     world.replicas[0].partition.as_mut().expect("it runs").query(&question, now_ns).expect("it leads");
     (0..60).for_each(|_| world.calm_round());
     let (_, fatal) = world.ended.pop().expect("the process has ended");
-    assert!(fatal.to_string().contains("the next start rebuilds these rows"), "{fatal}");
+    assert!(fatal.to_string().contains("either copy of a spill file"), "{fatal}");
     disk.set_rates(FaultRates::default());
     world.heal();
     assert_eq!(variables_of(&mut world, instance), format!("{{\"note\":\"{}\"}}", "h".repeat(200)));

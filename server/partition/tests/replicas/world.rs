@@ -87,6 +87,7 @@ pub struct World {
 /// One in which no snapshots are taken.
 pub const QUIET: Course = Course {
     log_bytes: u64::MAX / 2,
+    retention_bytes: 0,
     piece_bytes: 1 << 18,
     hot_bytes_max: usize::MAX,
     checkpoints: CheckpointSettings::NONE,
@@ -98,6 +99,8 @@ pub const QUIET: Course = Course {
 pub struct Course {
     /// A snapshot is taken after so many bytes of log.
     pub log_bytes: u64,
+    /// The log that is retained although snapshots cover it.
+    pub retention_bytes: u64,
     /// It goes to others in pieces of so many.
     pub piece_bytes: u64,
     /// Variables beyond so many bytes leave memory.
@@ -127,8 +130,9 @@ fn settings(node: usize, founder_count: usize, seed: u64, course: Course) -> Par
             direct: false,
             slice_bytes: 4096,
             log_bytes: course.log_bytes,
-            retention_bytes: 0,
+            retention_bytes: course.retention_bytes,
             ahead: tidemill_partition::snapshot::LoadAhead::default(),
+            last_spill_file: std::sync::Arc::default(),
             hot_bytes_max: course.hot_bytes_max,
             checkpoints: course.checkpoints,
         },

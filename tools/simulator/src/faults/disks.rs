@@ -141,8 +141,33 @@ impl World {
         done > 0
     }
 
+    /// Flips a bit in one copy of a spill file, or fills it with zeros. Even a single broker must survive that.
+    fn damage_spill_file(&mut self, host: usize) {
+        let disk = self.hosts[host].disk.clone();
+        let mut paths = disk.paths();
+        // The number of a file decides which of its copies stays intact.
+        paths.retain(|path| match path.as_os_str().as_encoded_bytes().strip_suffix(b".rows") {
+            Some([.., digit, b'.', copy]) => (digit ^ copy) & 1 == 0,
+            _ => false,
+        });
+        if paths.is_empty() {
+            return;
+        }
+        let path = &paths[self.rng.below(paths.len())];
+        let mut content = disk.content(path).unwrap_or_default();
+        let Some(last) = content.iter().rposition(|byte| *byte != 0) else { return };
+        match self.rng.permille(500) {
+            true => content.fill(0),
+            false => content[self.rng.below(last + 1)] ^= 1 << self.rng.below(8),
+        }
+        disk.overwrite(path, 0, &content);
+        self.counts.damaged_spill_files += 1;
+        self.trace.event(self.now_ns, "damaged spill file", &[host as i64], || path.display().to_string());
+    }
+
     /// Flips a bit in one snapshot of a machine, or in each one, so that it may have nothing to start from.
     pub fn damage_snapshot(&mut self, host: usize) {
+        self.damage_spill_file(host);
         self.forget_repaired_damage();
         let Some((partition, last)) = self.pick_partition_to_damage(host) else { return };
         let disk = self.hosts[host].disk.clone();
@@ -167,7 +192,7 @@ impl World {
             }
             let content = disk.durable_content(path).unwrap_or_default();
             let at = self.rng.below(content.len());
-            // By its sector, the damage is known in a file of another name.
+            // A whole sector identifies the damage reliably.
             let start = at - at % SECTOR_BYTES;
             let mut sector = content[start..content.len().min(start + SECTOR_BYTES)].to_vec();
             sector[at - start] ^= 1 << self.rng.below(8);

@@ -299,8 +299,6 @@ impl Process {
             counts.installed_snapshots += status.installed_count;
             counts.compacted_segments += status.compacted_segment_count;
             counts.checkpoints += status.checkpoint_count;
-            counts.assembled_snapshots += status.assembled_count;
-            counts.appended_snapshots += status.appended_count;
             counts.checkpoint_starts += u64::from(status.has_loaded_checkpoint);
             counts.thawed_rows += partition.thawed_row_count();
             counts.repaired_entries += partition.journal().repaired_count();

@@ -21,7 +21,7 @@ pub const LOSS_SCENARIOS: [(&str, &str); 16] = [
     ),
     (
         "layers",
-        "snapshots are appended to earlier ones, damaged and sent, between kills, power losses and wiped disks",
+        "checkpoints and spill files are corrupted and sent, between kills, power losses and wiped disks",
     ),
     (
         "log-damage",
@@ -86,7 +86,7 @@ pub fn run(name: &str, plan: &Plan, swarm: Swarm, trace: Trace) -> Option<Outcom
             (swarm.mix.create, swarm.mix.work, swarm.mix.stream, swarm.mix.publish) = (20, 3, 0, 60);
             (swarm.partition_count, swarm.think_ns) = (1, 30 * MS_NS);
             swarm.faults_ns = swarm.faults_ns.max(12 * SECOND_NS);
-            proof = |counts| counts.appended_snapshots;
+            proof = |counts| counts.checkpoints;
         }
         "log-damage" => {
             swarm.faults = FaultTimes { log_damage: SECOND_NS / 2, kill: 3 * SECOND_NS, ..none };

@@ -25,7 +25,7 @@ impl Engine {
         self.state.begin_snapshot(entry_index);
     }
 
-    /// Begins a checkpoint in the same way: its slices have the rows that are not in the file of rows. Appends the sums of its
+    /// Begins a checkpoint in the same way: its slices have the rows that are not in spill files. Appends the sums of its
     /// tables to `out`.
     pub fn begin_checkpoint(&mut self, entry_index: u64, out: &mut Vec<u8>) {
         self.state.begin_checkpoint(entry_index, out);
@@ -36,14 +36,14 @@ impl Engine {
         self.state.checkpoint_parts(max_bytes, out)
     }
 
-    /// The checkpoint is durable and takes the place of the one before, or it was given up.
-    pub fn end_checkpoint(&mut self, is_kept: bool) {
-        self.state.end_checkpoint(is_kept);
+    /// The size of all rows in a full snapshot, bytes.
+    pub fn row_bytes(&self) -> u64 {
+        self.state.row_bytes()
     }
 
-    /// What the last checkpoint has in the file of rows stays there until this is called with `false`.
-    pub fn hold_checkpoint(&mut self, is_held: bool) {
-        self.state.hold_checkpoint(is_held);
+    /// An upper bound for the content of a checkpoint, bytes. The list of parts is smaller than its index in memory.
+    pub fn checkpoint_bytes_max(&self) -> u64 {
+        self.row_bytes().saturating_sub(self.bytes_in_file()) + self.state.undo.memory().used as u64
     }
 
     /// Appends the next rows to `out` until it has `max_bytes`. The last row and the rows that changed since the

@@ -4,6 +4,7 @@
 //! search ─▶ begin_segment ─▶ the owner writes ─▶ freeze        thaw ◀─ the owner reads ◀─ place_of ◀─ take_missing
 //! ```
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::Engine;
@@ -37,11 +38,6 @@ impl Engine {
     pub fn bytes_in_file(&self) -> u64 {
         self.state.undo.file_use().0
     }
-
-    /// The size of the file of cold rows, bytes.
-    pub fn cold_file_bytes(&self) -> u64 {
-        self.state.undo.cold_file_bytes()
-    }
 }
 
 impl Spilling<'_> {
@@ -66,9 +62,9 @@ impl Spilling<'_> {
         self.0.search_cold(batch, search_for)
     }
 
-    /// A range of the file for a batch of so many bytes.
-    pub fn begin_segment(&mut self, length: usize) -> SegmentRange {
-        self.0.undo.begin_segment(length)
+    /// Registers a batch that is about to be written at the address `start`.
+    pub fn begin_segment(&mut self, start: u64, batch: &ColdBatch) -> SegmentId {
+        self.0.undo.begin_segment(start, batch.bytes().len())
     }
 
     /// The batch was written to its segment. Its rows leave memory if that was for room, unless they have changed since.
@@ -99,17 +95,14 @@ impl Spilling<'_> {
         self.0.thaw(wanted, bytes)
     }
 
-    /// A segment with few rows, whose space can be used when these are back in memory.
-    pub fn sparse_segment(&self) -> Option<SegmentRange> {
-        self.0.undo.sparse_segment()
+    /// The spill files that are in use, and the used bytes of each.
+    pub fn used_files(&self) -> &BTreeMap<u32, u64> {
+        self.0.undo.used_files()
     }
 
-    /// Takes all rows of a segment back into memory.
-    ///
-    /// # Errors
-    /// [`DamagedRows`] if some have other bytes than they had.
-    pub fn thaw_segment(&mut self, segment: SegmentId, bytes: &[u8]) -> Result<(), DamagedRows> {
-        self.0.thaw_segment(segment, bytes)
+    /// Stops using the next segment of a file. Returns the rows that must be thawed to complete that.
+    pub fn vacate_segment(&mut self, file: u32) -> Vec<WantedRows> {
+        self.0.vacate_segment(file)
     }
 
     /// Whether the open snapshot has rows that its next slice will take.

@@ -1,4 +1,4 @@
-//! Checkpoints: the rows of a state that are not in its file of rows, and where in the file the others are.
+//! Checkpoints: the rows of a state that are not in spill files, and the locations of the others.
 //!
 //! ```text
 //! sums         version u32 | table count u32 | tables: number u16 | rows u64 | bytes u64 | digest 64 x u64
@@ -6,18 +6,16 @@
 //! segments     the places of the other rows (listed.rs)
 //! ```
 //!
-//! Little-endian, no padding. The sums are of the tables whose rows may be in the file. A checkpoint belongs to one file,
-//! and to the process that goes on with it. Another version of this format is not loaded: a snapshot has everything.
-//!
-//! Snapshots in layers contain checkpoints. So later releases have to read these rows and segments, with the same hash of parts.
+//! Little-endian, no padding. The sums cover the tables that can spill. If a release has a different set of such tables,
+//! [`CheckpointLoader`] declines the checkpoint, and the owner loads it row by row like a full snapshot.
 
 use super::cold::ColdUse;
 use super::key_range::{KeyRange, RangeSet};
-use super::listed::ListedSegments;
+use super::listed::ListedSegment;
 use super::segments::ColdSegments;
 use super::{Digest, LoadError, Registry, SnapshotLoader, SnapshotStep, SpillingState, TableId, unpack_rows};
 
-const VERSION: u32 = 2;
+const VERSION: u32 = 3;
 
 /// Takes bytes from the front.
 pub(super) fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
@@ -89,16 +87,6 @@ pub trait CheckpointState: SpillingState {
         self.end_reading();
         SnapshotStep::Done
     }
-
-    /// The checkpoint that was written last is durable, and the one before is not needed any more. Or it was given up.
-    fn end_checkpoint(&mut self, is_kept: bool) {
-        self.parts_mut().0.cold.end_checkpoint(is_kept);
-    }
-
-    /// What the last checkpoint has in the file of rows stays there, even when a later one is kept. Or that has ended.
-    fn hold_checkpoint(&mut self, is_held: bool) {
-        self.parts_mut().0.cold.hold_checkpoint(is_held);
-    }
 }
 
 impl<S: Registry> CheckpointState for S {}
@@ -110,7 +98,6 @@ pub struct CheckpointLoader<S> {
     /// The last slice, as a snapshot has it.
     unpacked: Vec<u8>,
     sums: Vec<(TableId, TableSums)>,
-    listed: ListedSegments,
     segments: ColdSegments,
 }
 
@@ -132,7 +119,6 @@ impl<S: Registry + Default> CheckpointLoader<S> {
             rows: SnapshotLoader::default(),
             unpacked: Vec::new(),
             sums: tables,
-            listed: ListedSegments::default(),
             segments: ColdSegments::default(),
         })
     }
@@ -150,14 +136,9 @@ impl<S: Registry + Default> CheckpointLoader<S> {
     /// Loads the places of other rows. `None` if they are malformed.
     pub fn take_parts(&mut self, mut bytes: &[u8]) -> Option<()> {
         while !bytes.is_empty() {
-            self.segments.load_segment(self.listed.take(&mut bytes)?);
+            self.segments.load_segment(ListedSegment::take(&mut bytes)?)?;
         }
         Some(())
-    }
-
-    /// Where the last of the other rows ends in their file, and the size of all of them, bytes.
-    pub fn file_use(&self) -> (u64, u64) {
-        (self.segments.last_end(), self.segments.live_bytes())
     }
 
     /// The state after the last slice.

@@ -4,23 +4,21 @@
 //! ```text
 //! range     rows of several tables whose keys are near each other (key_range.rs); they leave and come back together
 //! part      the rows of a range that were written together, as in a slice of a snapshot
-//! segment   some parts: a range of a file of the owner, written once as a whole (segments.rs)
+//! segment   some parts: appended to a spill file with one write (segments.rs)
 //!
 //! in memory ── written ─▶ copied ── memory is needed ─▶ cold
 //!     ▲ └───── written, memory is needed ───────────────▶ │
 //!     └──── changed ────────┴────── something needs them ─┘
 //! ```
 //!
-//! Tables do no I/O. The owner takes parts out in batches, writes them, and gives back those that a command misses. The log
-//! and the snapshots have everything that is in the file.
+//! Tables do no I/O. The owner takes parts out in batches, writes them, and gives back those that a command misses.
 //!
 //! Invariants
 //! - A range that is copied has one part with all of its rows in memory, which have not changed.
 //! - What looks for a row that is not in memory, or for all rows of a scope, ends with [`MissingRows`] if the range has a part
 //!   on the disk.
 //! - A row changes in memory only. Rows that an uncommitted entry has changed do not leave, so undo never needs the disk.
-//! - The bytes in a segment never change. It is written again only when no part of it, no open snapshot and no checkpoint
-//!   needs it.
+//! - The bytes in a segment never change.
 //! - A part comes back only with the bytes that memory has the hash of.
 
 use std::collections::BTreeSet;
@@ -35,16 +33,26 @@ use super::{ROW_BYTES_MAX, TableId};
 /// The usual size of a segment, bytes. A row that is larger has a segment of its own.
 pub const SEGMENT_BYTES: usize = 256 << 10;
 
+/// The address of a byte in a spill file.
+pub fn spill_address(file: u32, offset: u32) -> u64 {
+    u64::from(file) << 32 | u64::from(offset)
+}
+
+/// The file number and the offset of an address.
+pub fn split_address(address: u64) -> (u32, u32) {
+    ((address >> 32) as u32, address as u32)
+}
+
 /// The number of a segment.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct SegmentId(pub(super) u32);
 
-/// The range of a segment in the file.
+/// The location of a segment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SegmentRange {
     /// Which segment.
     pub segment: SegmentId,
-    /// Where it starts, bytes.
+    /// Its [address](spill_address).
     pub start: u64,
     /// The bytes that were written there.
     pub length: usize,

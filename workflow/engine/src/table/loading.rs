@@ -3,11 +3,11 @@
 //! Rows are only appended at first. The indexes are built at the end, which takes a fraction of the time. Once there is no
 //! room left, rows that may be on the disk go there without being in a table before.
 
-use super::cold::{BatchPart, ColdBatch, SegmentId, SegmentRange};
+use super::cold::{BatchPart, ColdBatch};
 use super::key_range::KeyRange;
 use super::segments::{Part, PartState};
 use super::snapshot::SnapshotRows;
-use super::spilling::{SpillingState, tables_of};
+use super::spilling::SpillingState;
 use super::{LoadError, Registry};
 
 /// So many bytes of rows gather before they are written, so that those of a range are together.
@@ -131,25 +131,17 @@ impl<S: Registry> SnapshotLoader<S> {
         self.staged.as_mut().is_some_and(|staged| staged.take(batch))
     }
 
-    /// A range of the file for a batch of so many bytes.
-    pub fn begin_segment(&mut self, length: usize) -> SegmentRange {
-        self.state.parts_mut().0.cold.begin(length)
-    }
-
-    /// The batch was written to its segment.
-    pub fn keep(&mut self, segment: SegmentId, batch: &ColdBatch) {
-        let spilling = &self.state.undo().spilling;
-        let part = |part: &BatchPart| {
-            let rows = batch.bytes_of(part);
-            Part::new(part, rows, tables_of(spilling, rows), PartState::Cold, 0)
-        };
+    /// Records that the batch was written at the address `start`.
+    pub fn keep(&mut self, start: u64, batch: &ColdBatch) {
+        let part = |part: &BatchPart| Part::new(&*self.state, part, batch.bytes_of(part), PartState::Cold);
         let parts = batch.parts.iter().map(part).collect();
-        self.state.parts_mut().0.cold.end(segment, parts);
+        let cold = &mut self.state.parts_mut().0.cold;
+        let segment = cold.begin(start, batch.bytes().len());
+        cold.end(segment, parts);
     }
 
     /// The batch was not written. Its rows, and all later ones, are in memory.
-    pub fn give_up(&mut self, segment: SegmentId, batch: &ColdBatch) {
-        self.state.parts_mut().0.cold.end(segment, Vec::new());
+    pub fn give_up(&mut self, batch: &ColdBatch) {
         self.returned.extend_from_slice(batch.bytes());
         self.return_staged();
     }

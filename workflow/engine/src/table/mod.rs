@@ -51,14 +51,14 @@ pub use changed_rows::{ChangedRows, ChangedRowsSavepoint};
 pub use checkpoint::{CheckpointLoader, CheckpointState, TableSums};
 pub use cold::{
     ColdBatch, ColdSearch, ColdUse, DamagedRows, MissingRows, SEGMENT_BYTES, SearchFor, SegmentId,
-    SegmentRange, WantedRows,
+    SegmentRange, WantedRows, spill_address, split_address,
 };
 pub use digest::{BUCKET_COUNT, DIGEST_VERSION, Digest};
 pub use hash::{text_hash, text_hash_wide};
 pub use hash_table::{ROW_BYTES_MAX, Table};
 pub use key::{KEY_BYTES_MAX, Key};
 pub use key_range::{KeyRange, RangeSet};
-pub use listed::{ListedSegment, ListedSegments};
+pub use listed::{ListedSegment, format_2_hash};
 pub use loading::SnapshotLoader;
 pub use ordered::Ordered;
 pub use packed::unpack_rows;

@@ -1,6 +1,6 @@
 //! Functions of all tables of a state: undo, digests, memory use and snapshots. `tables!` declares a state.
 
-use super::snapshot::SnapshotStep;
+use super::snapshot::{HEADER_BYTES, SnapshotStep};
 use super::{AnyTable, BUCKET_COUNT, MemoryUse, TableDigest, TableId, Undo, UndoSavepoint};
 use std::sync::Arc;
 
@@ -97,6 +97,12 @@ pub trait Registry {
         let mut sum = self.undo().memory();
         Self::TABLES.iter().for_each(|(id, _)| sum += self.store(*id).expect("declared").memory());
         sum
+    }
+
+    /// The size of all rows in a full snapshot, bytes.
+    fn row_bytes(&self) -> u64 {
+        let tables = Self::TABLES.iter().map(|(id, _)| self.store(*id).expect("declared").sums().rows);
+        tables.map(|rows| (rows.bytes + rows.row_count * HEADER_BYTES) as u64).sum()
     }
 
     /// Frees memory that the tables and the undo log no longer use. Other tables could not use it.

@@ -1,26 +1,19 @@
-//! The segments of the file of rows: which of them are free, and where the parts of a range are.
+//! The index of spilled rows: the parts of each key range, the segments that contain them, and the files in use.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
-use super::ROW_BYTES_MAX;
+use tidemill_core::limits::BLOCK_BYTES;
+
+use super::Registry;
 use super::any_table::VISITED_IN_SLICE_MAX;
-use super::cold::{BatchPart, SEGMENT_BYTES, SegmentId, SegmentRange, WantedRows};
+use super::cold::{BatchPart, SegmentId, SegmentRange, WantedRows, spill_address, split_address};
 use super::key_range::{KeyRange, RangeSet};
 use super::listed::{ListedSegment, put_segment};
-use super::spilling::part_hash;
+use super::spilling::{rows_digest, tables_of};
 
-/// Each class of segments is twice as large as the one before.
-pub(super) const CLASS_COUNT: usize = 8;
-/// Sparse segments are emptied when all of them waste so much more than they use, bytes.
-const WASTED_BYTES_MAX: u64 = 16 << 20;
 /// The memory of an entry of `ColdSegments::by_range`, bytes. Its nodes are at least half full.
 const ENTRY_BYTES: usize = 2 * size_of::<(KeyRange, SegmentId, u32)>();
-
-const _: () = assert!(
-    SEGMENT_BYTES << (CLASS_COUNT - 1) > SEGMENT_BYTES + ROW_BYTES_MAX,
-    "any row fits into a segment"
-);
 
 /// Where the rows of a part are.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -39,6 +32,7 @@ pub(super) enum PartState {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Part {
     pub(super) range: KeyRange,
+    /// The contribution of its rows to the digest of the state.
     pub(super) hash: u64,
     pub(super) offset: u32,
     pub(super) length: u32,
@@ -50,17 +44,24 @@ pub(super) struct Part {
 }
 
 impl Part {
-    /// Of a batch that was written.
-    pub(super) fn new(part: &BatchPart, rows: &[u8], tables: u16, state: PartState, cold_since: u32) -> Self {
+    /// Describes a part of a batch that was written.
+    pub(super) fn new<S: Registry + ?Sized>(
+        owner: &S,
+        part: &BatchPart,
+        rows: &[u8],
+        state: PartState,
+    ) -> Self {
         let BatchPart { range, offset, length, .. } = *part;
-        Self { range, hash: part_hash(rows), offset, length, cold_since, tables, state }
+        let hash = rows_digest(owner, rows).expect("the rows come from these tables");
+        let (tables, cold_since) = (tables_of(&owner.undo().spilling, rows), owner.undo().snapshot_count());
+        Self { range, hash, offset, length, cold_since, tables, state }
     }
 }
 
-#[derive(Debug)]
+#[derive(Default, Debug)]
 pub(super) struct Segment {
-    start: u64,
-    /// Empty when none of them counts.
+    pub(super) start: u64,
+    /// Empty once all parts are gone.
     pub(super) parts: Box<[Part]>,
     pub(super) length: u32,
     /// Parts that are not gone.
@@ -68,29 +69,12 @@ pub(super) struct Segment {
     cold_count: u32,
     /// The bytes of parts that are cold or copied.
     live_bytes: u32,
-    pub(super) class: u8,
-    /// Whether it is in the list of free segments of its class.
-    is_listed: bool,
-    is_being_written: bool,
-    /// The numbers of checkpoints that list parts of it. Those count that are kept or under way.
-    listed_by: [Option<u64>; 2],
 }
 
-/// Checkpoints are numbered, so that the end of one changes what all segments are needed for without a visit to each.
-#[derive(Clone, Copy, Default, Debug)]
-struct CheckpointNumbers {
-    kept: u64,
-    /// Of the last one that was kept or given up.
-    ended: u64,
-}
-
-impl CheckpointNumbers {
-    fn next(self) -> u64 {
-        self.ended + 1
-    }
-
-    fn need(self, segment: &Segment) -> bool {
-        [self.kept, self.next()].iter().any(|number| segment.listed_by.contains(&Some(*number)))
+impl Segment {
+    /// The unused bytes of its last page.
+    fn padding(&self) -> u32 {
+        self.length.next_multiple_of(BLOCK_BYTES as u32) - self.length
     }
 }
 
@@ -108,18 +92,15 @@ pub struct ColdSegments {
     segments: Vec<Segment>,
     /// The parts that are cold or copied.
     by_range: BTreeSet<(KeyRange, SegmentId, u32)>,
-    free: [VecDeque<u32>; CLASS_COUNT],
-    /// While the file is read by a checkpoint's places: how many of the free segments were free before.
-    free_before: Option<[usize; CLASS_COUNT]>,
-    /// Segments that only a checkpoint needs.
-    emptied: Vec<SegmentId>,
-    checkpoints: CheckpointNumbers,
-    file_bytes: u64,
+    /// The segments that have such parts.
+    by_address: BTreeMap<u64, SegmentId>,
+    /// The bytes that these parts and the padding of their segments occupy in each file.
+    files: BTreeMap<u32, u64>,
+    /// Unused elements of `segments`.
+    free: VecDeque<SegmentId>,
     cold_bytes: u64,
     /// The bytes of parts that are cold or copied.
     live_bytes: u64,
-    /// The size of the segments that have such parts.
-    used_bytes: u64,
     /// The memory of the parts of all segments.
     parts_bytes: usize,
     open: Option<OpenSnapshot>,
@@ -132,10 +113,6 @@ pub struct ColdSegments {
     outdated: Vec<KeyRange>,
 }
 
-pub(super) const fn class_bytes(class: usize) -> usize {
-    SEGMENT_BYTES << class
-}
-
 impl ColdSegments {
     /// Whether there are cold rows.
     #[inline]
@@ -143,9 +120,8 @@ impl ColdSegments {
         self.cold_bytes > 0
     }
 
-    /// The size of the file, bytes.
-    pub(super) fn file_bytes(&self) -> u64 {
-        self.file_bytes
+    pub(super) fn files(&self) -> &BTreeMap<u32, u64> {
+        &self.files
     }
 
     /// The bytes of rows in the file that are what the tables have.
@@ -168,62 +144,26 @@ impl ColdSegments {
         segments + self.parts_bytes + self.by_range.len() * ENTRY_BYTES
     }
 
-    /// A segment for so many bytes.
-    pub(super) fn begin(&mut self, length: usize) -> SegmentRange {
-        let class = (0..CLASS_COUNT).find(|class| class_bytes(*class) >= length).expect("rows are bounded");
-        let number = self.take_free(class).unwrap_or_else(|| self.add_segment(class as u8));
-        let segment = &mut self.segments[number as usize];
-        assert!(segment.live_count == 0 && !segment.is_listed, "a segment is written when it is free");
-        assert!(!self.checkpoints.need(segment), "no checkpoint needs it");
-        segment.length = length as u32;
-        segment.is_being_written = true;
-        self.range(SegmentId(number))
-    }
-
-    /// Adds a segment at the end of the file.
-    fn add_segment(&mut self, class: u8) -> u32 {
-        let (start, bytes) = (self.file_bytes, class_bytes(usize::from(class)));
-        self.file_bytes += bytes as u64;
-        self.segments.push(Segment {
-            start,
-            parts: Box::default(),
-            length: 0,
-            live_count: 0,
-            cold_count: 0,
-            live_bytes: 0,
-            class,
-            is_listed: false,
-            is_being_written: false,
-            listed_by: [None; 2],
+    /// Registers a segment that is about to be written at the address `start`.
+    pub(super) fn begin(&mut self, start: u64, length: usize) -> SegmentId {
+        let can_reuse = self.free.front().is_some_and(|id| !self.is_awaited(*id));
+        let id = self.free.pop_front_if(|_| can_reuse).unwrap_or_else(|| {
+            self.segments.push(Segment::default());
+            SegmentId(u32::try_from(self.segments.len() - 1).expect("a disk has fewer segments"))
         });
-        u32::try_from(self.segments.len() - 1).expect("a disk has fewer segments")
-    }
-
-    fn take_free(&mut self, class: usize) -> Option<u32> {
-        let number =
-            self.free[class].front().copied().filter(|number| !self.is_awaited(SegmentId(*number)))?;
-        if let Some(counts) = &mut self.free_before {
-            counts[class] = counts[class].checked_sub(1)?;
-        }
-        self.free[class].pop_front();
-        self.segments[number as usize].is_listed = false;
-        Some(number)
+        let segment = &mut self.segments[id.0 as usize];
+        assert!(segment.parts.is_empty(), "the segment is unused");
+        (segment.start, segment.length) = (start, length as u32);
+        id
     }
 
     /// The segment was written, and has these parts now. There are none if it was not written.
     pub(super) fn end(&mut self, id: SegmentId, parts: Vec<Part>) {
         let segment = &mut self.segments[id.0 as usize];
-        assert!(segment.live_count == 0 && segment.parts.is_empty(), "a segment is written when it is free");
-        segment.is_being_written = false;
-        self.fill(id, parts);
-        self.list_if_free(id);
-    }
-
-    fn fill(&mut self, id: SegmentId, parts: Vec<Part>) {
+        assert!(segment.parts.is_empty(), "a segment is written once");
         if parts.is_empty() {
-            return;
+            return self.free.push_back(id);
         }
-        let segment = &mut self.segments[id.0 as usize];
         for (number, part) in (0u32..).zip(&parts) {
             assert!(part.length > 0 && part.offset + part.length <= segment.length, "parts are within");
             assert!(self.by_range.insert((part.range, id, number)), "a part is written once");
@@ -238,23 +178,10 @@ impl ColdSegments {
         segment.live_count = parts.len() as u32;
         segment.parts = parts.into_boxed_slice();
         self.live_bytes += u64::from(segment.live_bytes);
-        self.used_bytes += class_bytes(usize::from(segment.class)) as u64;
         self.parts_bytes += size_of_val(&*segment.parts);
-    }
-
-    /// A segment that nothing needs can be written.
-    fn list_if_free(&mut self, SegmentId(number): SegmentId) {
-        let segment = &mut self.segments[number as usize];
-        if segment.live_count > 0 {
-            return;
-        }
-        assert!(!segment.is_being_written && !segment.is_listed, "a segment becomes empty once");
-        if self.checkpoints.need(segment) {
-            self.emptied.push(SegmentId(number));
-        } else {
-            segment.is_listed = true;
-            self.free[usize::from(segment.class)].push_back(number);
-        }
+        assert!(self.by_address.insert(segment.start, id).is_none(), "segments are never overwritten");
+        let (file, _) = split_address(segment.start);
+        *self.files.entry(file).or_default() += u64::from(segment.live_bytes + segment.padding());
     }
 
     pub(super) fn range(&self, id: SegmentId) -> SegmentRange {
@@ -321,6 +248,16 @@ impl ColdSegments {
         segment.live_bytes -= part.length;
         self.live_bytes -= u64::from(part.length);
         part.state = PartState::Outdated;
+        let (file, _) = split_address(segment.start);
+        let used = self.files.get_mut(&file).expect("the file of a live part is in use");
+        *used -= u64::from(part.length);
+        if segment.live_bytes == 0 {
+            *used -= u64::from(segment.padding());
+            self.by_address.remove(&segment.start);
+        }
+        if *used == 0 {
+            self.files.remove(&file);
+        }
         if !is_listed_later {
             self.forget_part(id, number);
         }
@@ -336,19 +273,16 @@ impl ColdSegments {
         if segment.live_count == 0 {
             self.parts_bytes -= size_of_val(&*segment.parts);
             segment.parts = Box::default();
-            self.used_bytes -= class_bytes(usize::from(segment.class)) as u64;
-            self.list_if_free(id);
+            self.free.push_back(id);
         }
     }
 
-    /// The segment with the least rows, if all of them together waste too much.
-    pub(super) fn sparse(&self) -> Option<SegmentRange> {
-        if self.open.is_some() || self.used_bytes <= 2 * self.live_bytes + WASTED_BYTES_MAX {
-            return None;
-        }
-        let used = (0u32..).zip(&self.segments).filter(|(_, segment)| segment.live_count > 0);
-        let sparse = used.min_by_key(|(_, segment)| segment.live_bytes >> segment.class);
-        sparse.map(|(number, _)| self.range(SegmentId(number)))
+    /// The first segment of a file that is still in use.
+    pub(super) fn first_in_file(&self, file: u32) -> Option<SegmentId> {
+        self.by_address
+            .range(spill_address(file, 0)..=spill_address(file, u32::MAX))
+            .next()
+            .map(|(_, id)| *id)
     }
 }
 
@@ -471,10 +405,7 @@ impl ColdSegments {
         for _ in 0..VISITED_IN_SLICE_MAX {
             let open = self.open.as_mut().filter(|open| open.is_checkpoint).expect("a checkpoint is open");
             let Some(number) = open.awaited.next() else { return true };
-            let segment = &mut self.segments[number as usize];
-            put_segment(segment, out);
-            let kept = Some(self.checkpoints.kept).filter(|kept| segment.listed_by.contains(&Some(*kept)));
-            segment.listed_by = [kept, (segment.live_count > 0).then(|| self.checkpoints.next())];
+            put_segment(&self.segments[number as usize], out);
             self.forget_outdated(SegmentId(number));
             if out.len() >= bytes {
                 return false;
@@ -483,109 +414,19 @@ impl ColdSegments {
         false
     }
 
-    /// The checkpoint that has listed all segments takes the place of the one before, or is given up.
-    pub(super) fn end_checkpoint(&mut self, is_kept: bool) {
-        assert!(!self.is_for_checkpoint(), "its list is complete, or it was dropped");
-        let ended = self.checkpoints.next();
-        self.checkpoints =
-            CheckpointNumbers { kept: if is_kept { ended } else { self.checkpoints.kept }, ended };
-        std::mem::take(&mut self.emptied).into_iter().for_each(|id| self.list_if_free(id));
-    }
-
-    /// The segments that the last checkpoint needs stay as they are, whatever later ones need. Or that has ended.
-    pub(super) fn hold_checkpoint(&mut self, is_held: bool) {
-        assert!(!is_held || self.free_before.is_none(), "one checkpoint is held at a time");
-        self.free_before = is_held.then(|| self.free.each_ref().map(VecDeque::len));
-    }
-
-    /// The next segment of the file that a checkpoint lists.
-    pub(super) fn load_segment(&mut self, listed: ListedSegment) {
-        let ListedSegment { start, class, length, parts } = listed;
-        let id = SegmentId(self.add_segment(class));
-        let segment = &mut self.segments[id.0 as usize];
-        assert_eq!(segment.start, start, "segments are listed in their order");
-        (segment.length, segment.listed_by[0]) =
-            (length, (!parts.is_empty()).then_some(self.checkpoints.kept));
-        self.fill(id, parts);
-        self.list_if_free(id);
-    }
-
-    /// Where the last segment ends that has rows.
-    pub(super) fn last_end(&self) -> u64 {
-        let last = self.segments.iter().rfind(|segment| segment.live_count > 0);
-        last.map_or(0, |segment| segment.start + u64::from(segment.length))
+    /// Adds a segment that a checkpoint lists. Returns `None` if its address is already in use.
+    pub(super) fn load_segment(
+        &mut self,
+        ListedSegment { start, length, parts }: ListedSegment,
+    ) -> Option<()> {
+        (!self.by_address.contains_key(&start)).then(|| {
+            let id = self.begin(start, length as usize);
+            self.end(id, parts);
+        })
     }
 
     /// All parts, in the order of their ranges.
     pub(super) fn sorted_parts(&self) -> impl Iterator<Item = &Part> {
         self.by_range.iter().map(|(_, id, number)| self.part(*id, *number))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Writes a segment with a copy of one range.
-    fn write(segments: &mut ColdSegments, number: i64) -> u32 {
-        let id = segments.begin(10).segment;
-        let part = BatchPart {
-            range: KeyRange::of(number << 10),
-            offset: 0,
-            length: 10,
-            idle_since: 0,
-            is_whole: true,
-            cold_count: 0,
-        };
-        segments.end(id, vec![Part::new(&part, &[0; 10], 1, PartState::Copied, 0)]);
-        id.0
-    }
-
-    fn list(segments: &mut ColdSegments) {
-        segments.begin_snapshot(true);
-        assert!(segments.list_slice(usize::MAX, &mut Vec::new()));
-        segments.end_snapshot();
-    }
-
-    fn checkpoint(segments: &mut ColdSegments) {
-        list(segments);
-        segments.end_checkpoint(true);
-    }
-
-    #[test]
-    fn a_checkpoint_that_is_given_up_frees_its_own_segments_and_not_those_of_the_kept_one() {
-        let mut segments = ColdSegments::default();
-        assert_eq!(write(&mut segments, 1), 0);
-        checkpoint(&mut segments);
-        assert_eq!(write(&mut segments, 2), 1);
-        for _ in 0..2 {
-            list(&mut segments);
-            segments.end_checkpoint(false);
-        }
-        list(&mut segments);
-        [1, 2].into_iter().for_each(|number| segments.outdate(KeyRange::of(number << 10)));
-        assert_eq!(write(&mut segments, 3), 2, "both are needed");
-        segments.end_checkpoint(false);
-        assert_eq!([4, 5].map(|number| write(&mut segments, number)), [1, 3]);
-        checkpoint(&mut segments);
-        assert_eq!(write(&mut segments, 6), 0);
-    }
-
-    #[test]
-    fn segments_of_a_held_checkpoint_are_not_written_after_a_later_one() {
-        let mut segments = ColdSegments::default();
-        assert_eq!([1, 2].map(|number| write(&mut segments, number)), [0, 1]);
-        segments.outdate(KeyRange::of(1 << 10));
-        checkpoint(&mut segments);
-        segments.hold_checkpoint(true);
-        segments.outdate(KeyRange::of(2 << 10));
-        checkpoint(&mut segments);
-        assert_eq!(
-            [3, 4].map(|number| write(&mut segments, number)),
-            [0, 2],
-            "only the first one was free before"
-        );
-        segments.hold_checkpoint(false);
-        assert_eq!(write(&mut segments, 5), 1);
     }
 }

@@ -170,6 +170,11 @@ impl<S: Registry> SnapshotCheck<S> {
         Ok(())
     }
 
+    /// The hash that a part with these rows has, or `None` if they are malformed.
+    pub fn part_hash(&self, rows: &[u8]) -> Option<u64> {
+        super::spilling::rows_digest(&*self.empty, rows)
+    }
+
     /// The digests that the loaded tables would have.
     pub fn sums(&self) -> &[TableDigest] {
         &self.sums

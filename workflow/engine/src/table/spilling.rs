@@ -9,7 +9,6 @@ use super::checkpoint::TableSums;
 use super::cold::{
     ColdBatch, ColdSearch, ColdUse, DamagedRows, SearchFor, SegmentId, SegmentRange, WantedRows,
 };
-use super::hash::hash_bytes;
 use super::key_range::{KeyRange, RangeSet};
 use super::segments::{Part, PartState};
 use super::snapshot::{SnapshotRow, SnapshotRows};
@@ -19,7 +18,8 @@ use super::{AnyTable, Registry, TableId, Undo};
 const RECENT_ENTRIES: u64 = 4_096;
 /// So many bytes are copied, or leave memory, at a time.
 const SLICE_BYTES: usize = 64 << 10;
-const PART_SEED: u64 = 0x636f_6c64_2072_6f77;
+
+const _: () = assert!(super::DIGEST_VERSION == 1, "stored checkpoints need version 1 to verify their parts");
 
 /// A table whose rows may leave memory, if it is declared so.
 pub trait SpillingTable {
@@ -89,9 +89,14 @@ impl SearchPosition {
     }
 }
 
-/// The hash of the rows of a part.
-pub(super) fn part_hash(rows: &[u8]) -> u64 {
-    hash_bytes(PART_SEED, rows)
+/// The contribution of encoded rows to the digest of a state, or `None` if they are malformed.
+///
+/// It serves as the checksum of a part. A checkpoint can therefore be compared with the tables without reading its parts.
+pub(super) fn rows_digest<S: Registry + ?Sized>(state: &S, rows: &[u8]) -> Option<u64> {
+    SnapshotRows::new(rows).try_fold(0u64, |sum, row| {
+        let row = row.ok()?;
+        Some(sum.wrapping_add(state.store(row.table)?.hash_row(row.key, row.row)?))
+    })
 }
 
 /// A state whose rows may leave memory.
@@ -142,8 +147,7 @@ pub trait SpillingState: Registry {
                 }
                 _ => let_go(self, bytes),
             }
-            let tables = tables_of(&self.undo().spilling, bytes);
-            parts.push(Part::new(part, bytes, tables, state, self.undo().cold.snapshot_count()));
+            parts.push(Part::new(self, part, bytes, state));
         }
         self.parts_mut().0.cold.end(segment, parts);
     }
@@ -153,13 +157,13 @@ pub trait SpillingState: Registry {
     /// # Errors
     /// [`DamagedRows`] if they have other bytes than they had.
     fn thaw(&mut self, wanted: &WantedRows, bytes: &[u8]) -> Result<usize, DamagedRows> {
-        let undo = self.parts_mut().0;
-        if !undo.cold.has(wanted) {
+        if !self.undo().cold.has(wanted) {
             return Ok(0);
         }
-        if bytes.len() != wanted.length as usize || part_hash(bytes) != wanted.hash {
+        if bytes.len() != wanted.length as usize || rows_digest(self, bytes) != Some(wanted.hash) {
             return Err(DamagedRows);
         }
+        let undo = self.parts_mut().0;
         if undo.cold.is_owed(wanted) {
             undo.saved.extend_from_slice(bytes);
         }
@@ -187,14 +191,12 @@ pub trait SpillingState: Registry {
         for_spilling(self, |table| table.forget_range(range));
     }
 
-    /// Takes all rows in a segment back into memory, so that the segment can be written again.
-    ///
-    /// # Errors
-    /// [`DamagedRows`] if some have other bytes than they had.
-    fn thaw_segment(&mut self, segment: SegmentId, bytes: &[u8]) -> Result<(), DamagedRows> {
-        self.parts_mut().0.cold.outdate_segment(segment);
-        let parts: Vec<WantedRows> = self.undo().cold.of_segment(segment).collect();
-        parts.iter().try_for_each(|part| self.thaw(part, rows_at(bytes, part.offset, part.length)?).map(drop))
+    /// Stops using the next segment of a file. Returns the parts that must be thawed to complete that.
+    fn vacate_segment(&mut self, file: u32) -> Vec<WantedRows> {
+        let cold = &mut self.parts_mut().0.cold;
+        let Some(segment) = cold.first_in_file(file) else { return Vec::new() };
+        cold.outdate_segment(segment);
+        cold.of_segment(segment).collect()
     }
 
     /// The segment whose rows the open snapshot needs next ([`Self::give_segment`]). Until then its slices are empty.
@@ -209,10 +211,13 @@ pub trait SpillingState: Registry {
     /// # Errors
     /// [`DamagedRows`] if some have other bytes than they had.
     fn give_segment(&mut self, segment: SegmentId, bytes: &[u8]) -> Result<(), DamagedRows> {
-        let undo = self.parts_mut().0;
-        let parts = undo.cold.of_segment(segment).filter(|part| undo.cold.is_owed(part));
-        let checked = parts.map(|part| checked_rows(bytes, part.offset, part.length, part.hash));
+        let cold = &self.undo().cold;
+        let checked = cold.of_segment(segment).filter(|part| cold.is_owed(part)).map(|part| {
+            let rows = bytes.get(part.offset as usize..(part.offset + part.length) as usize);
+            rows.filter(|rows| rows_digest(self, rows) == Some(part.hash)).ok_or(DamagedRows)
+        });
         let rows: Vec<&[u8]> = checked.collect::<Result<_, _>>()?;
+        let undo = self.parts_mut().0;
         rows.into_iter().for_each(|rows| undo.saved.extend_from_slice(rows));
         undo.cold.passed_in_snapshot(segment);
         Ok(())
@@ -252,7 +257,8 @@ fn let_go_copied<S: Registry + ?Sized>(state: &mut S, range: KeyRange) -> usize 
     let mut rows = ColdBatch::default();
     assert!(copy_range(state, range, &mut rows), "a copied range fits into a segment");
     let_go(state, rows.bytes());
-    state.parts_mut().0.cold.let_go(range, part_hash(rows.bytes()));
+    let hash = rows_digest(state, rows.bytes()).expect("the rows come from these tables");
+    state.parts_mut().0.cold.let_go(range, hash);
     rows.bytes().len()
 }
 
@@ -325,18 +331,4 @@ fn search_from<S: Registry + ?Sized>(
 fn copy_range<S: Registry + ?Sized>(state: &S, range: KeyRange, batch: &mut ColdBatch) -> bool {
     let mut tables = state.undo().spilling.iter();
     tables.all(|id| state.store(*id).expect("declared").copy_range(range, batch))
-}
-
-/// The rows of a part, out of the bytes of its segment.
-pub(super) fn checked_rows(
-    segment: &[u8],
-    offset: u32,
-    length: u32,
-    hash: u64,
-) -> Result<&[u8], DamagedRows> {
-    Some(rows_at(segment, offset, length)?).filter(|rows| part_hash(rows) == hash).ok_or(DamagedRows)
-}
-
-fn rows_at(segment: &[u8], offset: u32, length: u32) -> Result<&[u8], DamagedRows> {
-    segment.get(offset as usize..(offset + length) as usize).ok_or(DamagedRows)
 }

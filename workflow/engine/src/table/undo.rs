@@ -9,13 +9,13 @@
 //! The buffer of changes grows to twice the size of the uncommitted entries and is reused. `Undo` also has two buffers
 //! that every change needs: one for the encoded row and one for the rows that are saved for the open snapshot.
 
-use super::cold::{SegmentId, SegmentRange, WantedRows};
+use super::cold::{SegmentId, WantedRows};
 use super::key::{Key, KeyBytes};
 use super::key_range::KeyRange;
 use super::segments::ColdSegments;
 use super::spilling::SearchPosition;
 use super::{AnyTable, KEY_BYTES_MAX, MemoryUse, TableId};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use tidemill_record::value::Value;
 
@@ -285,9 +285,9 @@ impl Undo {
         self.cold.of_range(range)
     }
 
-    /// A segment for so many bytes.
-    pub(crate) fn begin_segment(&mut self, length: usize) -> SegmentRange {
-        self.cold.begin(length)
+    /// Registers a segment that is about to be written at the address `start`.
+    pub(crate) fn begin_segment(&mut self, start: u64, length: usize) -> SegmentId {
+        self.cold.begin(start, length)
     }
 
     /// The segment will not be written.
@@ -301,11 +301,6 @@ impl Undo {
         start..start + u64::from(wanted.length)
     }
 
-    /// A segment with few rows that should be taken back into memory, so that its space can be used.
-    pub(crate) fn sparse_segment(&self) -> Option<SegmentRange> {
-        self.cold.sparse()
-    }
-
     /// The bytes of rows in the file that are what the tables have, and of those that were.
     pub(crate) fn file_use(&self) -> (u64, u64) {
         (self.cold.live_bytes(), self.cold.outdated_bytes())
@@ -316,8 +311,8 @@ impl Undo {
         self.cold.snapshot_count()
     }
 
-    /// The size of the file, bytes.
-    pub(crate) fn cold_file_bytes(&self) -> u64 {
-        self.cold.file_bytes()
+    /// The spill files that are in use, and the used bytes of each.
+    pub(crate) fn used_files(&self) -> &BTreeMap<u32, u64> {
+        self.cold.files()
     }
 }

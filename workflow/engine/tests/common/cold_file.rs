@@ -20,11 +20,9 @@ impl ColdFile {
             if batch.is_empty() {
                 return;
             }
-            let range = spilling.begin_segment(batch.bytes().len());
-            let (start, end) = (range.start as usize, range.start as usize + range.length);
-            self.bytes.resize(self.bytes.len().max(end), 0);
-            self.bytes[start..end].copy_from_slice(batch.bytes());
-            spilling.freeze(range.segment, &batch, SearchFor::Room);
+            let segment = spilling.begin_segment(self.bytes.len() as u64, &batch);
+            self.bytes.extend_from_slice(batch.bytes());
+            spilling.freeze(segment, &batch, SearchFor::Room);
             batch.clear();
         }
     }

@@ -27,9 +27,9 @@ fn check_end_of_spare_segments(end: impl FnOnce(&mut Life<'_>, &SimTime)) {
     }
     let spare = spare_bytes(&life);
     assert!(spare <= 2 * life.snapshots.status().newest_bytes, "{spare} bytes");
-    time.advance_to(time.now_ns() + 500_000_000_000);
+    time.advance_to(time.now_ns() + 50_000_000_000);
     life.drive();
-    assert_eq!(spare_bytes(&life), spare, "a pause of minutes is no reason");
+    assert_eq!(spare_bytes(&life), spare, "a short pause is no reason");
     end(&mut life, &time);
     life.drive();
     assert_eq!(spare_bytes(&life), 0);
@@ -37,7 +37,7 @@ fn check_end_of_spare_segments(end: impl FnOnce(&mut Life<'_>, &SimTime)) {
 
 #[test]
 fn spare_segments_go_when_the_partition_is_idle() {
-    check_end_of_spare_segments(|_, time| time.advance_to(time.now_ns() + 100_000_000_000));
+    check_end_of_spare_segments(|_, time| time.advance_to(time.now_ns() + 10_000_000_000));
 }
 
 #[test]

@@ -188,9 +188,16 @@ fn taking_back_the_entry_of_a_snapshot_drops_it() {
                 log_position: Some(ahead),
                 committed,
                 configuration: &|_: &mut Vec<u8>| {},
-                rows: None,
+                is_copying: false,
             };
-            life.snapshots.drive(&mut life.io, &mut life.engine, &mut life.journal, point, now_ns);
+            life.snapshots.drive(
+                &mut life.io,
+                &mut life.engine,
+                &mut life.journal,
+                &mut life.spill_files,
+                point,
+                now_ns,
+            );
             let mut completions = Vec::new();
             let wait = std::time::Duration::from_micros(500);
             tidemill_core::io::Io::wait(&mut life.io, Some(wait), &mut completions).expect("no crash");

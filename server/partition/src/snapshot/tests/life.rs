@@ -76,6 +76,7 @@ impl Setup {
             log_bytes: 15_000 + random.below(20_000),
             retention_bytes: 0,
             ahead: crate::snapshot::LoadAhead::default(),
+            last_spill_file: std::sync::Arc::default(),
             hot_bytes_max: usize::MAX,
             checkpoints: CheckpointSettings::NONE,
         };
@@ -104,6 +105,7 @@ pub struct Life<'a> {
     pub engine: Box<Engine>,
     pub journal: Journal,
     pub snapshots: Snapshots,
+    pub spill_files: crate::SpillFiles,
     pub committed: u64,
     /// Entries replayed at its start.
     pub replayed: u64,
@@ -117,7 +119,7 @@ impl<'a> Life<'a> {
         let config = EngineConfig::new(1, 1);
         let (options, settings) = (setup.options.clone(), setup.settings.clone());
         let restored = restore(&mut io, &config, Path::new(DIRECTORY), options, settings, Helper::inline())?;
-        let Restored { mut engine, journal, mut snapshots, loaded, .. } = restored;
+        let Restored { mut engine, journal, mut snapshots, loaded, spill_files, .. } = restored;
         let applied = loaded.map_or(0, |loaded| loaded.index);
         assert_eq!(
             engine.digest(),
@@ -137,7 +139,7 @@ impl<'a> Life<'a> {
         snapshots.note_log_bytes(bytes, &journal);
         let committed = journal.durable_index().get();
         let disk = disk.clone();
-        let life = Self { io, engine, journal, snapshots, committed, replayed, course, disk };
+        let life = Self { io, engine, journal, snapshots, spill_files, committed, replayed, course, disk };
         life.check();
         Ok(life)
     }
@@ -169,10 +171,17 @@ impl<'a> Life<'a> {
             log_position: Some(self.journal.log_end()),
             committed: self.committed,
             configuration: &conf,
-            rows: None,
+            is_copying: false,
         };
         let now_ns = self.disk.now_ns();
-        self.snapshots.drive(&mut self.io, &mut self.engine, &mut self.journal, point, now_ns);
+        self.snapshots.drive(
+            &mut self.io,
+            &mut self.engine,
+            &mut self.journal,
+            &mut self.spill_files,
+            point,
+            now_ns,
+        );
     }
 
     /// One turn; `false` once the disk has crashed.

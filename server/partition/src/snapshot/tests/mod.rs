@@ -3,6 +3,7 @@
 mod compaction;
 mod crash;
 mod damage;
+mod export;
 mod life;
 mod transfer;
 #[path = "../../../../../workflow/engine/tests/common/mod.rs"]

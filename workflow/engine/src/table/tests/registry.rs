@@ -36,7 +36,8 @@ struct Checkpoint {
     sums: Vec<u8>,
     parts: Vec<Vec<u8>>,
     has_rows: bool,
-    segment_count: usize,
+    /// The files that were in use when it began.
+    files: Vec<u32>,
 }
 
 impl OpenSnapshot {
@@ -48,7 +49,8 @@ impl OpenSnapshot {
         checkpoint.parts.iter().for_each(|parts| loader.take_parts(parts).unwrap());
         let mut loaded = *loader.finish().unwrap();
         assert_eq!(loaded.digest(), self.model.new_state().digest());
-        spilled.thaw_first(&mut loaded, checkpoint.segment_count);
+        assert!(loaded.undo.used_files().keys().eq(&checkpoint.files));
+        spilled.thaw_all(&mut loaded);
         loaded
     }
 }
@@ -111,9 +113,7 @@ impl TestRun {
         if self.open_snapshot.as_ref().is_some_and(|open_snapshot| open_snapshot.entry > entry) {
             assert_eq!(self.state.snapshot_slice(1, &mut Vec::new()), SnapshotStep::Dropped);
             assert_eq!(self.state.checkpoint_parts(1, &mut Vec::new()), SnapshotStep::Dropped);
-            if self.open_snapshot.take().unwrap().checkpoint.is_some() {
-                self.state.end_checkpoint(false);
-            }
+            self.open_snapshot = None;
             self.snapshots_dropped += 1;
         }
         self.check();
@@ -143,7 +143,11 @@ impl TestRun {
             let checkpoint = (self.random.below(2) == 0).then(|| {
                 let mut sums = Vec::new();
                 self.state.begin_checkpoint(entry, &mut sums);
-                Checkpoint { sums, segment_count: self.spilled.segment_count(), ..Checkpoint::default() }
+                Checkpoint {
+                    sums,
+                    files: self.state.undo.used_files().keys().copied().collect(),
+                    ..Checkpoint::default()
+                }
             });
             if checkpoint.is_none() {
                 self.state.begin_snapshot(entry);
@@ -157,7 +161,6 @@ impl TestRun {
             let step = self.state.checkpoint_parts(1 + self.random.below(200) as usize, &mut parts);
             checkpoint.parts.push(parts);
             if step == SnapshotStep::Done {
-                self.state.end_checkpoint(true);
                 let kept = self.open_snapshot.take().unwrap();
                 kept.model.check_all(&kept.load(&self.spilled));
                 self.kept = Some(kept);

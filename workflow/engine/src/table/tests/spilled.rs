@@ -5,6 +5,7 @@ use super::registry::State;
 use crate::table::{
     CheckpointLoader, CheckpointState, ColdBatch, ColdSearch, DamagedRows, KeyRange, MissingRows, Registry,
     SEGMENT_BYTES, SearchFor, SegmentId, SnapshotLoader, SnapshotStep, SpillingState, WantedRows,
+    spill_address, split_address,
 };
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -12,7 +13,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 /// The segments of a state.
 #[derive(Default)]
 pub struct Spilled {
-    segments: BTreeMap<SegmentId, Vec<u8>>,
+    /// The segments by address, three in each file.
+    segments: BTreeMap<u64, Vec<u8>>,
     /// Rows that are being written, and why.
     writing: Option<(SegmentId, ColdBatch, SearchFor)>,
     pub frozen_count: usize,
@@ -34,17 +36,28 @@ impl Spilled {
                 self.writing = Some((segment, batch, search_for));
             }
         } else {
-            let number = random.below(self.segments.len() as u64 + 1) as usize;
-            let Some((segment, bytes)) = self.segments.iter().nth(number) else { return };
-            state.thaw_segment(*segment, bytes).unwrap();
+            let files = state.undo.used_files();
+            let file = files.keys().nth(random.below(files.len() as u64 + 1) as usize).copied();
+            file.into_iter().for_each(|file| self.vacate(state, file));
         }
     }
 
+    fn append(&mut self, batch: &ColdBatch) -> u64 {
+        let number = self.segments.len() as u32;
+        let start = spill_address(number / 3, (number % 3) << 26);
+        self.segments.insert(start, batch.bytes().to_vec());
+        start
+    }
+
     fn write(&mut self, state: &mut State, batch: &ColdBatch) -> SegmentId {
-        let range = state.undo.begin_segment(batch.bytes().len());
-        assert_eq!(range.length, batch.bytes().len());
-        self.segments.insert(range.segment, batch.bytes().to_vec());
-        range.segment
+        state.undo.begin_segment(self.append(batch), batch.bytes().len())
+    }
+
+    fn vacate(&self, state: &mut State, file: u32) {
+        for wanted in state.vacate_segment(file) {
+            assert_eq!(split_address(state.undo.place_of(&wanted).start).0, file);
+            assert!(state.thaw(&wanted, self.bytes_of(state, &wanted)).unwrap() > 0);
+        }
     }
 
     /// Writes everything that may leave memory.
@@ -67,31 +80,23 @@ impl Spilled {
         }
     }
 
-    fn bytes_of(&self, wanted: &WantedRows) -> &[u8] {
-        &self.segments[&wanted.segment][wanted.offset as usize..][..wanted.length as usize]
+    fn bytes_of(&self, state: &State, wanted: &WantedRows) -> &[u8] {
+        &self.segments[&state.undo.cold.range(wanted.segment).start][wanted.offset as usize..]
+            [..wanted.length as usize]
     }
 
     /// Takes the rows back whose keys are near this one.
     pub fn thaw_around(&self, state: &mut State, key: i64) {
         let wanted: Vec<WantedRows> = state.undo.cold_rows_of(KeyRange::of(key)).collect();
         for wanted in wanted {
-            assert!(state.thaw(&wanted, self.bytes_of(&wanted)).unwrap() > 0);
+            assert!(state.thaw(&wanted, self.bytes_of(state, &wanted)).unwrap() > 0);
         }
-    }
-
-    pub fn segment_count(&self) -> usize {
-        self.segments.len()
     }
 
     /// Takes all rows back.
     pub fn thaw_all(&self, state: &mut State) {
-        self.thaw_first(state, self.segments.len());
-    }
-
-    /// Takes all rows back of a state that knows so many segments.
-    pub fn thaw_first(&self, state: &mut State, segment_count: usize) {
-        for (segment, bytes) in self.segments.iter().take(segment_count) {
-            state.thaw_segment(*segment, bytes).unwrap();
+        while let Some(file) = state.undo.used_files().keys().next().copied() {
+            self.vacate(state, file);
         }
         assert_eq!(cold_count(state), 0, "every cold row is in a segment");
         assert!(!state.undo.has_cold_rows());
@@ -100,7 +105,7 @@ impl Spilled {
     /// Gives the open snapshot the segment that it waits for.
     pub fn give_wanted_segment(&self, state: &mut State) {
         if let Some(range) = state.wanted_segment() {
-            state.give_segment(range.segment, &self.segments[&range.segment]).unwrap();
+            state.give_segment(range.segment, &self.segments[&range.start]).unwrap();
         }
     }
 }
@@ -196,17 +201,20 @@ fn a_copy_does_not_stand_for_rows_that_came_back_while_it_was_written() {
 }
 
 #[test]
-fn space_is_used_again() {
+fn the_use_of_each_file_follows_its_parts() {
     let mut state = filled(0..2_000);
     let mut spilled = Spilled::default();
     spilled.spill(&mut state);
-    let before = state.undo.cold_file_bytes();
-    assert!(before as usize > 4 * SEGMENT_BYTES);
-    for round in 0..20 {
-        spilled.thaw_all(&mut state);
-        spilled.spill(&mut state);
-        assert_eq!((cold_count(&state), state.undo.cold_file_bytes()), (6_000, before), "round {round}");
+    let mut expected = BTreeMap::new();
+    for (start, bytes) in &spilled.segments {
+        *expected.entry(split_address(*start).0).or_default() += bytes.len().next_multiple_of(4_096) as u64;
     }
+    assert_eq!((state.undo.used_files(), state.undo.file_use().0), (&expected, state.row_bytes()));
+    spilled.thaw_around(&mut state, 0);
+    *expected.get_mut(&0).unwrap() -= state.row_bytes() / 2_000 * 64;
+    assert_eq!(state.undo.used_files(), &expected);
+    (0..3).for_each(|_| spilled.vacate(&mut state, 0));
+    assert!(state.undo.used_files().keys().eq(&[1]));
 }
 
 #[test]
@@ -231,15 +239,15 @@ fn damaged_rows_do_not_come_back() {
     let mut spilled = Spilled::default();
     spilled.spill(&mut state);
     let wanted = state.undo.cold_rows_of(KeyRange::of(1)).next().unwrap();
-    let (segment, bytes) = spilled.segments.iter_mut().next().unwrap();
+    let bytes = spilled.segments.values_mut().next().unwrap();
     assert_eq!(state.thaw(&wanted, &bytes[1..]), Err(DamagedRows));
     state.begin_snapshot(1);
     while state.wanted_segment().is_none() {
         state.snapshot_slice(1_000, &mut Vec::new());
     }
-    assert_eq!(state.give_segment(*segment, &[]), Err(DamagedRows), "rows are missing");
+    assert_eq!(state.give_segment(wanted.segment, &[]), Err(DamagedRows), "rows are missing");
     *bytes.last_mut().unwrap() ^= 1;
-    assert_eq!(state.give_segment(*segment, bytes), Err(DamagedRows));
+    assert_eq!(state.give_segment(wanted.segment, bytes), Err(DamagedRows));
     assert_eq!(state.thaw(&wanted, bytes), Err(DamagedRows));
 }
 
@@ -251,7 +259,6 @@ fn checkpoint(state: &mut State, spilled: &Spilled, entry_index: u64) -> (Vec<Ve
         slices.push(Vec::new());
     }
     assert_eq!(state.checkpoint_parts(usize::MAX, &mut parts), SnapshotStep::Done);
-    state.end_checkpoint(true);
     let mut loader = CheckpointLoader::<State>::new(&sums).unwrap();
     slices.iter().for_each(|slice| loader.take_rows(slice).unwrap());
     loader.take_parts(&parts).unwrap();
@@ -307,13 +314,11 @@ fn a_large_snapshot_loads_into_little_memory() {
                 loader.begin_spilling();
             }
             while loader.take_staged(&mut batch) {
-                let range = loader.begin_segment(batch.bytes().len());
                 written += 1;
                 if fails && written > 4 {
-                    loader.give_up(range.segment, &batch);
+                    loader.give_up(&batch);
                 } else {
-                    spilled.segments.insert(range.segment, batch.bytes().to_vec());
-                    loader.keep(range.segment, &batch);
+                    loader.keep(spilled.append(&batch), &batch);
                 }
                 batch.clear();
             }
