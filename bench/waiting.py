@@ -41,6 +41,8 @@ VARIABLE_BYTES = 580
 FILL_SECONDS_MAX = 60
 START_SECONDS_MAX = 600
 SETTLE_SECONDS = 10
+# The load tool starts a few instances of its own while it completes the waiting ones.
+LEFT_MAX = 100
 PROCESS = """<?xml version="1.0" encoding="UTF-8"?>
 <definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" xmlns:zeebe="http://camunda.org/schema/zeebe/1.0"
     targetNamespace="bench">
@@ -182,9 +184,11 @@ class Waiting(LoadedBroker):
         return sum(float(line.split()[-1]) for line in lines if line.startswith((name + "{", name + " ")))
 
     def complete_waiting(self) -> None:
-        """Runs workers until no more instances complete."""
+        """Runs workers until the waiting instances have completed."""
         before = float("inf")
-        while (running := self.metric("tidemill_process_instances")) < before:
+        while (running := self.metric("tidemill_process_instances")) > LEFT_MAX:
+            if running >= before:
+                raise Failed(f"{running:,.0f} instances of {self.name} do not complete")
             self.state_disk_bytes()
             print(f"{self.name}: {running:,.0f} are running", file=sys.stderr)
             command = [self.tool, "load", "--address", self.address, *self.fill_flags, "--mode", "open", "--rate", 1, "--create-only",
@@ -192,8 +196,6 @@ class Waiting(LoadedBroker):
             # The tool fails because it has not started these instances.
             subprocess.run([str(word) for word in command], capture_output=True)
             before = running
-        if running > self.count / 100:
-            raise Failed(f"{running:,.0f} instances of {self.name} do not complete")
 
 
 def allocated_bytes(paths: Iterable[pathlib.Path], link_count: int = 1) -> int:
@@ -207,6 +209,8 @@ def allocated_bytes(paths: Iterable[pathlib.Path], link_count: int = 1) -> int:
 
 def measure_disk(many: Waiting, idle_seconds: float) -> str:
     """Measures the disk use before and after the waiting instances complete."""
+    # The metrics lag behind a restart.
+    time.sleep(SETTLE_SECONDS)
     rows, used = many.metric("zeebe_snapshot_size_bytes"), many.state_disk_bytes()
     if not rows:
         return "disk: too few instances for a snapshot"

@@ -1,3 +1,5 @@
+//! Round trips, sizes and corrupt input of compact entries.
+
 use tidemill_core::io::sim::SimRandom;
 
 use super::*;
