@@ -103,6 +103,7 @@ impl<'b, 'm> Log<'b, 'm> {
         self.put_element(&RecordHeader { record_type: RecordType::Command, ..header }, instance)
     }
 
+    #[inline(always)]
     fn put_element(&mut self, header: &RecordHeader, instance: &Instance<'_>) -> WrittenRecord {
         let target = Target::from(instance);
         if let Some((_, value)) = self.last_element.as_ref().filter(|(last, _)| *last == target) {

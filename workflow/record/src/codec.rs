@@ -84,8 +84,18 @@ pub trait Out {
     #[inline]
     fn put_bytes(&mut self, bytes: &[u8]) {
         self.put_unsigned(bytes.len() as u64);
-        self.put(bytes);
+        if !bytes.is_empty() {
+            self.put(bytes);
+        }
     }
+}
+
+#[inline(never)]
+fn push_multi_byte(out: &mut Vec<u8>, number: u64) {
+    let mut bytes = [0; NUMBER_BYTES_MAX];
+    let length = write_unsigned(number, &mut bytes);
+    out.extend_from_slice(&bytes);
+    out.truncate(out.len() - (NUMBER_BYTES_MAX - length));
 }
 
 impl Out for Vec<u8> {
@@ -100,10 +110,7 @@ impl Out for Vec<u8> {
         if number < 0x80 {
             return self.push(number as u8);
         }
-        let mut bytes = [0; NUMBER_BYTES_MAX];
-        let length = write_unsigned(number, &mut bytes);
-        self.extend_from_slice(&bytes);
-        self.truncate(self.len() - (NUMBER_BYTES_MAX - length));
+        push_multi_byte(self, number);
     }
 
     #[inline]
@@ -143,6 +150,7 @@ impl<'a> SliceOut<'a> {
     }
 
     /// Appends a copy of bytes that were written before.
+    #[inline]
     pub fn repeat(&mut self, written: Range<usize>) {
         assert!(written.end <= self.length, "only written bytes are repeated");
         let end = self.length + written.len();
@@ -168,6 +176,14 @@ impl<'a> SliceOut<'a> {
         let length = write_unsigned(number, &mut bytes);
         self.put(&bytes[..length]);
     }
+
+    #[inline(never)]
+    fn put_multi_byte(&mut self, number: u64) {
+        match self.buffer.get_mut(self.length..).and_then(|rest| rest.first_chunk_mut()) {
+            Some(room) if !self.overflowed => self.length += write_unsigned(number, room),
+            _ => self.put_last_unsigned(number),
+        }
+    }
 }
 
 impl Out for SliceOut<'_> {
@@ -184,9 +200,12 @@ impl Out for SliceOut<'_> {
 
     #[inline]
     fn put_unsigned(&mut self, number: u64) {
-        match self.buffer.get_mut(self.length..).and_then(|rest| rest.first_chunk_mut()) {
-            Some(room) if !self.overflowed => self.length += write_unsigned(number, room),
-            _ => self.put_last_unsigned(number),
+        match self.buffer.get_mut(self.length) {
+            Some(byte) if number < 0x80 && !self.overflowed => {
+                *byte = number as u8;
+                self.length += 1;
+            }
+            _ => self.put_multi_byte(number),
         }
     }
 
@@ -238,6 +257,7 @@ impl<'a> Input<'a> {
     }
 
     /// An error at the current offset.
+    #[inline]
     pub fn malformed(&self, what: &'static str) -> Malformed {
         Malformed { what, offset: self.offset }
     }
@@ -260,17 +280,11 @@ impl<'a> Input<'a> {
             self.offset += 1;
             return Ok(u64::from(*byte));
         }
-        if let Some(bytes) = rest.first_chunk() {
-            let bytes = u64::from_le_bytes(*bytes);
-            let ends = !bytes & GOES_ON;
-            if ends != 0 {
-                // All bits up to the top one of the last byte.
-                let own = ends ^ (ends - 1);
-                self.offset += ends.trailing_zeros() as usize / 8 + 1;
-                return Ok(gather(bytes & own));
-            }
+        let (number, length) = multi_byte_unsigned(rest);
+        if length == 0 {
+            let is_long = rest.len() >= NUMBER_BYTES_MAX;
+            return Err(self.malformed(if is_long { "a number of at most ten bytes" } else { "more bytes" }));
         }
-        let (number, length) = long_unsigned(rest).map_err(|what| self.malformed(what))?;
         self.offset += length;
         Ok(number)
     }
@@ -279,7 +293,7 @@ impl<'a> Input<'a> {
     ///
     /// # Errors
     /// [`Malformed`] for an invalid encoding.
-    #[inline]
+    #[inline(always)]
     pub fn take_field<T: Field<'a>>(&mut self) -> Result<T, Malformed> {
         T::take(self)
     }
@@ -288,37 +302,53 @@ impl<'a> Input<'a> {
     ///
     /// # Errors
     /// [`Malformed`] when the input ends within it.
-    #[inline]
+    #[inline(always)]
     pub fn skip<T: Field<'a>>(&mut self) -> Result<(), Malformed> {
         if self.is_empty() { Ok(()) } else { T::skip(self) }
     }
 
     /// Reads a zigzag number.
-    #[inline]
+    #[inline(always)]
     pub fn take_signed(&mut self) -> Result<i64, Malformed> {
         let raw = self.take_unsigned()?;
         Ok((raw >> 1) as i64 ^ -((raw & 1) as i64))
     }
 
     /// Reads a length, then that many bytes.
-    #[inline]
+    #[inline(always)]
     pub fn take_bytes(&mut self) -> Result<&'a [u8], Malformed> {
         let length = self.take_unsigned()?;
         self.take(usize::try_from(length).map_err(|_| self.malformed("a length"))?)
     }
 }
 
-/// A number of nine or ten bytes, or one at the end of the input, and its length. An error is what was expected.
-#[cold]
-fn long_unsigned(bytes: &[u8]) -> Result<(u64, usize), &'static str> {
+/// Returns the number at the start of `bytes` and its length, which is 0 if the number is malformed. Unlike a `Result`,
+/// this pair is returned in registers.
+#[inline(never)]
+fn multi_byte_unsigned(bytes: &[u8]) -> (u64, usize) {
+    if let Some(word) = bytes.first_chunk() {
+        let word = u64::from_le_bytes(*word);
+        let ends = !word & GOES_ON;
+        if ends != 0 {
+            // All bits up to the top one of the last byte.
+            let own = ends ^ (ends - 1);
+            return (gather(word & own), ends.trailing_zeros() as usize / 8 + 1);
+        }
+    }
     let mut number = 0u64;
     for (index, byte) in bytes.iter().take(NUMBER_BYTES_MAX).enumerate() {
         number |= u64::from(byte & 0x7f) << (7 * index);
         if byte & 0x80 == 0 {
-            return Ok((number, index + 1));
+            return (number, index + 1);
         }
     }
-    Err(if bytes.len() >= NUMBER_BYTES_MAX { "a number of at most ten bytes" } else { "more bytes" })
+    (0, 0)
+}
+
+/// Validates UTF-8. Most strings in records are empty, and these avoid the call.
+#[inline(always)]
+pub(crate) fn text(bytes: &[u8]) -> Option<&str> {
+    if bytes.is_empty() { Some("") } else { std::str::from_utf8(bytes).ok() }
 }
 
 /// A type that can be a field of a value.
@@ -330,7 +360,7 @@ pub trait Field<'a>: Copy {
     /// Decodes a field.
     fn take(input: &mut Input<'a>) -> Result<Self, Malformed>;
     /// Passes over a field without looking at what it holds.
-    #[inline]
+    #[inline(always)]
     fn skip(input: &mut Input<'a>) -> Result<(), Malformed> {
         Self::take(input).map(|_| ())
     }
@@ -350,7 +380,7 @@ impl<'a> Field<'a> for i64 {
     fn put<O: Out>(&self, out: &mut O) {
         out.put_signed(*self);
     }
-    #[inline]
+    #[inline(always)]
     fn take(input: &mut Input<'a>) -> Result<Self, Malformed> {
         input.take_signed()
     }
@@ -368,7 +398,7 @@ impl<'a> Field<'a> for i32 {
     fn put<O: Out>(&self, out: &mut O) {
         out.put_signed(i64::from(*self));
     }
-    #[inline]
+    #[inline(always)]
     fn take(input: &mut Input<'a>) -> Result<Self, Malformed> {
         i32::try_from(input.take_signed()?).map_err(|_| input.malformed("a 32-bit integer"))
     }
@@ -410,7 +440,7 @@ impl<'a> Field<'a> for bool {
     fn put<O: Out>(&self, out: &mut O) {
         out.put(&[u8::from(*self)]);
     }
-    #[inline]
+    #[inline(always)]
     fn take(input: &mut Input<'a>) -> Result<Self, Malformed> {
         Ok(input.take(1)?[0] != 0)
     }
@@ -428,12 +458,12 @@ impl<'a> Field<'a> for &'a str {
     fn put<O: Out>(&self, out: &mut O) {
         out.put_bytes(self.as_bytes());
     }
-    #[inline]
+    #[inline(always)]
     fn take(input: &mut Input<'a>) -> Result<Self, Malformed> {
         let bytes = input.take_bytes()?;
-        std::str::from_utf8(bytes).map_err(|_| input.malformed("UTF-8 text"))
+        text(bytes).ok_or_else(|| input.malformed("UTF-8 text"))
     }
-    #[inline]
+    #[inline(always)]
     fn skip(input: &mut Input<'a>) -> Result<(), Malformed> {
         input.take_bytes().map(|_| ())
     }
@@ -452,7 +482,7 @@ impl<'a> Field<'a> for &'a [u8] {
     fn put<O: Out>(&self, out: &mut O) {
         out.put_bytes(self);
     }
-    #[inline]
+    #[inline(always)]
     fn take(input: &mut Input<'a>) -> Result<Self, Malformed> {
         input.take_bytes()
     }

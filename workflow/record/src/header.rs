@@ -97,6 +97,7 @@ impl<'a> RecordView<'a> {
     ///
     /// # Errors
     /// [`Malformed`] when the bytes do not start with a whole record.
+    #[inline]
     pub fn read(bytes: &'a [u8]) -> Result<(Self, usize), Malformed> {
         let malformed = |what, offset| Malformed { what, offset };
         let head = bytes.get(..HEADER_BYTES).ok_or(malformed("a record header", 0))?;
@@ -120,8 +121,7 @@ impl<'a> RecordView<'a> {
             record_version: u16_at(52),
             flags: u16_at(54),
         };
-        let rejection_reason =
-            std::str::from_utf8(reason).map_err(|_| malformed("UTF-8 text", HEADER_BYTES))?;
+        let rejection_reason = crate::codec::text(reason).ok_or(malformed("UTF-8 text", HEADER_BYTES))?;
         Ok((Self { header, rejection_reason, body }, length))
     }
 }

@@ -114,7 +114,7 @@ pub async fn call(command: impl Command, context: &RequestContext) -> Result<Eve
 ///
 /// # Errors
 /// As for [`call`].
-pub fn call_blocking(command: impl Command + Send + Sync + 'static) -> Result<Event, ApiError> {
+pub fn call_blocking(command: impl Command + 'static) -> Result<Event, ApiError> {
     let runtime = tokio::runtime::Handle::current();
     let task = runtime.spawn(async move { call(command, &RequestContext::unrestricted()).await });
     runtime.block_on(task).unwrap_or_else(|_| Err(crate::error::shutting_down()))

@@ -36,6 +36,7 @@ impl<T: Clone> Cache<T> {
     }
 
     /// The value of a key. Counts as a use.
+    #[inline]
     pub fn get(&mut self, key: i64) -> Option<T> {
         let entry = self.entries.get_mut(&key)?;
         entry.used_at = self.count;

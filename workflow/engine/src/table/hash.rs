@@ -23,7 +23,7 @@ fn read_u64(bytes: &[u8]) -> u64 {
 }
 
 /// The hash of `bytes`, continued from `seed`.
-#[inline]
+#[inline(always)]
 pub(super) fn hash_bytes(seed: u64, bytes: &[u8]) -> u64 {
     let mut state = seed ^ SECRET[0];
     let mut blocks = bytes.chunks_exact(16);
@@ -33,12 +33,26 @@ pub(super) fn hash_bytes(seed: u64, bytes: &[u8]) -> u64 {
         state =
             fold(low ^ SECRET[1], high ^ state).wrapping_add(high.rotate_left(23) ^ state.rotate_left(41));
     }
-    let mut tail = [0u8; 16];
     let rest = blocks.remainder();
-    tail[..rest.len()].copy_from_slice(rest);
-    let (low, high) = (read_u64(&tail[..8]), read_u64(&tail[8..]));
+    let (low, high) = match rest.split_at_checked(8) {
+        Some((low, high)) => (read_u64(low), read_short(high)),
+        None => (read_short(rest), 0),
+    };
     state = fold(low ^ SECRET[2], high ^ state).wrapping_add(state.rotate_left(29));
     fold(state ^ SECRET[3], bytes.len() as u64 ^ SECRET[1])
+}
+
+/// Reads fewer than eight bytes as a little-endian number, using overlapping loads instead of a variable-length copy.
+#[inline(always)]
+fn read_short(bytes: &[u8]) -> u64 {
+    if let (Some(first), Some(last)) = (bytes.first_chunk(), bytes.last_chunk()) {
+        return u64::from(u32::from_le_bytes(*first))
+            | u64::from(u32::from_le_bytes(*last)) << (8 * (bytes.len() - 4));
+    }
+    let Some(last) = bytes.len().checked_sub(1) else { return 0 };
+    u64::from(bytes[0])
+        | u64::from(bytes[last / 2]) << (8 * (last / 2))
+        | u64::from(bytes[last]) << (8 * last)
 }
 
 /// The hash of a key in the index of a table. It is in memory alone, so it may change.
@@ -81,6 +95,15 @@ mod tests {
         let expected = [(b"".as_slice(), HASHES[0]), (b"a", HASHES[1]), (b"0123456789abcdef", HASHES[2])];
         for (bytes, hash) in expected {
             assert_eq!(hash_bytes(1, bytes), hash, "{bytes:?}");
+        }
+    }
+
+    #[test]
+    fn short_reads_equal_zero_padded_reads() {
+        for length in 0..8 {
+            let mut padded = *b"\xf1\x82\x43\x24\x15\x96\xa7\xb8";
+            padded[length..].fill(0);
+            assert_eq!(read_short(&padded[..length]), u64::from_le_bytes(padded));
         }
     }
 

@@ -266,7 +266,7 @@ impl<K: Key> Table<K> {
         slot
     }
 
-    #[inline]
+    #[inline(always)]
     fn find_hot(&self, key: &K) -> Option<u32> {
         if self.index.len() == 0 || !self.newest.may_have(key) {
             return None;
@@ -281,7 +281,7 @@ impl<K: Key> Table<K> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn row_of(&self, slot: u32) -> &[u8] {
         self.slab.get(self.slots.get(slot).location.expect("an indexed slot has a row"))
     }
@@ -296,6 +296,7 @@ impl<K: Key> Table<K> {
     }
 
     /// Saves a row for the open snapshot before it changes.
+    #[inline(always)]
     fn save_for_snapshot(&mut self, undo: &mut Undo, number: u32) {
         if self.is_snapshot_pending(number) {
             undo.save(self.id, &self.slots.get(number).key, self.row_of(number));
@@ -303,6 +304,7 @@ impl<K: Key> Table<K> {
         self.slots.get_mut(number).snapshot = self.snapshot;
     }
 
+    #[inline(always)]
     fn set(&mut self, undo: &mut Undo, key: K, key_hash: u64, slot: Option<u32>, row: &[u8]) {
         let row_hash = Digest::row_hash(self.id, key_hash, row);
         self.digest.add(Digest::bucket(key_hash), row_hash);
@@ -321,6 +323,7 @@ impl<K: Key> Table<K> {
     }
 
     /// Stores a row in a new slot that is not in the index yet.
+    #[inline(always)]
     fn store(&mut self, key: K, row_hash: u64, row: &[u8]) -> u32 {
         let location = self.slab.insert(row);
         let (hash, snapshot) = (index_hash(&KeyBytes::of(&key)), self.snapshot);
@@ -332,6 +335,7 @@ impl<K: Key> Table<K> {
     }
 
     /// Adds a new slot to the index and the order.
+    #[inline(always)]
     fn link(&mut self, key: K, slot: u32) {
         self.index.insert(&mut self.slots, slot);
         if let Some(order) = &mut self.order {
@@ -339,6 +343,7 @@ impl<K: Key> Table<K> {
         }
     }
 
+    #[inline(always)]
     fn unset(&mut self, undo: &mut Undo, key_hash: u64, number: u32) {
         self.digest.subtract(Digest::bucket(key_hash), self.slots.get(number).row_hash);
         self.content_bytes -= K::BYTES + self.row_of(number).len();
@@ -346,6 +351,7 @@ impl<K: Key> Table<K> {
     }
 
     /// Frees the memory of a row.
+    #[inline(always)]
     fn free(&mut self, undo: &mut Undo, number: u32) {
         self.save_for_snapshot(undo, number);
         self.index.remove(&mut self.slots, number);

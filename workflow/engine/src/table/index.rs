@@ -49,7 +49,7 @@ impl Index {
     }
 
     /// The slot with this hash for which `matches` is true, in an index that is not empty.
-    #[inline]
+    #[inline(always)]
     pub(super) fn find<S: Linked>(
         &self,
         slots: &Pool<S>,
@@ -180,6 +180,7 @@ impl Index {
         &mut self.chunks[bucket / CHUNK_LENGTH][bucket % CHUNK_LENGTH]
     }
 
+    #[inline(always)]
     fn push<S: Linked>(&mut self, slots: &mut Pool<S>, bucket: usize, number: u32) {
         slots.get_mut(number).set_next(*self.head(bucket));
         *self.head_mut(bucket) = number;

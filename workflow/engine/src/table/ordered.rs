@@ -141,6 +141,7 @@ impl<K: Key> Ordered<K> {
         is_removed
     }
 
+    #[inline(always)]
     fn log(&self, undo: &mut Undo, key: K, row: Option<&[u8]>) {
         let key = KeyBytes::of(&key);
         undo.log(self.id, &key, row);

@@ -60,6 +60,7 @@ impl<T: Copy> Pool<T> {
         self.chunks.push(chunk);
     }
 
+    #[inline(always)]
     pub(super) fn insert(&mut self, item: T) -> u32 {
         self.live_count += 1;
         if let Some(number) = self.free.pop() {

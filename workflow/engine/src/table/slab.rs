@@ -242,6 +242,7 @@ impl Slab {
         (self.classes[class].newest_chunk, self.classes[class].unused_count) = (number, block_count);
     }
 
+    #[inline(always)]
     fn add_free(&mut self, class: usize, block: (u32, u32)) {
         let free = &mut self.classes[class].free;
         let capacity = free.capacity();

@@ -125,6 +125,7 @@ impl<K: Key> Tree<K> {
     }
 
     /// The smallest key that is at least `from`.
+    #[inline]
     pub fn first_from(&self, from: &K) -> Option<K> {
         let (leaf, index) = self.seek(from)?;
         Some(self.leaves.get(leaf).keys[index])
@@ -236,10 +237,12 @@ impl<K: Key> Tree<K> {
     }
 
     /// The leaf and index of the first key that is at least `from`.
+    #[inline]
     fn seek(&self, from: &K) -> Option<(u32, usize)> {
-        if self.root == NONE {
-            return None;
-        }
+        if self.root == NONE { None } else { self.seek_from_root(from) }
+    }
+
+    fn seek_from_root(&self, from: &K) -> Option<(u32, usize)> {
         let number = self.leaf_for(from);
         let leaf = self.leaves.get(number);
         let index = leaf.keys[..leaf.length].partition_point(|key| key < from);
@@ -263,7 +266,7 @@ impl<K: Key> Tree<K> {
     }
 
     /// The same, and the finger moves there.
-    #[inline]
+    #[inline(always)]
     fn leaf_to_change(&mut self, key: &K) -> u32 {
         if self.depth == 0 {
             return self.root;
@@ -290,6 +293,7 @@ impl<K: Key> Tree<K> {
         parent
     }
 
+    #[inline(always)]
     fn path(&self, key: &K) -> Path {
         let mut path = Path { steps: [(NONE, 0); DEPTH_MAX], leaf: self.root };
         for step in &mut path.steps[..self.depth] {

@@ -184,7 +184,7 @@ impl Undo {
     }
 
     /// Logs the previous row of a key.
-    #[inline]
+    #[inline(always)]
     pub(super) fn log(&mut self, table: TableId, key: &KeyBytes, row: Option<&[u8]>) {
         assert!(!self.entries.is_empty(), "table {} changes outside of an entry", table.0);
         let key = key.as_slice();
@@ -195,7 +195,9 @@ impl Undo {
         footer[..2].copy_from_slice(&table.0.to_le_bytes());
         footer[2..6].copy_from_slice(&row.map_or(ABSENT, |row| row.len() as u32).to_le_bytes());
         footer[6] = key.len() as u8;
-        self.changes.extend_from_slice(row.unwrap_or_default());
+        if let Some(row) = row {
+            self.changes.extend_from_slice(row);
+        }
         self.changes.extend_from_slice(&tail[..key.len() + FOOTER_BYTES]);
     }
 

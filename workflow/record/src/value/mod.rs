@@ -121,7 +121,7 @@ pub trait Value<'a>: Copy + Default {
 }
 
 /// Decodes a field, or returns its default where an older encoding ends before it.
-#[inline]
+#[inline(always)]
 pub fn take_or<'a, T: crate::Field<'a>>(input: &mut Input<'a>, default: T) -> Result<T, Malformed> {
     if input.is_empty() { Ok(default) } else { T::take(input) }
 }
