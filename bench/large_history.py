@@ -158,7 +158,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory(prefix="tidemill-history-", dir=arguments.folder) as name, contextlib.ExitStack() as stack:
         folder, brokers = pathlib.Path(name), []
         for mode, parent in (("full", pathlib.Path(arguments.folder or name)), ("off", folder)):
-            options = argparse.Namespace(tidemill=arguments.tidemill, partitions=1, settings=f"--history {mode}")
+            options = argparse.Namespace(tidemill=arguments.tidemill, partitions=1, retention=1 << 30, settings=f"--history {mode}")
             brokers.append(Waiting(mode, parent, options))
             stack.callback(brokers[-1].end)
         history, without = brokers
