@@ -61,7 +61,15 @@ impl Raft {
             return;
         }
         let Some(at) = self.progress_index(from) else { return };
-        if !self.note_losses(at, &losses) {
+        let (member, base) = (&mut self.progress[at], self.log.base().index);
+        let is_refilled = member.amnesiac && losses.amnesia && member.incarnation == losses.incarnation;
+        if is_refilled && losses.last < base && base <= member.matched {
+            // Heartbeats are batched, so the acknowledgment of a snapshot can overtake this response. Probe before
+            // sending another snapshot. The member counts in no quorum, and its rejection would report a real loss.
+            if member.state == ProgressState::Replicate {
+                member.become_probe();
+            }
+        } else if !self.note_losses(at, &losses) {
             return;
         }
         let member = &mut self.progress[at];

@@ -355,6 +355,10 @@ impl Raft {
         if losses.tail && !forgot {
             member.regress(losses.last);
         }
+        // A failover entry may have been waiting only for this member, and no other acknowledgment will follow.
+        if forgot && self.maybe_commit() {
+            self.announce_commit();
+        }
         true
     }
 

@@ -307,11 +307,7 @@ impl Raft {
             }
         }
         if self.maybe_commit() {
-            self.hand_over_as_nonvoter();
-            self.release_early_reads();
-            if !self.options.gather_commits {
-                self.broadcast_append();
-            }
+            self.announce_commit();
         } else if id != self.id && !self.options.gather_commits && self.lacks_commit(at) {
             self.send_append(at, true);
         }
@@ -322,6 +318,15 @@ impl Raft {
         self.send_new(at);
         if id == self.transferee && self.progress[at].matched == self.log.last() {
             self.send(id, Body::TimeoutNow);
+        }
+    }
+
+    /// Starts the work that waited for the commit index to advance.
+    pub(crate) fn announce_commit(&mut self) {
+        self.hand_over_as_nonvoter();
+        self.release_early_reads();
+        if !self.options.gather_commits {
+            self.broadcast_append();
         }
     }
 

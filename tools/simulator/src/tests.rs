@@ -49,7 +49,7 @@ fn every_scenario_of_one_broker_runs_clean() {
 #[test]
 fn backups_and_restores_are_clean_and_repeatable() {
     note_panics();
-    let plan = Plan { scenario: Some("backup-restore"), brokers: Some(3), ..Plan::of_seed(1, 4) };
+    let plan = Plan { scenario: Some("backup-restore"), brokers: Some(3), ..Plan::of_seed(2, 4) };
     let (first, second) = (check_clean(&plan), check_clean(&plan));
     drop(std::panic::take_hook());
     assert_eq!(first.trace_hash, second.trace_hash);

@@ -328,7 +328,8 @@ fn a_new_replica_receives_a_checkpoint_as_a_full_snapshot() {
     world.retired = None;
     world.start(1);
     until_arrived(&mut world, &[1, 2], |_| {});
-    assert!(sent.is_checkpoint() && partition(&world, 1).snapshot_status().installed_count == 1);
+    assert!(sent.is_checkpoint());
+    assert_eq!(partition(&world, 1).snapshot_status().installed_count, 1);
     (0..3).for_each(|_| settle(&mut world));
     restart(&mut world);
     assert!(partition(&world, 1).snapshot_status().has_loaded_checkpoint);
