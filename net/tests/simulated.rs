@@ -1,6 +1,8 @@
 //! Hubs and listeners in the simulated network. Failures name their seed. `SEED=<n> cargo test -p tidemill-net
 //! simulated::` repeats a single one.
 
+use std::sync::atomic::Ordering;
+
 use crate::world::World;
 use tidemill_core::io::sim::{NetworkRates, SimRandom};
 
@@ -154,5 +156,21 @@ fn a_restarted_broker_gets_answers() {
         let answer = world.send(1, 0, 0, 1, 10).expect("it has an address");
         world.run_until(world.now_ns() + SECOND_NS / 10);
         assert_eq!(world.received_last(1, 0), answer);
+    });
+}
+
+#[test]
+fn partitions_keep_their_shard_when_a_shared_connection_moves() {
+    on_seeds(4, |seed| {
+        let mut world = World::new(seed, &[1, 2]);
+        world.last_partition.store(1, Ordering::Relaxed);
+        for partition in [2, 1] {
+            world.send(0, 0, 1, partition, 10).expect("it has an address");
+            world.run_until(world.now_ns() + SECOND_NS);
+        }
+        world.last_partition.store(u32::MAX, Ordering::Relaxed);
+        world.network.reset(world.address(0).ip(), world.address(1).ip());
+        world.run_until(world.now_ns() + 10 * SECOND_NS);
+        world.check_all_reach_all();
     });
 }

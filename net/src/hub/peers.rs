@@ -205,9 +205,13 @@ impl PeerHub {
     pub(super) fn on_shard_known(&mut self, slot: u16, shard_there: u16) {
         let at = usize::from(slot);
         let link = self.links[at].as_mut().expect("a link that was welcomed");
-        let Role::Outbound { node, shard, .. } = &mut link.role else { return };
-        *shard = Some(shard_there);
-        let node = *node;
+        let Role::Outbound { node, shard, partition } = &mut link.role else { return };
+        let has_moved = shard.replace(shard_there).is_some_and(|before| before != shard_there);
+        let (node, partition) = (*node, *partition);
+        if has_moved && let Some(peer) = self.peer_mut(node) {
+            // The peer has learned of the partition in the hello. The others on this link remain on the earlier shard.
+            peer.routes.retain(|route| route.1 != slot || route.0 == partition);
+        }
         let is_duplicate = |other: usize| {
             other != at
                 && self.links[other]

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc::Receiver;
 
 use tidemill_core::io::Io;
@@ -32,6 +34,8 @@ pub struct World {
     seed: u64,
     time: SimTime,
     pub network: SimNetwork,
+    /// Brokers do not know the partitions above this one, and use their first shard for them.
+    pub last_partition: Arc<AtomicU32>,
     nodes: Vec<Option<Node>>,
     incarnations: u64,
     next_number: u64,
@@ -42,7 +46,10 @@ pub struct World {
     digest: DefaultHasher,
 }
 
-fn shard_of(partition: u32, shard_count: u16) -> u16 {
+fn shard_of(partition: u32, shard_count: u16, last_partition: &AtomicU32) -> u16 {
+    if partition > last_partition.load(Ordering::Relaxed) {
+        return 0;
+    }
     (partition.saturating_sub(1) % u32::from(shard_count)) as u16
 }
 
@@ -54,6 +61,7 @@ impl World {
             seed,
             time,
             network,
+            last_partition: Arc::new(AtomicU32::new(u32::MAX)),
             nodes: shard_counts.iter().map(|_| None).collect(),
             incarnations: 0,
             next_number: 1,
@@ -93,8 +101,13 @@ impl World {
         }
         let listener = shards[0].io.listen(address).expect("the address is ours");
         let settings = ListenerSettings::new(node, CLUSTER, LISTENER_TENANT);
-        let peer_listener =
-            PeerListener::new(settings, listener, Box::new(move |id| shard_of(id, shard_count)), handoffs);
+        let last = Arc::clone(&self.last_partition);
+        let peer_listener = PeerListener::new(
+            settings,
+            listener,
+            Box::new(move |id| shard_of(id, shard_count, &last)),
+            handoffs,
+        );
         self.nodes[at] = Some(Node { peer_listener, shards });
     }
 
@@ -187,7 +200,7 @@ impl World {
                     let (received, digest) = (&mut self.received, &mut self.digest);
                     shard.hub.on_completion(&mut shard.io, completion, &mut |frame| {
                         assert_eq!(
-                            shard_of(frame.partition, shard_count),
+                            shard_of(frame.partition, shard_count, &self.last_partition),
                             number as u16,
                             "the owner's shard"
                         );

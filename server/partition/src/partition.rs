@@ -401,7 +401,10 @@ impl Partition {
     /// Whether frames for it may be taken from their rings. With a full window a leader lets them wait, and so does a
     /// cluster of one until it serves. A replica that does not lead takes them, to refuse them.
     pub fn has_room(&self) -> bool {
-        let processes = self.leaving_since_ns.is_none() && (self.is_serving() || self.consensus.is_alone());
+        // After a disk loss, the founder of a group that has grown seems to be alone. It must not block its shard.
+        let is_rejoining = self.consensus.raft.is_amnesiac() || self.membership.is_fresh();
+        let will_serve = self.consensus.is_alone() && !is_rejoining;
+        let processes = self.leaving_since_ns.is_none() && (self.is_serving() || will_serve);
         if processes {
             self.can_append() && self.spill.waiting.has_room()
         } else {
