@@ -1,10 +1,8 @@
 //! Errors of the API: problem details (RFC 9457), with the titles that clients of Camunda branch on.
 
 use axum::Json;
-use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::http::header::{CONTENT_TYPE, HeaderValue};
-use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use tidemill_dispatch::{ApiError, ErrorCode};
@@ -108,12 +106,10 @@ impl IntoResponse for Problem {
 }
 
 /// Adds the body to problems, and the version header to all responses.
-pub(crate) async fn finish(request: Request, next: Next) -> Response {
-    let path = request.uri().path().to_owned();
-    let mut response = next.run(request).await;
+pub(crate) fn finish(path: &str, mut response: Response) -> Response {
     if let Some(problem) = response.extensions_mut().remove::<Problem>() {
         let Problem { status, title, detail } = &problem;
-        let body = ProblemDetail { r#type: "about:blank", title, status: *status, detail, instance: &path };
+        let body = ProblemDetail { r#type: "about:blank", title, status: *status, detail, instance: path };
         response = Json(body).into_response();
         *response.status_mut() = StatusCode::from_u16(*status).expect("a problem has a status");
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));

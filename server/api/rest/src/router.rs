@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use axum::middleware::{from_fn, from_fn_with_state};
+use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Router};
 use http::{Method, Uri};
@@ -15,7 +15,7 @@ use tidemill_identity::Requirement;
 use crate::blocking::Helpers;
 use crate::console::Sessions;
 use crate::middleware::{self, BodyBudget, MatchedRoute, Observer, OwnNames, RouteTable};
-use crate::problem::{self, Problem};
+use crate::problem::Problem;
 use crate::state::RestState;
 use crate::v2::documents::{DownloadBudget, upload_bytes_max};
 use crate::{Backends, HttpResponse, RestConfig, Routes, admin, console, mcp, openapi, v2};
@@ -94,9 +94,10 @@ pub fn routers(config: RestConfig, backends: Backends, mut routes: Routes, regis
     if !proxies.is_empty() {
         all = all.layer(from_fn_with_state(proxies.clone(), middleware::resolve_proxy));
     }
-    let all = all.layer(from_fn(middleware::catch_panic)).layer(from_fn(problem::finish)).layer(
-        from_fn_with_state((RouteTable(Arc::new(table)), Observer::new(registry)), middleware::observe),
-    );
+    let all = all.layer(from_fn_with_state(
+        (RouteTable(Arc::new(table)), Observer::new(registry)),
+        middleware::observe,
+    ));
 
     let only_metrics = async || {
         HttpResponse::error(404, "not found; this address only serves /metrics, /health and /health/ready")

@@ -90,6 +90,8 @@ pub(crate) struct Spill {
     allowance: Allowance,
     backpressure: Backpressure,
     is_eviction_behind: bool,
+    /// The memory of the tables that can spill, as of the last [`Self::drive`]. Summing it visits all of them.
+    hot_bytes: usize,
     copies: Copies,
     batch: ColdBatch,
     buffer: WriteBuffer,
@@ -122,6 +124,7 @@ impl Spill {
             next_file_check_ns: 0,
             backpressure: Backpressure::Off,
             is_eviction_behind: false,
+            hot_bytes: 0,
             copies: Copies::default(),
             batch: ColdBatch::default(),
             buffer: Arc::new(AlignedBuffer::new(BLOCK_BYTES)),
@@ -197,8 +200,9 @@ impl Spill {
         {
             self.reads.add_segment(&self.files, range);
         }
+        self.hot_bytes = spilling.spillable_bytes();
         self.compact(&mut spilling, now_ns);
-        let is_over_limit = spilling.spillable_bytes() > self.allowance.hard_limit();
+        let is_over_limit = self.hot_bytes > self.allowance.hard_limit();
         let can_evict = now_ns >= self.not_before_ns && !self.is_disk_full;
         self.is_eviction_behind = is_over_limit && can_evict;
         self.backpressure = self.backpressure.next(is_over_limit, can_evict, &self.waiting);
@@ -207,6 +211,7 @@ impl Spill {
         self.reads.submit(io, self.token_base, admits);
         if let Some(search_for) = self.wanted(&spilling).filter(|_| self.may_write(now_ns)) {
             self.spill(io, engine, search_for, now_ns);
+            self.hot_bytes = engine.spillable_bytes();
         }
     }
 
@@ -220,24 +225,24 @@ impl Spill {
             self.compacted =
                 self.files.choose_for_compaction(spilling.used_files(), self.settings.file_bytes);
         }
-        if let Some(file) = self.file_to_compact(spilling.spillable_bytes(), spilling.saved_bytes()) {
+        if let Some(file) = self.file_to_compact(spilling.saved_bytes()) {
             let rows = spilling.vacate_segment(file);
             self.reads.add_rows(&self.files, spilling, &rows, None);
         }
     }
 
     /// The file that is being compacted, if there is enough memory to reload its next segment.
-    fn file_to_compact(&self, hot_bytes: usize, saved_bytes: usize) -> Option<u32> {
+    fn file_to_compact(&self, saved_bytes: usize) -> Option<u32> {
         self.compacted.filter(|_| {
             !self.reads.has_segment()
                 && saved_bytes < SAVED_BYTES_SOFT
-                && hot_bytes <= self.allowance.compaction_limit()
+                && self.hot_bytes <= self.allowance.compaction_limit()
         })
     }
 
     /// What rows are to be written for, if there are too many in memory.
     fn wanted(&mut self, spilling: &Spilling<'_>) -> Option<SearchFor> {
-        let now = row_use(spilling);
+        let now = row_use(spilling, self.hot_bytes);
         if now.bytes > self.allowance.bytes() {
             return Some(SearchFor::Room);
         }
@@ -267,7 +272,7 @@ impl Spill {
         match found {
             ColdSearch::More => return,
             ColdSearch::Full => {}
-            ColdSearch::Ended => self.copies.end(row_use(&spilling)),
+            ColdSearch::Ended => self.copies.end(row_use(&spilling, spilling.spillable_bytes())),
         }
         if self.batch.is_empty() {
             self.not_before_ns = now_ns + REST_NS;
@@ -398,21 +403,20 @@ impl Spill {
 
     /// When a call of [`Self::drive`] is wanted, monotonic ns.
     pub(crate) fn next_deadline_ns(&self, engine: &Engine) -> Option<u64> {
-        let hot_bytes = engine.spillable_bytes();
-        let wants_out = hot_bytes > self.allowance.bytes() || self.copies.are_looked_for();
+        let wants_out = self.hot_bytes > self.allowance.bytes() || self.copies.are_looked_for();
         // What is being created, written or read wakes the shard.
         let can_go_on = self.write.is_none() && self.creation.is_none();
         let spills = wants_out && self.may_evict() && can_go_on && !self.is_disk_full;
         // Reads that wait for eviction must not also wait for the end of its pause.
         let deadline_ns = if self.backpressure == Backpressure::Evicting { 0 } else { self.not_before_ns };
-        let is_ready = self.waiting.has_ready()
-            || self.file_to_compact(hot_bytes, engine.state().saved_bytes()).is_some();
+        let is_ready =
+            self.waiting.has_ready() || self.file_to_compact(engine.state().saved_bytes()).is_some();
         if is_ready { Some(0) } else { spills.then_some(deadline_ns) }
     }
 }
 
-fn row_use(spilling: &Spilling<'_>) -> RowUse {
-    let (bytes, (_, outdated_bytes)) = (spilling.spillable_bytes(), spilling.file_use());
+fn row_use(spilling: &Spilling<'_>, bytes: usize) -> RowUse {
+    let (_, outdated_bytes) = spilling.file_use();
     RowUse { bytes, outdated_bytes, snapshot_count: spilling.snapshot_count() }
 }
 

@@ -97,7 +97,7 @@ async fn admit(guard: &Guard, mut request: Request, next: Next) -> Result<Respon
 }
 
 /// Runs a request in its own task, which ends with the connection. A panic fails only that request.
-pub(crate) async fn catch_panic(request: Request, next: Next) -> Response {
+async fn catch_panic(request: Request, next: Next) -> Response {
     let is_api = is_api_path(request.uri().path());
     let mut task = JoinSet::new();
     task.spawn_local(next.run(request));

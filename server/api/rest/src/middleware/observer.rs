@@ -47,7 +47,8 @@ impl Observer {
     }
 }
 
-/// Attaches the [`MatchedRoute`] to a request, and records its metrics.
+/// Attaches the [`MatchedRoute`] to a request, completes its response, and records its metrics. These steps share one
+/// layer, because each layer clones all inner layers for every request.
 pub(crate) async fn observe(
     State((table, observer)): State<(RouteTable, Observer)>,
     mut request: Request,
@@ -57,7 +58,8 @@ pub(crate) async fn observe(
     if let Some(route) = &route {
         request.extensions_mut().insert(route.clone());
     }
-    let response = next.run(request).await;
+    let uri = request.uri().clone();
+    let response = crate::problem::finish(uri.path(), super::catch_panic(request, next).await);
     observer.record(
         route.as_deref(),
         response.status().as_u16(),
