@@ -147,7 +147,7 @@ impl BrokerShard {
             }
             PeerFrameKind::TakeOver => self.take_over(partition, context.now.monotonic_ns),
             PeerFrameKind::Preconnect => {}
-            PeerFrameKind::Topics => self.on_topics(from, body),
+            PeerFrameKind::Topics => self.on_topics(from, partition, body),
             PeerFrameKind::ClusterChange => self.on_cluster_change(context, from, body),
             PeerFrameKind::Failover => self.on_failover_message(context, from, partition, body),
             PeerFrameKind::Question | PeerFrameKind::Reply => {

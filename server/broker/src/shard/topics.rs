@@ -64,7 +64,8 @@ struct CatalogCopy {
 pub struct CatalogWatch {
     uncommitted: Option<CatalogCopy>,
     published: Revision,
-    broadcast: Revision,
+    /// The last broadcast, and whether it was confirmed.
+    broadcast: (Revision, bool),
     next_broadcast_ns: u64,
 }
 
@@ -178,33 +179,44 @@ impl BrokerShard {
         }
     }
 
-    /// The leader of partition 1 tells the other brokers, of whom some hold no copy of it.
+    /// The leader of partition 1 sends the catalog to the other brokers, some of which have no replica of it.
+    ///
+    /// A leader that cannot commit may be waiting for a broker that has lost its disk, and with it the knowledge that it
+    /// holds a replica. Its catalog may be outdated, so it is addressed to partition 0, which marks it as unconfirmed.
     pub(super) fn broadcast_topics(&mut self, now_ns: u64) {
-        let is_leader = self.serving(CATALOG_PARTITION).is_some();
+        let Some(place) = self.place_of(CATALOG_PARTITION) else { return };
+        let is_leader = self.partitions[place].leadership().role == tidemill_raft::Role::Leader;
+        let is_confirmed = self.serving(CATALOG_PARTITION).is_some();
         let Some(remote) = self.outbound.remote().filter(|_| is_leader) else { return };
         let catalog = remote.view.catalog();
         let (revision, watch) = ((catalog.topic_revision(), catalog.change()), &mut self.catalog_watch);
-        if revision == (0, 0) || (revision == watch.broadcast && now_ns < watch.next_broadcast_ns) {
+        let is_new = is_confirmed && (revision, true) != watch.broadcast;
+        if revision == (0, 0) || (!is_new && now_ns < watch.next_broadcast_ns) {
             return;
         }
-        (watch.broadcast, watch.next_broadcast_ns) = (revision, now_ns + BROADCAST_INTERVAL_NS);
-        catalog.confirm();
+        (watch.broadcast, watch.next_broadcast_ns) =
+            ((revision, is_confirmed), now_ns + BROADCAST_INTERVAL_NS);
+        if is_confirmed {
+            catalog.confirm();
+        }
+        let partition = if is_confirmed { CATALOG_PARTITION as u32 } else { 0 };
         let bytes = catalog.encode();
         for node in &remote.reachable {
-            // What is lost is told again.
-            let _ =
-                remote.hub.send(*node, CATALOG_PARTITION as u32, PeerFrameKind::Topics.number(), &[&bytes]);
+            // The next broadcast replaces a lost frame.
+            let _ = remote.hub.send(*node, partition, PeerFrameKind::Topics.number(), &[&bytes]);
         }
     }
 
-    /// Another broker tells its catalog.
-    pub(super) fn on_topics(&mut self, from: u32, body: &[u8]) {
+    /// Handles a broadcast of the catalog.
+    pub(super) fn on_topics(&mut self, from: u32, partition: u32, body: &[u8]) {
         let view = &self.view;
         match Catalog::decode(body) {
             Some((changes, topics)) => {
                 view.catalog().learn_changes(changes);
                 view.catalog().learn(topics.into_iter());
-                view.catalog().confirm();
+                if i64::from(partition) == CATALOG_PARTITION {
+                    view.catalog().confirm();
+                }
             }
             None => tracing::warn!(broker = from - 1, "cannot decode the topic catalog from another broker"),
         }

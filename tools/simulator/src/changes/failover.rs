@@ -9,7 +9,9 @@ use std::sync::Arc;
 
 use tidemill_broker::shard::{ClusterRequest, FailoverHandle, FailoverPhase, FailoverRequest};
 use tidemill_cluster::ChangeRequest;
+use tidemill_core::ids::Term;
 use tidemill_partition::Partition;
+use tidemill_raft::generation_of;
 
 use super::operator::Operator;
 use super::topics;
@@ -142,9 +144,11 @@ impl Outage<'_, '_> {
                 Err(reason) => refusal = reason,
             }
             world.trace.event(world.now_ns, "failover incomplete", &[], || refusal.clone());
-            if refusal.contains("could lose") && (loses_disk || has_torn_write || !is_complete) {
+            if refusal.contains("could lose") && loses_disk && self.force_stranded()? {
+                self.operator.run_for(2 * SECOND_NS)?;
+            } else if refusal.contains("could lose") && (loses_disk || has_torn_write || !is_complete) {
                 // Only the lost zone can help.
-                world.counts.add_named("failovers refused as unsafe", 1);
+                self.operator.world.counts.add_named("failovers refused as unsafe", 1);
                 self.switch_on();
                 self.operator.run_for(8 * SECOND_NS)?;
             } else {
@@ -153,6 +157,32 @@ impl Outage<'_, '_> {
             self.switch_off();
         }
         Err(format!("the failover does not complete: {refusal}{}", self.operator.world.describe()))
+    }
+
+    /// Forces the recovery of a partition if the only replica that knew of its failover's commit has lost its disk. The
+    /// lost zone cannot help then, because it is fenced. The oracle still requires that nothing is lost.
+    fn force_stranded(&mut self) -> Result<bool, String> {
+        for partition in self.operator.world.oracle.catalog.partitions() {
+            let hosts = &self.operator.world.hosts;
+            let report = |host: &usize| {
+                let replica = hosts[*host].replicas().find(|it| it.id() == partition && it.is_member())?;
+                Some((*host, replica.report()))
+            };
+            let reports: Vec<_> = self.survivors.iter().filter_map(report).collect();
+            let is_stranded = reports
+                .iter()
+                .all(|(_, it)| it.generation > generation_of(Term::new(it.end.0)) && it.voter_sets.len() > 1);
+            if is_stranded && let Some(&(host, _)) = reports.iter().max_by_key(|(_, it)| it.end) {
+                self.operator.switch_off(host);
+                let world = &mut *self.operator.world;
+                let survey = world.hosts[host].with_replica(partition, |it| it.survey())?;
+                world.hosts[host].with_replica(partition, |it| it.order_force(&survey))?;
+                world.counts.forced_machines += 1;
+                self.operator.switch_on(host);
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Requests a failover from a random survivor. The inner error is the reason why it did not complete.
