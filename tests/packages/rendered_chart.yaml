@@ -1,4 +1,4 @@
-# Made by render_chart of fe82abcbcb146d1956311e5e8684df36b08d8ddd9a0b8c108c1a062946818307
+# Made by render_chart of e30e0f59406854b54bb6fa7ca69c1ec1ba5e7247f6648201d745eff09de55375
 ---
 # Source: tidemill/templates/brokers.yaml
 apiVersion: policy/v1
