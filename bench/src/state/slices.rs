@@ -18,7 +18,7 @@ pub struct Pauses {
     pub snapshot_us: f64,
     /// Of a snapshot, each slice at its quickest of three.
     pub snapshot_own_us: f64,
-    /// The same of a checkpoint, whose beginning counts as a slice. Without rows on the disk there is none.
+    /// The longest checkpoint slice, counting its setup as one. `None` if no rows are spilled.
     pub checkpoint_own_us: Option<f64>,
 }
 

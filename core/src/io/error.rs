@@ -46,6 +46,11 @@ impl IoError {
     pub fn is_not_found(&self) -> bool {
         self.errno == libc::ENOENT
     }
+
+    /// Whether the error is `EINVAL`, which `open` returns if the filesystem does not support `O_DIRECT`.
+    pub fn is_invalid_argument(&self) -> bool {
+        self.errno == libc::EINVAL
+    }
 }
 
 /// The ring or its helper threads are broken. Nothing more can be submitted and the process must end.

@@ -18,9 +18,6 @@ use crate::recovery::{
 };
 use crate::shared::{SegmentView, Shared};
 
-/// `EINVAL`: the answer of filesystems without O_DIRECT.
-const REFUSED: i32 = 22;
-
 impl Journal {
     /// Recovers the log in `directory`, which is created when absent, and prepares a segment for new entries. This call
     /// blocks. To keep the shard's thread free, run [`Journal::recover`] on a helper thread and then
@@ -76,7 +73,7 @@ impl Journal {
         let mut report = recovered.report;
         let mut preparer = preparer_of(directory, open_options, recovered.next_generation, &options);
         match add_spares(&mut preparer, &*files, directory, open_options, &recovered.spares) {
-            Err(error) if options.direct && error.errno == REFUSED => {
+            Err(error) if options.direct && error.is_invalid_argument() => {
                 open_options.direct = false;
                 report.buffered = true;
                 let next_generation = recovered.next_generation + 1;

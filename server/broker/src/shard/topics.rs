@@ -64,8 +64,8 @@ struct CatalogCopy {
 pub struct CatalogWatch {
     uncommitted: Option<CatalogCopy>,
     published: Revision,
-    /// The last broadcast, and whether it was confirmed.
-    broadcast: (Revision, bool),
+    /// The revision of the last broadcast, if that was confirmed.
+    broadcast: Option<Revision>,
     next_broadcast_ns: u64,
 }
 
@@ -186,16 +186,16 @@ impl BrokerShard {
     pub(super) fn broadcast_topics(&mut self, now_ns: u64) {
         let Some(place) = self.place_of(CATALOG_PARTITION) else { return };
         let is_leader = self.partitions[place].leadership().role == tidemill_raft::Role::Leader;
-        let is_confirmed = self.serving(CATALOG_PARTITION).is_some();
+        let is_confirmed = self.partitions[place].unavailable().is_none();
         let Some(remote) = self.outbound.remote().filter(|_| is_leader) else { return };
         let catalog = remote.view.catalog();
         let (revision, watch) = ((catalog.topic_revision(), catalog.change()), &mut self.catalog_watch);
-        let is_new = is_confirmed && (revision, true) != watch.broadcast;
+        let is_new = is_confirmed && Some(revision) != watch.broadcast;
         if revision == (0, 0) || (!is_new && now_ns < watch.next_broadcast_ns) {
             return;
         }
         (watch.broadcast, watch.next_broadcast_ns) =
-            ((revision, is_confirmed), now_ns + BROADCAST_INTERVAL_NS);
+            (is_confirmed.then_some(revision), now_ns + BROADCAST_INTERVAL_NS);
         if is_confirmed {
             catalog.confirm();
         }

@@ -38,7 +38,7 @@ impl<T> Task<T> {
     }
 }
 
-/// Starts a thread that runs jobs, until nobody can send one.
+/// Starts a thread that runs jobs until all senders are dropped.
 fn start_thread(name: &str) -> Result<Jobs, Fatal> {
     let (sender, receiver) = mpsc::sync_channel::<Job>(WAITING_COUNT_MAX);
     let thread = spawn_pinned(name, None, move |_| {

@@ -41,14 +41,14 @@ impl Layer {
     }
 }
 
-/// Where the layer of entry `index` starts, or else the search for it has ended. `None` if the file has no layers.
+/// The offset of the layer of entry `index`, or the offset at which the search stopped. `None` if the file has no layers.
 pub(super) fn find(files: &dyn Files, file: &File, length: u64, index: u64) -> Result<Option<u64>, IoError> {
     let (mut page, mut start) = (AlignedBuffer::new(BLOCK_BYTES), 0);
     loop {
         let count = files.read_at(file, start, &mut page)?;
         let header = BlockHeader::decode(&page[..count]).filter(|header| header.kind == Kind::Layer);
         let Some(header) = header else { return Ok((start > 0).then_some(start)) };
-        // Checksums are not looked at: a wrong step does not lead to the layer, whose own is.
+        // Checksums are not verified here. A corrupt offset is detected when the target layer is verified.
         let end = u64_at(&page, BLOCK_HEADER_BYTES);
         if header.index == index || end <= start || end > length || !end.is_multiple_of(BLOCK_BYTES as u64) {
             return Ok(Some(start));

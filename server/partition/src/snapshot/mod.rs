@@ -89,7 +89,7 @@ pub struct SnapshotSettings {
     pub direct: bool,
     /// Bytes of rows written at a time.
     pub slice_bytes: usize,
-    /// A snapshot is taken after so many bytes of log; `schedule.rs` extends this for a large state.
+    /// The snapshot interval, in bytes of log. `schedule.rs` extends it for a large state.
     pub log_bytes: u64,
     /// The newest segments of at least so many bytes stay for readers of records while the disk has room.
     pub retention_bytes: u64,

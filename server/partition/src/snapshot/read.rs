@@ -55,7 +55,7 @@ pub enum SnapshotError {
         /// Why.
         error: LoadError,
     },
-    /// A checkpoint whose rows and parts are not the state that they should be.
+    /// The hashes of a checkpoint's rows and parts do not match the digest in its header.
     #[error("the snapshot {} does not match the checksum of the state", path.display())]
     StateDigest {
         /// The file.

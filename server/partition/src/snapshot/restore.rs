@@ -1,4 +1,4 @@
-//! The start of a partition: the newest good snapshot and the log behind it.
+//! Partition startup: loads the newest valid snapshot and opens the log that follows it.
 //!
 //! ```text
 //! newest ── damaged ─▶ the one before ── damaged ─▶ nothing: the whole log, if it is all there

@@ -11,7 +11,7 @@ use super::Snapshots;
 use super::meta::SnapshotMeta;
 use crate::spill::{FILE_CHECK_NS, Health, SpillFiles};
 
-/// How long disk space may stay in use without a need, before the next step to release it, ns.
+/// The interval between attempts to release unused disk space, ns.
 pub(super) const CLEANUP_NS: u64 = 60_000_000_000;
 /// A checkpoint is replaced early once this fraction of its rows' size is in files that the tables no longer use.
 const OBSOLETE_FRACTION: u64 = 8;

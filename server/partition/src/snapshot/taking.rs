@@ -30,8 +30,6 @@ use super::read::{Blocks, Reading, SnapshotError, prove};
 use super::store::{Kept, Origin, temporary_name};
 use super::verification::Verification;
 
-/// `EINVAL`: the answer of filesystems that do not support O_DIRECT.
-const REFUSED: i32 = 22;
 /// After a write the disk is left to others for so many times as long as the write took.
 const PAUSE_FACTOR: u64 = 2;
 /// Longest pause, nanoseconds.
@@ -56,7 +54,7 @@ pub(super) enum Ended {
     Complete,
     /// There is no reason if the entry of the snapshot was rolled back.
     Failed(Option<String>),
-    /// Its rows are not those that the tables had.
+    /// Its rows do not match the digests of the tables.
     Wrong(String),
 }
 
@@ -303,7 +301,7 @@ impl Taking {
 
     fn on_error(&mut self, engine: &mut Engine, error: &IoError) {
         match self.step {
-            Step::Open if self.direct && error.errno == REFUSED => self.direct = false,
+            Step::Open if self.direct && error.is_invalid_argument() => self.direct = false,
             // If it cannot be removed now, the next start does it.
             Step::Unlink => self.file = None,
             _ => self.give_up(engine, Some(error.to_string())),

@@ -24,8 +24,6 @@ const FILE_FRACTION: u64 = 16;
 const FILE_BYTES_MAX: u64 = 1 << 30;
 /// Files are compacted while their obsolete bytes exceed this fraction of their used bytes.
 const GARBAGE_FRACTION: u64 = 4;
-/// `EINVAL`: the filesystem does not support O_DIRECT.
-const REFUSED: i32 = 22;
 
 /// The location of spill files, and the thresholds for using them.
 #[derive(Clone, Debug)]
@@ -91,7 +89,7 @@ pub(crate) fn file_number(name: &str) -> Option<u32> {
 
 fn open_file(files: &dyn Files, path: &Path, options: OpenOptions) -> Result<File, IoError> {
     match files.open(path, options) {
-        Err(error) if options.direct && error.errno == REFUSED => {
+        Err(error) if options.direct && error.is_invalid_argument() => {
             files.open(path, OpenOptions { direct: false, exclusive: false, ..options })
         }
         opened => opened,

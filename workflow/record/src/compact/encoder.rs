@@ -119,10 +119,7 @@ impl Writer<'_> {
 
     #[inline(always)]
     fn literal(&mut self, end: usize) {
-        match &self.records[self.written..end] {
-            [] => self.out.put(&[0]),
-            bytes => self.out.put_bytes(bytes),
-        }
+        self.out.put_bytes(&self.records[self.written..end]);
         self.written = end;
     }
 
