@@ -211,10 +211,33 @@ fn print_status(statuses: &[Status], point: Option<RecoveryPoint>) {
     }
 }
 
+/// Makes a plan. If an earlier promotion is in progress, it waits for brokers that are between their restore and their start.
+fn plan_when_reachable(members: &mut [Remote], random: u64, timeout: Duration) -> Result<Plan, CliError> {
+    let (started, mut is_waiting) = (Instant::now(), false);
+    loop {
+        let error = match Plan::make(members, random) {
+            Err(error) if is_unreachable(&error) && started.elapsed() < timeout => error,
+            result => return result,
+        };
+        if !is_waiting {
+            if !members.iter_mut().any(|member| member.status().is_ok_and(|it| it.promotion.is_some())) {
+                return Err(error);
+            }
+            output::note(&format!("a promotion is in progress; waiting for all brokers: {error}"));
+            is_waiting = true;
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}
+
+fn is_unreachable(error: &CliError) -> bool {
+    matches!(error.code(), Code::Unavailable | Code::Aborted)
+}
+
 /// Makes a plan. Right after the primary has failed, it waits until the brokers can confirm that.
 fn make_plan(arguments: &Promote, members: &mut [Remote]) -> Result<Plan, CliError> {
     let random = restore_token().map_err(|error| CliError::Other(error.to_string()))?;
-    let mut plan = Plan::make(members, random)?;
+    let mut plan = plan_when_reachable(members, random, Duration::from_secs(arguments.wait))?;
     let (started, started_ms) = (Instant::now(), plan.statuses.iter().map(|status| status.now_ms).max());
     let may_clear = |plan: &Plan| {
         !plan.risks.is_empty()
@@ -290,9 +313,7 @@ fn wait_until_promoted(members: &mut [Remote], plan: &Plan, timeout: Duration) -
                 Ok(status) => {
                     status.problems.iter().fold(phase_text(status), |text, it| format!("{text}: {it}"))
                 }
-                Err(error) if matches!(error.code(), Code::Unavailable | Code::Aborted) => {
-                    "not responding".to_owned()
-                }
+                Err(error) if is_unreachable(&error) => "not responding".to_owned(),
                 Err(error) if matches!(error.code(), Code::Unauthenticated | Code::PermissionDenied) => {
                     let text = format!(
                         "the promotion continues, but the cluster now has the users of the primary: {error}"

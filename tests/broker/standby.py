@@ -195,8 +195,16 @@ def cluster():
         expect_refusal(run(*status, check=False), "only some brokers were promoted")
         run(*promote, "--wait", "0", check=False)
         for broker in standby[1:]:
-            restart(broker)
-        done = result(run(*promote, "--json"))
+            broker.kill()
+        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
+        resumed = site.enter_context(subprocess.Popen([TIDEMILL, *promote, "--json"], **pipes))
+        site.callback(resumed.kill)
+        expect("waiting for all brokers" in resumed.stderr.readline(), "the command did not wait for the brokers")
+        for broker in standby[1:]:
+            launched(broker)
+        output, errors = resumed.communicate(timeout=PATIENCE_SECONDS)
+        expect(resumed.returncode == 0, errors)
+        done = json.loads(output)
         expect(done["resumed"] and done["recoveryPoint"] == point, done)
         wait_until_healthy(standby)
         expect(len({cluster_id(broker) for broker in [*standby, primary[0]]}) == 2, "the cluster IDs are wrong")
