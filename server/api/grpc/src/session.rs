@@ -85,6 +85,8 @@ pub(crate) struct Session<S> {
     http2: CallConnection,
     /// The start of an incomplete frame.
     unread: Vec<u8>,
+    /// The input that was processed since the task last yielded.
+    bytes_since_yield: usize,
     /// Indexed by stream slot.
     calls: Vec<Option<Call>>,
     wakers: CallWakers,
@@ -134,6 +136,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
             services,
             http2: CallConnection::new(LIMITS, CallHeaders::new),
             unread: Vec::new(),
+            bytes_since_yield: 0,
             calls: Vec::new(),
             wakers: CallWakers::default(),
             headers: ResponseHeaders::default(),
@@ -152,7 +155,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
 
     /// Serves until the connection ends.
     pub(crate) async fn serve(&mut self) {
-        if let End::Graceful = poll_fn(|context| self.poll(context)).await {
+        let end = loop {
+            match poll_fn(|context| self.poll(context)).await {
+                Some(end) => break end,
+                None => tokio::task::yield_now().await,
+            }
+        };
+        if let End::Graceful = end {
             // Do not wait indefinitely for a client that does not read.
             let _ = timeout(KEEP_ALIVE_TIMEOUT, poll_fn(|context| self.write_all(context))).await;
         }
@@ -163,18 +172,22 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
         self.http2.begin_close();
     }
 
-    fn poll(&mut self, context: &mut Context<'_>) -> Poll<End> {
+    /// Returns `None` if the session should yield. Otherwise, a burst of large requests would keep the thread from feeding
+    /// the shards and from serving other connections.
+    fn poll(&mut self, context: &mut Context<'_>) -> Poll<Option<End>> {
         if let Err(end) = self.keep_alive(context) {
-            return Poll::Ready(end);
+            return Poll::Ready(Some(end));
         }
-        loop {
+        self.bytes_since_yield = 0;
+        while self.bytes_since_yield < READ_BYTES {
             match self.turn(context) {
                 Ok(true) => {}
-                Ok(false) if self.http2.is_closed() => return Poll::Ready(End::Graceful),
+                Ok(false) if self.http2.is_closed() => return Poll::Ready(Some(End::Graceful)),
                 Ok(false) => return Poll::Pending,
-                Err(end) => return Poll::Ready(end),
+                Err(end) => return Poll::Ready(Some(end)),
             }
         }
+        Poll::Ready(None)
     }
 
     /// Does all work that is ready. Returns whether it made progress.
@@ -255,6 +268,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
 
     /// Processes input, including the remainder of the previous read.
     fn receive(&mut self, mut input: &[u8]) -> Result<(), End> {
+        self.bytes_since_yield += input.len();
         self.has_activity = true;
         loop {
             let received = self.http2.receive(input)?;

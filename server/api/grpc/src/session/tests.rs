@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::FutureExt;
 use tidemill_cluster::topology::{Topology, TopologySource};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufWriter, DuplexStream, duplex};
 
@@ -28,6 +29,13 @@ impl TopologySource for NoBrokers {
 struct Client(DuplexStream);
 
 impl Client {
+    async fn connect(stream: DuplexStream) -> Self {
+        let mut client = Self(stream);
+        client.0.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
+        client.send(SETTINGS, 0, 0, &[]).await;
+        client
+    }
+
     async fn send(&mut self, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
         let length = (payload.len() as u32).to_be_bytes();
         let frame = [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat();
@@ -68,19 +76,17 @@ impl Client {
     }
 }
 
+fn session_on<S: AsyncRead + AsyncWrite + Unpin>(socket: S) -> Session<S> {
+    let client = tidemill_auth::Client { address: std::net::Ipv4Addr::LOCALHOST.into(), certificate: None };
+    let services = Services::new(Arc::new(NoBrokers), Arc::default(), None);
+    Session::new(socket, ClientServices { services, client })
+}
+
 /// Runs `client` against a session. Like TLS, the session's socket buffers what the link cannot carry yet.
 async fn with_session(client: impl AsyncFnOnce(Client)) {
     let (near, far) = duplex(7);
-    let topology = Arc::new(NoBrokers);
-    let remote = tidemill_auth::Client { address: std::net::Ipv4Addr::LOCALHOST.into(), certificate: None };
-    let services = ClientServices { services: Services::new(topology, Arc::default(), None), client: remote };
-    let mut session = Session::new(BufWriter::with_capacity(100, far), services);
-    let client = async {
-        let mut near = Client(near);
-        near.0.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
-        near.send(SETTINGS, 0, 0, &[]).await;
-        client(near).await;
-    };
+    let mut session = session_on(BufWriter::with_capacity(100, far));
+    let client = async { client(Client::connect(near).await).await };
     tokio::select! {
         () = client => {}
         () = session.serve() => panic!("the session closed the connection"),
@@ -130,4 +136,21 @@ async fn each_call_ends_at_its_own_deadline() {
         }
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_burst_of_input_does_not_block_other_tasks() {
+    const UNKNOWN: u8 = 0xf0;
+    let (near, far) = duplex(8 * READ_BYTES);
+    let (mut client, mut session) = (Client::connect(near).await, session_on(far));
+    for _ in 0..32 {
+        client.send(UNKNOWN, 0, 0, &[0; READ_BYTES / 8]).await;
+    }
+    client.send(PING, 0, 0, &[0; 8]).await;
+    let (mut serving, mut response) = (Box::pin(session.serve()), Box::pin(client.receive(PING)));
+    let poll_count = (1..10).find(|_| {
+        assert!(serving.as_mut().now_or_never().is_none());
+        response.as_mut().now_or_never().is_some()
+    });
+    assert_eq!(poll_count, Some(5));
 }
