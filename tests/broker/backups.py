@@ -435,17 +435,21 @@ def refusals():
 class Bucket:
     """moto's server with one bucket, which brokers and commands find by their environment."""
 
+    def __init__(self, address=None, prefix=()):
+        """`prefix` is the command that runs the server in a network namespace."""
+        self.address, self.prefix = address or free_address(), prefix
+
     def __enter__(self):
         program = shutil.which("moto_server", path=f"{pathlib.Path(sys.executable).parent}:{os.environ.get('PATH', '')}")
         if program is None:
             raise Skipped("moto is missing")
-        self.address = free_address()
         host, port = self.address.rsplit(":", 1)
-        self.process = subprocess.Popen([program, "-H", host, "-p", port], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        command = [*self.prefix, program, "-H", host, "-p", port]
+        self.process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         eventually("moto", self.make, seconds=PATIENCE_SECONDS)
         self.before = dict(os.environ)
         os.environ.update({"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "very-secret", "AWS_REGION": "us-east-1",
-                           "AWS_ENDPOINT_URL": f"http://{self.address}", "NO_PROXY": "127.0.0.1"})
+                           "AWS_ENDPOINT_URL": f"http://{self.address}", "NO_PROXY": f"127.0.0.1,{host}"})
         return self
 
     def make(self):

@@ -24,6 +24,9 @@ from common import PATIENCE_SECONDS, ROOT, TIDEMILL, Broker
 from ports import free_address
 from restored_clusters import LIGHT, cluster_id, request, wait_for, wait_until_healthy
 
+sys.path.append(str(ROOT / "tests" / "cluster"))
+from zoned_network import ZonedNamespaces
+
 suite = Suite("standby")
 HOSTS = "dr0,dr1,dr2"
 
@@ -321,16 +324,22 @@ def crashes():
         return f"{count - 1} kills; {traffic.check(standby, request(standby, 'GET', '/standby')['promotion']['point'])}"
 
 
-@suite.check("a standby follows a bucket, and is promoted while the bucket does not respond")
+@suite.check("a standby follows a bucket 35 ms away, and is promoted after the loss of that zone")
 def bucket():
-    with Bucket() as server, Site() as site:
+    network = ZonedNamespaces(["west", "east"], delay_seconds=0.035)
+    with network, Bucket(f"{network.address(0)}:9000", network.command(0, [])), Site() as site:
         site.store = "s3://backups/prod"
         primary = site.primary()
         backup(primary)
-        traffic, standby = site.traffic(primary), site.standby()
+        traffic, standby = site.traffic(primary), site.broker("--standby-of", site.store)
+        standby.grpc, standby.http, standby.rest = network.addresses(1)
+        standby.command = lambda: network.command(1, Broker.command(standby))
+        launched(standby)
         traffic.until(20)
         reported = catch_up([standby])
-        server.process.send_signal(signal.SIGSTOP)
+        lag_seconds = metric(standby, "lag_seconds")
+        expect(network.delayed_count > 0, "the standby bypassed the delay")
+        network.disconnected = "west"
         wait_for("a growing lag", lambda: metric(standby, "lag_seconds") > 8)
         primary.kill()
         traffic.end()
@@ -338,7 +347,7 @@ def bucket():
         point = result(command([standby], "promote", "--force", "--json"))["recoveryPoint"]
         seconds = time.monotonic() - started
         expect(point["timeMs"] >= reported["timeMs"], f"{point} is before {reported}")
-        return f"promoted in {seconds:.1f} s; {traffic.check(standby, point)}"
+        return f"lag {lag_seconds:.1f} s; promoted in {seconds:.1f} s; {traffic.check(standby, point)}"
 
 
 if __name__ == "__main__":

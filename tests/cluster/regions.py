@@ -22,10 +22,12 @@ from cluster import Cluster, partition_of
 from common import TIDEMILL
 from load import Load
 from members import members_of, refused, replicas_of, until
+from partitions import MESSAGE_WAIT, Orders, partitions_of
 from zoned_network import ZonedNamespaces
 
 suite = Suite("regions")
 TWO_ZONES = ["west", "west", "east", "east"]
+GROWTH_STAGES = ["CREATING", "ANNOUNCING", "COPYING", "MOVING", "SETTLING"]
 PREVIEW = documented("failover.md", "cluster failover --dry-run")
 FAIL_OVER = documented("failover.md", "cluster failover --lost-zone")
 FAIL_BACK = documented("failover.md", "cluster failback")
@@ -136,6 +138,40 @@ def three_zones():
         seconds = seconds_until_accepted(others[0], began)
         once = check_exactly_once(cluster, [load.finish()], others)
         return f"all partitions accepted commands {seconds:.1f} s after the loss; {once}"
+
+
+def fail_over_during_growth(stage):
+    with zoned_cluster(TWO_ZONES, 4) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
+        west, east = cluster.brokers[:2], cluster.brokers[2:]
+        succeeds(east[0], *documented("failover.md", "cluster change"))
+        until_led_from_west(east[0])
+        east[0].run("deploy", MESSAGE_WAIT)
+        orders = Orders(east[0])
+        orders.add(40)
+        growth = pool.submit(succeeds, east[0], "cluster", "change", "--partitions", 4)
+        # A busy machine may miss a stage, so the result names the one that was hit.
+        seen = []
+        while not growth.done() and not set(seen) & set(GROWTH_STAGES[GROWTH_STAGES.index(stage) :]):
+            seen = [it["stage"] for it in west[0].get("/cluster")["growing"]]
+        cluster.network.disconnected = "west"
+        for broker in west:
+            broker.kill()
+        # A partition that has not been bootstrapped waits for the lost zone. The others continue.
+        succeeds(east[0], *FAIL_OVER, "--skip-unsafe")
+        orders.add(10)
+        if stage == "CREATING":
+            cluster.network.disconnected = None
+            for broker in west:
+                broker.start()
+            succeeds(east[0], *FAIL_BACK)
+        growth.result()
+        expect(partitions_of(east[0], "default") == [1, 2, 3, 4], east[0].get("/topics"))
+        return f"lost at {seen}: {orders.check()}"
+
+
+@suite.check("a topic finishes its growth after a failover")
+def growth_continues():
+    return "; ".join(fail_over_during_growth(stage) for stage in ("CREATING", "COPYING", "MOVING"))
 
 
 @suite.check("unsafe failovers are refused, and the command outlasts a crash of its broker")

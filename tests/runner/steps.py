@@ -121,7 +121,9 @@ def broker_suites() -> Iterator[Step]:
     yield suite("backup-topics/quick", "broker/backup_topics.py", "a deleted", cores=0.3)
     yield optimised(suite("backup-topics/long", "broker/backup_topics.py", "grows", "standby cluster"))
     yield suite("standby/quick", "broker/standby.py", "a cluster", "each flush", needs=["strace"])
-    yield optimised(suite("standby/long", "broker/standby.py", "a single", "a bucket", after=["install/moto"]))
+    yield optimised(
+        suite("standby/long", "broker/standby.py", "a single", "a bucket", needs=["root", "ip"], after=["install/moto"])
+    )
     yield suite("logins", "broker/logins.py", after=["install/provider"], cores=0.8)
     for io in ("auto", "portable"):
         for part in (1, 2):
