@@ -313,7 +313,7 @@ fn wait_until_promoted(members: &mut [Remote], plan: &Plan, timeout: Duration) -
                 Ok(status) => {
                     status.problems.iter().fold(phase_text(status), |text, it| format!("{text}: {it}"))
                 }
-                Err(error) if is_unreachable(&error) => "not responding".to_owned(),
+                Err(error) if is_unreachable(error) => "not responding".to_owned(),
                 Err(error) if matches!(error.code(), Code::Unauthenticated | Code::PermissionDenied) => {
                     let text = format!(
                         "the promotion continues, but the cluster now has the users of the primary: {error}"

@@ -172,8 +172,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
         self.http2.begin_close();
     }
 
-    /// Returns `None` if the session should yield. Otherwise, a burst of large requests would keep the thread from feeding
-    /// the shards and from serving other connections.
+    /// Returns `None` if the session should yield, so that a burst of large requests does not block the thread's other tasks.
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<Option<End>> {
         if let Err(end) = self.keep_alive(context) {
             return Poll::Ready(Some(end));
