@@ -62,8 +62,11 @@ fn operate(world: &mut World) -> Result<(), String> {
     loop {
         let (lost, survivors) = (0..operator.world.hosts.len())
             .partition(|host| operator.world.hosts[*host].site.zone.as_deref() == Some(zone));
-        let mut outage = Outage { operator: &mut operator, zone, lost, survivors };
+        let mut outage = Outage { operator: &mut operator, zone, lost, survivors, skips_unsafe: false };
         outage.fail_over(&disk_loss)?;
+        if !outage.skips_unsafe {
+            outage.run_without_zone()?;
+        }
         outage.fail_back()?;
         // Sometimes the zone is lost again while it is being refilled.
         if operator.world.rng.permille(800) {
@@ -100,6 +103,8 @@ struct Outage<'o, 'w> {
     zone: &'static str,
     lost: Vec<usize>,
     survivors: Vec<usize>,
+    /// Whether the operator leaves unsafe partitions unavailable until the zone returns.
+    skips_unsafe: bool,
 }
 
 impl Outage<'_, '_> {
@@ -120,7 +125,7 @@ impl Outage<'_, '_> {
         } else {
             self.switch_off();
         }
-        let mut refusal = String::new();
+        let (mut refusal, mut has_returned) = (String::new(), false);
         for attempt in 0..ATTEMPT_COUNT_MAX {
             if attempt == ATTEMPT_COUNT_MAX / 2 {
                 self.operator.faults.disarm();
@@ -137,7 +142,8 @@ impl Outage<'_, '_> {
                 .any(|it| it.suspect_tail().is_some());
             match result {
                 Ok(()) if world.counts.wiped_disks == disks => {
-                    world.counts.add_named("failovers", 1);
+                    let name = if self.skips_unsafe { "failovers with --skip-unsafe" } else { "failovers" };
+                    world.counts.add_named(name, 1);
                     return Ok(());
                 }
                 Ok(()) => {}
@@ -147,10 +153,16 @@ impl Outage<'_, '_> {
             if refusal.contains("could lose") && loses_disk && self.force_stranded()? {
                 self.operator.run_for(2 * SECOND_NS)?;
             } else if refusal.contains("could lose") && (loses_disk || has_torn_write || !is_complete) {
-                // Only the lost zone can help.
-                self.operator.world.counts.add_named("failovers refused as unsafe", 1);
-                self.switch_on();
-                self.operator.run_for(8 * SECOND_NS)?;
+                let world = &mut *self.operator.world;
+                world.counts.add_named("failovers refused as unsafe", 1);
+                // The zone's return does not help if the catalog has already fenced it and then lost a replica.
+                if refusal.contains("--skip-unsafe") && (has_returned || world.rng.permille(300)) {
+                    self.skips_unsafe = true;
+                } else {
+                    has_returned = true;
+                    self.switch_on();
+                    self.operator.run_for(8 * SECOND_NS)?;
+                }
             } else {
                 self.operator.run_for(SECOND_NS)?;
             }
@@ -188,8 +200,11 @@ impl Outage<'_, '_> {
     /// Requests a failover from a random survivor. The inner error is the reason why it did not complete.
     fn attempt(&mut self) -> Result<Result<(), String>, String> {
         let host = self.operator.world.rng.pick(&self.survivors);
-        let handle =
-            FailoverHandle::new(FailoverRequest { lost_zone: self.zone.to_owned(), ..Default::default() });
+        let handle = FailoverHandle::new(FailoverRequest {
+            lost_zone: self.zone.to_owned(),
+            skip_unsafe: self.skips_unsafe,
+            ..Default::default()
+        });
         self.operator.retry(|it| it.submit(host, ClusterRequest::Failover(handle.clone())))?;
         // Each process has its own view.
         let view = |world: &World| world.hosts[host].process.as_ref().map(|it| it.view.clone());
@@ -210,7 +225,8 @@ impl Outage<'_, '_> {
         Ok(Err("the coordinator has crashed".to_owned()))
     }
 
-    fn fail_back(&mut self) -> Result<(), String> {
+    /// Checks that the survivors work alone, and then replaces some disks of the lost zone.
+    fn run_without_zone(&mut self) -> Result<(), String> {
         let acknowledged = self.operator.world.history.acknowledged_count;
         let survivors = &self.survivors;
         self.operator.wait_until("the surviving zone to work", |Operator { world, .. }| {
@@ -220,7 +236,7 @@ impl Outage<'_, '_> {
                 && replicas.all(Partition::is_member)
                 && world.history.acknowledged_count > acknowledged + 5
         })?;
-        let Operator { world, faults, .. } = &mut *self.operator;
+        let world = &mut *self.operator.world;
         for &host in &self.lost {
             let votes =
                 |it: &Partition| it.configuration().is_voter(tidemill_raft::NodeId::new(host as u64 + 1));
@@ -232,7 +248,11 @@ impl Outage<'_, '_> {
                 world.counts.add_named("failbacks with an empty disk", 1);
             }
         }
-        faults.rearm();
+        Ok(())
+    }
+
+    fn fail_back(&mut self) -> Result<(), String> {
+        self.operator.faults.rearm();
         self.switch_on();
         let (zone, survivors) = (self.zone, &self.survivors);
         self.operator.retry(|it| {
