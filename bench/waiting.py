@@ -93,7 +93,8 @@ class Waiting(LoadedBroker):
 
     def fill(self, count: int) -> None:
         """Until so many wait, or a few more."""
-        rate = 50_000.0
+        # The first estimate is too high on purpose, so that the first run does not overshoot.
+        rate = 500_000.0
         while self.count < count:
             seconds = min(max((count - self.count) / rate, 0.1), FILL_SECONDS_MAX)
             made = self.begin_instances(*self.fill_flags, "--duration", round(seconds, 2))
@@ -186,7 +187,11 @@ class Waiting(LoadedBroker):
     def complete_waiting(self) -> None:
         """Runs workers until the waiting instances have completed."""
         before = float("inf")
-        while (running := self.metric("tidemill_process_instances")) > LEFT_MAX:
+        # Each killed load generator has left instances of another process behind.
+        abandoned = self.metric("tidemill_process_instances") - self.count
+        if abandoned < 0:
+            raise Failed(f"{self.name} has lost {-abandoned:,.0f} instances")
+        while (running := self.metric("tidemill_process_instances") - abandoned) > LEFT_MAX:
             if running >= before:
                 raise Failed(f"{running:,.0f} instances of {self.name} do not complete")
             self.state_disk_bytes()

@@ -27,6 +27,9 @@ from upgrades import longest_pause
 
 suite = Suite("partitions")
 MESSAGE_WAIT, ONE_TASK = (ROOT / f"tests/processes/{name}.bpmn" for name in ("message_wait", "one_task"))
+# The orders share the round-robin counter with the load. At 40 instances per second, a partition therefore goes without
+# one for over a second by chance, which would count as a pause. Only an optimized binary sustains the higher rate.
+GROWTH_RATE = 500 if "TEST_BINARY" in os.environ else 40
 
 
 def post(broker, path, body, topic="default"):
@@ -133,7 +136,7 @@ def grows_under_load():
             for words in (grow, ["cluster", "change", "--remove", "3,4"]):
                 change = None
                 while not (change and change.done()):
-                    load = Load(cluster, 6, brokers=[first], rate=40)
+                    load = Load(cluster, 6, brokers=[first], rate=GROWTH_RATE)
                     load.until_it_works()
                     change = change or pool.submit(succeeds, first, *words)
                     results.append(load.finish())
