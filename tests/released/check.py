@@ -3,6 +3,7 @@
 
 import json
 import pathlib
+import subprocess
 import sys
 import tempfile
 
@@ -12,6 +13,7 @@ import identity  # isort: skip
 import input_branches  # isort: skip
 import newer  # isort: skip
 from checks import Suite  # isort: skip
+from common import TIDEMILL  # isort: skip
 
 
 def data_opens(release):
@@ -41,6 +43,13 @@ def backup_restores(release):
                 newer.finish(broker, topic, stored)
 
 
+def simulator_fields_remain():
+    released = pathlib.Path(__file__).with_name("0.2-sim-fields.txt").read_text().split()
+    output = subprocess.run([TIDEMILL, "sim", "--seed", "1", "--seconds", "1", "--json"], capture_output=True, check=True)
+    missing = set(released) - set(json.loads(output.stdout))
+    assert not missing, missing
+
+
 suite = Suite("released")
 for release in RELEASES:
     suite.one(f"the data directory of {release} opens", data_opens, release)
@@ -48,4 +57,5 @@ for release in RELEASES:
         suite.one(f"the backup of {release} restores", backup_restores, release)
 suite.one("the replicated users of 0.3 open", identity.check)
 suite.one("the recorded input branches of 0.3 apply", input_branches.check)
+suite.one("sim --json has all fields of 0.2", simulator_fields_remain)
 sys.exit(suite.tally())
