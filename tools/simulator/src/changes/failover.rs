@@ -144,11 +144,15 @@ impl Outage<'_, '_> {
                 Ok(()) if world.counts.wiped_disks == disks => {
                     let name = if self.skips_unsafe { "failovers with --skip-unsafe" } else { "failovers" };
                     world.counts.add_named(name, 1);
-                    return Ok(());
+                    if !(self.skips_unsafe && loses_disk) || self.recovers_with_zone()? {
+                        return Ok(());
+                    }
+                    (self.skips_unsafe, refusal) = (false, "a skipped partition has no leader".to_owned());
                 }
                 Ok(()) => {}
                 Err(reason) => refusal = reason,
             }
+            let world = &mut *self.operator.world;
             world.trace.event(world.now_ns, "failover incomplete", &[], || refusal.clone());
             if refusal.contains("could lose") && loses_disk && self.force_stranded()? {
                 self.operator.run_for(2 * SECOND_NS)?;
@@ -169,6 +173,15 @@ impl Outage<'_, '_> {
             self.switch_off();
         }
         Err(format!("the failover does not complete: {refusal}{}", self.operator.world.describe()))
+    }
+
+    /// Brings the zone back for the skipped partitions. That is not enough for one whose log has the entry of an earlier
+    /// failover: the entry commits, and leaves the survivor that has lost its disk as one of two voters.
+    fn recovers_with_zone(&mut self) -> Result<bool, String> {
+        self.switch_on();
+        self.operator.run_for(8 * SECOND_NS)?;
+        let world = &*self.operator.world;
+        Ok(world.oracle.catalog.partitions().iter().all(|it| world.leader_of(*it).is_some()))
     }
 
     /// Forces the recovery of a partition if the only replica that knew of its failover's commit has lost its disk. The
