@@ -103,7 +103,7 @@ def check(brokers):
     eventually("all is led after kills", lambda: all(topics(broker).get("late") == late for broker in brokers)
                and led(brokers, everything), SECONDS)
     assert as_json(second, *create)["partitions"] == created
-    for words, told in [(["late", "--partitions", 3], "is there with 2"), (["more", "--replication-factor", 4], "not 4")]:
+    for words, told in [(["late", "--partitions", 3], "is there with 2"), (["more", "--replication-factor", 4], "but was 4")]:
         refused = second.run("topic", "create", *words, check=False)
         assert refused.returncode and told in refused.stderr, refused
     print(f"killed and back; {check_load(brokers, 'late')} instances of load acknowledged and done once", flush=True)
