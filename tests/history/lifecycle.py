@@ -4,11 +4,9 @@
   lifecycle.py [WORD...]
 """
 
-import contextlib
 import json
 import os
 import pathlib
-import sqlite3
 import sys
 import urllib.error
 import urllib.request
@@ -19,6 +17,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "broker"))
 from checks import Suite, eventually, expect
 from common import PATIENCE_SECONDS, ROOT, Broker
 from small_disk import SmallDisk
+from sqlite_copy import query_copy
 
 suite = Suite("history lifecycle")
 FULL = ["--history", "full"]
@@ -61,10 +60,7 @@ def files_with(data_dir, secret):
         except FileNotFoundError:
             continue
         if path.parent.name == "ended" and path.suffix == ".db":
-            with contextlib.closing(sqlite3.connect(f"file:{path}?mode=ro", uri=True)) as database:
-                # A segment that is being created has no tables yet.
-                if database.execute("PRAGMA user_version").fetchone()[0]:
-                    parts += [zlib.decompress(data) for (data,) in database.execute("SELECT data FROM chunk")]
+            parts += [zlib.decompress(data) for (data,) in query_copy(path, "SELECT data FROM chunk")]
         found += [path.name] * any(secret.encode() in part for part in parts)
     return found
 
@@ -131,6 +127,18 @@ def backpressure():
         eventually("backpressure", lambda: publish() == 503 and broker.metric("tidemill_sink_backpressure") == 1, pause=0.01)
         broker.run("sinks", "skip", "history")
         create(broker)
+
+
+@suite.check("no file is mapped for writing, which would raise SIGBUS on a full disk")
+def no_writable_mappings():
+    with Broker(partitions=1, flags=FULL) as broker:
+        broker.run("deploy", str(ONE_TASK))
+        create(broker, cancel=True)
+        for entity in ("process-instances", "element-instances"):
+            expect(search(broker, entity)["items"], entity)
+        mappings = pathlib.Path(f"/proc/{broker.process.pid}/maps").read_text().splitlines()
+        writable = [line for line in mappings if str(broker.data_dir) in line and " rw-s " in line]
+        expect(not writable, writable)
 
 
 @suite.check("a history that is enabled late has the running instances with their labels, and reports the gap")

@@ -19,7 +19,6 @@ import http.client
 import json
 import pathlib
 import random
-import sqlite3
 import sys
 import tempfile
 
@@ -37,6 +36,7 @@ from model import ENTITIES, Model
 from networks import Loopback
 from postgres_server import Database, Server
 from queries import Queries, wire
+from sqlite_copy import query_copy
 
 PARTITIONS = 2
 FLAGS = ["--history", "full", "--controlled-clock", "--allow-purge"]
@@ -385,8 +385,7 @@ class ExportingRun(Run):
         """The keys of the finished instances that the leaders' own files still have."""
         for partition, leader in self.leaders.items():
             for path in self.cluster.brokers[leader].data.glob(f"history/{partition}/ended/*.db"):
-                with contextlib.suppress(sqlite3.Error), contextlib.closing(sqlite3.connect(f"file:{path}?mode=ro", uri=True)) as file:
-                    yield from (key for (key,) in file.execute("SELECT key FROM instance"))
+                yield from (key for (key,) in query_copy(path, "SELECT key FROM instance"))
 
     def seed(self, seed):
         super().seed(seed)

@@ -10,12 +10,20 @@ use rusqlite::{Connection, ErrorCode, OpenFlags, ffi};
 const CACHE_KIB: u32 = 8 << 10;
 /// The default of rusqlite.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
-/// The suffixes of the files that SQLite keeps next to a database.
+/// The suffixes of the files that SQLite keeps next to a database. Only release 0.2 leaves a `-shm` file.
 const COMPANIONS: [&str; 2] = ["-wal", "-shm"];
+/// This VFS locks a database against other processes, and keeps its WAL index on the heap. The default one maps a `-shm`
+/// file, and a write to that mapping raises SIGBUS if the file system has no space for it.
+const VFS: &str = "unix-excl";
+
+/// Opens or creates a database with SQLite's default settings. Attached databases inherit the VFS.
+pub fn connect(path: impl AsRef<Path>) -> rusqlite::Result<Connection> {
+    Connection::open_with_flags_and_vfs(path, OpenFlags::default(), VFS)
+}
 
 /// Opens or creates a database for writing. Each commit is flushed, and deleted content is overwritten.
 pub fn open(path: &Path) -> rusqlite::Result<Connection> {
-    let connection = Connection::open(path)?;
+    let connection = connect(path)?;
     connection.execute_batch(&format!(
         "PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA secure_delete = ON;
          PRAGMA journal_size_limit = 8388608; PRAGMA cache_size = -{CACHE_KIB};",
@@ -26,7 +34,8 @@ pub fn open(path: &Path) -> rusqlite::Result<Connection> {
 
 /// Opens a database that must exist. Readers of a write-ahead log need write access.
 pub fn open_existing(path: &Path) -> rusqlite::Result<Connection> {
-    Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX)
+    let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+    Connection::open_with_flags_and_vfs(path, flags, VFS)
 }
 
 /// Empties the write-ahead log, which has old versions of pages. Returns `false` at once if a reader prevents that.
@@ -91,7 +100,7 @@ pub fn is_intact(path: &Path) -> rusqlite::Result<bool> {
     let check = |connection: Connection| {
         connection.query_row("PRAGMA quick_check(1)", [], |row| row.get::<_, String>(0))
     };
-    unless_corrupt(Connection::open(path).and_then(check).map(|result| result == "ok"))
+    unless_corrupt(connect(path).and_then(check).map(|result| result == "ok"))
 }
 
 /// Turns corruption into `false`. Other errors, such as too many open files, say nothing about the file.

@@ -165,7 +165,7 @@ pub(crate) fn temporary_copy(source: &Connection, path: &Path) -> io::Result<Fil
 }
 
 fn copy_pages(source: &Connection, path: &Path) -> rusqlite::Result<()> {
-    let mut target = Connection::open(path)?;
+    let mut target = database::connect(path)?;
     target.execute_batch("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF")?;
     let result = Backup::new(source, &mut target)?.step(-1)?;
     if result == StepResult::Done { Ok(()) } else { Err(database::io_error("the database is locked")) }

@@ -79,7 +79,7 @@ fn connect(target: &Target) -> rusqlite::Result<Connection> {
 
 /// Rows are inserted for a single query, so only the index of their instances pays off.
 fn in_memory() -> rusqlite::Result<Connection> {
-    let connection = Connection::open_in_memory()?;
+    let connection = database::connect(":memory:")?;
     for Table { name, columns, owner } in TABLES {
         let others: String = columns[1..].iter().map(|(column, kind)| format!(", {column} {kind}")).collect();
         connection.execute_batch(&format!("CREATE TABLE {name} (key INTEGER PRIMARY KEY{others})"))?;
