@@ -67,6 +67,10 @@ fn operate(world: &mut World) -> Result<(), String> {
         }
     }
     world.heal();
+    if !world.common.is_deployed {
+        // Commands between shards are otherwise lost and delayed until the end, which can make every deployment time out.
+        (world.swarm.delay_permille, world.swarm.loss_permille) = (0, 0);
+    }
     restore_latest_and_replace_disk(world, &mut backups)
 }
 
