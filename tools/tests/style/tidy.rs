@@ -84,7 +84,9 @@ fn unsafe_is_rare_and_explained() {
         let mut complaints = Vec::new();
         for (number, line) in lines.iter().enumerate() {
             let code = line.split("//").next().unwrap_or_default();
-            let keyword = ["unsafe {", "unsafe impl", "unsafe extern"].iter().any(|form| code.contains(form));
+            let keyword = ["unsafe {", "unsafe impl", "unsafe extern"]
+                .iter()
+                .any(|form| code.match_indices(form).any(|(at, _)| !code[..at].ends_with('_')));
             if !keyword {
                 continue;
             }
