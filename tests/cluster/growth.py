@@ -48,6 +48,7 @@ def stopped_cluster(size, founders, partitions, replicas):
 
 
 def start_joiners(through, joiners):
+    """A joiner restarts with the cluster's ID. If it misses a probe then, it is briefly suspected and cannot be added."""
     for broker in joiners:
         broker.start()
     wanted = {broker.node for broker in joiners}
@@ -114,9 +115,9 @@ def one_to_five_to_three():
         refused(first, "fewer than the replication factor", "cluster", "change", "--replication-factor", 3)
         start_joiners(first, brokers[1:3])
         grow = documented("grow.md", "cluster change --add 1,2")
-        plan = json.loads(first.run(*grow, "--dry-run", "--json").stdout)["moves"]
+        plan = json.loads(succeeds(first, *grow, "--dry-run", "--json").stdout)["moves"]
         expect(members_of(first) == [0] and len(plan) == 2, plan)
-        first.run(*grow)
+        succeeds(first, *grow)
         expect(replicas_of(first) == {move["partition"]: move["to"] for move in plan}, first.get("/cluster"))
         results = [load.finish()]
 
@@ -160,7 +161,7 @@ def replication_factors():
         first.run("deploy", ROOT / "tests/processes/one_task.bpmn", "--topic", "orders")
         key = json.loads(first.run("create", "one_task", "--topic", "orders", "--json").stdout)["processInstanceKey"]
         start_joiners(first, [second, third])
-        first.run("cluster", "change", "--add", "1,2", "--replication-factor", 3)
+        succeeds(first, "cluster", "change", "--add", "1,2", "--replication-factor", 3)
         until("the new factors", lambda: factors(third) == {"default": 3, "orders": 3})
         for name in ("orders", "later"):
             first.run("topic", "create", name, "--partitions", 1)

@@ -130,7 +130,7 @@ def grows_under_load():
         orders, results, pause = Orders(first), [], 0
         orders.add(150)
         grow = documented("partitions.md", "cluster change --add")
-        plan = json.loads(first.run(*grow, "--dry-run", "--json").stdout)["newPartitions"]
+        plan = json.loads(succeeds(first, *grow, "--dry-run", "--json").stdout)["newPartitions"]
         expect(partitions_of(first, "default") == [1, 2] and len(plan) == 6, plan)
         with orders.flowing(), ThreadPoolExecutor(1) as pool:
             for words in (grow, ["cluster", "change", "--remove", "3,4"]):
