@@ -48,18 +48,28 @@ def stopped_cluster(size, founders, partitions, replicas):
 
 
 def start_joiners(through, joiners):
-    """A joiner restarts with the cluster's ID. If it misses a probe then, it is briefly suspected and cannot be added."""
     for broker in joiners:
         broker.start()
     wanted = {broker.node for broker in joiners}
     until("the new brokers", lambda: wanted <= {it["nodeId"] for it in through.get("/cluster")["brokers"]})
 
 
-def succeeds(broker, *words):
-    """Repeats a command, as an operator would after a broker has failed."""
+def succeeds(broker, *words, retry_on=""):
+    """Repeats a command, as an operator would after a broker has failed. An error without `retry_on` fails the test."""
     results = []
-    until(str(words), lambda: results.append(broker.run(*words, check=False)) or results[-1].returncode == 0)
+
+    def is_final():
+        results.append(broker.run(*words, check=False))
+        return results[-1].returncode == 0 or retry_on not in results[-1].stderr
+
+    until(str(words), is_final)
+    expect(results[-1].returncode == 0, results[-1])
     return results[-1]
+
+
+def add_joiners(broker, *words):
+    """Runs a change that adds brokers. Gossip can briefly suspect one that has just started."""
+    return succeeds(broker, *words, retry_on="is not reachable; start it")
 
 
 def patch(broker, body, query=""):
@@ -115,9 +125,9 @@ def one_to_five_to_three():
         refused(first, "fewer than the replication factor", "cluster", "change", "--replication-factor", 3)
         start_joiners(first, brokers[1:3])
         grow = documented("grow.md", "cluster change --add 1,2")
-        plan = json.loads(succeeds(first, *grow, "--dry-run", "--json").stdout)["moves"]
+        plan = json.loads(add_joiners(first, *grow, "--dry-run", "--json").stdout)["moves"]
         expect(members_of(first) == [0] and len(plan) == 2, plan)
-        succeeds(first, *grow)
+        add_joiners(first, *grow)
         expect(replicas_of(first) == {move["partition"]: move["to"] for move in plan}, first.get("/cluster"))
         results = [load.finish()]
 
@@ -161,7 +171,7 @@ def replication_factors():
         first.run("deploy", ROOT / "tests/processes/one_task.bpmn", "--topic", "orders")
         key = json.loads(first.run("create", "one_task", "--topic", "orders", "--json").stdout)["processInstanceKey"]
         start_joiners(first, [second, third])
-        succeeds(first, "cluster", "change", "--add", "1,2", "--replication-factor", 3)
+        add_joiners(first, "cluster", "change", "--add", "1,2", "--replication-factor", 3)
         until("the new factors", lambda: factors(third) == {"default": 3, "orders": 3})
         for name in ("orders", "later"):
             first.run("topic", "create", name, "--partitions", 1)

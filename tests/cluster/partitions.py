@@ -15,7 +15,17 @@ import urllib.error
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
-from growth import ROOT, check_exactly_once, documented, holders, patch, start_joiners, stopped_cluster, succeeds
+from growth import (
+    ROOT,
+    add_joiners,
+    check_exactly_once,
+    documented,
+    holders,
+    patch,
+    start_joiners,
+    stopped_cluster,
+    succeeds,
+)
 
 # isort: split
 from checks import Suite, expect
@@ -130,7 +140,7 @@ def grows_under_load():
         orders, results, pause = Orders(first), [], 0
         orders.add(150)
         grow = documented("partitions.md", "cluster change --add")
-        plan = json.loads(succeeds(first, *grow, "--dry-run", "--json").stdout)["newPartitions"]
+        plan = json.loads(add_joiners(first, *grow, "--dry-run", "--json").stdout)["newPartitions"]
         expect(partitions_of(first, "default") == [1, 2] and len(plan) == 6, plan)
         with orders.flowing(), ThreadPoolExecutor(1) as pool:
             for words in (grow, ["cluster", "change", "--remove", "3,4"]):
