@@ -51,7 +51,7 @@ pub(crate) fn declare(routes: &mut Routes, sinks: &Arc<Exporters>, history: &Opt
             "POST /sinks/{name}/remove",
             Full(SystemChange),
             remove,
-            "Stop a sink and delete its data",
+            "Remove a sink. Exported data is kept, but removing `history` deletes this broker's history",
         )
         .audit(AuditKind::admin(Delete));
     routes
