@@ -13,9 +13,11 @@ import signal
 import statistics
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NamedTuple
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
+from tests.harness import eventually  # noqa: E402
 
 Result = dict[str, Any]
 
@@ -147,13 +149,16 @@ def processor_seconds() -> tuple[float, float]:
 
 def until(is_ready: Callable[[], object], what: str, process: subprocess.Popen | None = None, seconds: float = 180) -> None:
     """Waits for a system to be ready, as long as its process runs."""
-    deadline = time.monotonic() + seconds
-    while not is_ready():
+
+    def check() -> object:
         if process is not None and process.poll() is not None:
             raise Failed(f"{what} ended with code {process.returncode}")
-        if time.monotonic() > deadline:
-            raise Failed(f"{what} is not ready after {seconds:.0f} s")
-        time.sleep(0.1)
+        return is_ready()
+
+    try:
+        eventually(f"the start of {what}", check, seconds, pause=0.1)
+    except AssertionError as error:
+        raise Failed(str(error)) from None
 
 
 class Figure(NamedTuple):

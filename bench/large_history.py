@@ -17,7 +17,6 @@ import statistics
 import sys
 import tempfile
 import time
-import urllib.request
 from collections.abc import Callable
 from typing import Any
 
@@ -38,18 +37,17 @@ CATCH_UP_SECONDS_MAX = 1_800
 
 def sink(broker: Waiting) -> dict[str, Any]:
     """How its history stands."""
-    with urllib.request.urlopen(f"http://{broker.http}/sinks", timeout=30) as answer:
-        return next(status for status in json.load(answer)["sinks"] if status["sink"] == "history")
+    return next(status for status in broker.broker.get("/sinks")["sinks"] if status["sink"] == "history")
 
 
 def count(broker: Waiting, field: str) -> int:
     """Sums a field of the statistics of all processes."""
-    return sum(item[field] for item in post(broker, "process-definitions/statistics/process-instances", {})["items"])
+    return sum(item[field] for item in broker.broker.post("process-definitions/statistics/process-instances", {})["items"])
 
 
 def completed_count(broker: Waiting) -> int:
-    definitions = post(broker, "process-definitions/search", {})["items"]
-    elements = (post(broker, f"process-definitions/{it['processDefinitionKey']}/statistics/element-instances", {}) for it in definitions)
+    definitions = broker.broker.post("process-definitions/search", {})["items"]
+    elements = (broker.broker.post(f"process-definitions/{it['processDefinitionKey']}/statistics/element-instances", {}) for it in definitions)
     return sum(max((item["completed"] for item in it["items"]), default=0) for it in elements)
 
 
@@ -66,7 +64,7 @@ def complete_instances(broker: Waiting, wanted: int, folder: pathlib.Path) -> No
 def time_lists(broker: Waiting) -> str:
     def first(entity: str, criteria: object, order: str = "ASC") -> dict[str, Any]:
         sort = [{"field": "startDate", "order": order}] if entity == "process-instances" else []
-        return post(broker, f"{entity}/search", {"filter": criteria, "sort": sort, "page": {"limit": 1}})["items"][0]
+        return broker.broker.post(f"{entity}/search", {"filter": criteria, "sort": sort, "page": {"limit": 1}})["items"][0]
 
     failed, oldest = first("process-instances", {"hasIncident": True}), first("process-instances", {"state": "COMPLETED"})
     variable = first("variables", {"processInstanceKey": oldest["processInstanceKey"], "name": "bench_id"})
@@ -84,7 +82,7 @@ def time_lists(broker: Waiting) -> str:
         times = []
         for _ in range(LIST_REPEATS):
             began = time.monotonic()
-            items = post(broker, path, body)["items"]
+            items = broker.broker.post(path, body)["items"]
             times.append((time.monotonic() - began) * 1000)
         lines.append(f"| {name} | {len(items)} | {times[0]:.1f} | {statistics.median(times):.1f} |")
     return "\n".join(lines)
@@ -97,17 +95,13 @@ def raise_incidents(broker: Waiting, wanted: int, folder: pathlib.Path) -> None:
     print(f"{broker.name}: {made:,} instances with an incident", file=sys.stderr)
 
 
-def post(broker: Waiting, path: str, body: object) -> dict[str, Any]:
-    request = urllib.request.Request(f"http://{broker.rest}/v2/{path}", json.dumps(body).encode(), {"content-type": "application/json"})
-    with urllib.request.urlopen(request, timeout=30) as answer:
-        return json.load(answer)
 
 
 def seconds_until_found(broker: Waiting) -> float:
     """From the answer that an instance has begun to the answer of a search that has it."""
-    key = post(broker, "process-instances", {"processDefinitionId": "waiting"})["processInstanceKey"]
+    key = broker.broker.post("process-instances", {"processDefinitionId": "waiting"})["processInstanceKey"]
     began = time.monotonic()
-    while not post(broker, "process-instances/search", {"filter": {"processInstanceKey": key}})["items"]:
+    while not broker.broker.post("process-instances/search", {"filter": {"processInstanceKey": key}})["items"]:
         if time.monotonic() - began > CATCH_UP_SECONDS_MAX:
             raise Failed(f"instance {key} is not found")
     return time.monotonic() - began

@@ -1,29 +1,19 @@
 """A Tidemill broker or cluster under `tidemill load`."""
 from __future__ import annotations
 
-import os
 import pathlib
-import socket
-import subprocess
 import sys
 import threading
 import time
-import urllib.request
 from collections.abc import Sequence
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
-sys.path.append(str(ROOT / "tests" / "broker"))
-from in_turn import Failed, Result, System, measured, until  # noqa: E402
-from ports import free_address  # noqa: E402
+sys.path += [str(ROOT), str(ROOT / "bench")]
+from in_turn import Failed, Result, System, measured  # noqa: E402
 
+from tests.harness import Broker, Cluster  # noqa: E402
 
-def listens(address: str) -> bool:
-    host, port = address.rsplit(":", 1)
-    try:
-        socket.create_connection((host, int(port)), timeout=1).close()
-    except OSError:
-        return False
-    return True
+START_SECONDS_MAX = 600
 
 
 class Loaded(System):
@@ -31,6 +21,13 @@ class Loaded(System):
 
     address: str
     environment: dict[str, str] | None = None
+
+    def wait_until_ready(self, broker: Broker) -> None:
+        try:
+            broker.wait_until_ready(START_SECONDS_MAX)
+        except AssertionError as error:
+            self.end()
+            raise Failed(f"{self.name}: {error}: {broker.log()[-800:]}") from None
 
     def under_load(self, tool: str | pathlib.Path, *flags: object) -> Result:
         """The report of the load generator, with the CPU time and memory of the brokers."""
@@ -40,38 +37,21 @@ class Loaded(System):
 
 
 class LoadedBroker(Loaded):
-    """A broker with a data directory and ports of its own."""
+    """A standalone broker. `options` are those of `Broker`."""
 
-    def __init__(self, name: str, binary: str | pathlib.Path, folder: pathlib.Path, settings: Sequence[str] = (),
-                 scheme: str = "", environment: dict[str, str] | None = None, prefix: Sequence[str] = ()) -> None:
+    def __init__(self, name: str, binary: str | pathlib.Path, folder: pathlib.Path, settings: Sequence[str] = (), **options) -> None:
         super().__init__()
-        self.name, self.environment = name, environment or {}
-        grpc, self.http, self.rest = free_address(), free_address(), free_address()
-        self.address = scheme + grpc
-        self.data_dir, self.log_path = folder / name, folder / f"{name}.log"
-        self.command = [*prefix, binary, "start", "--data-dir", self.data_dir, "--grpc-addr", grpc, "--http-addr", self.http, *settings]
-        process = self.launch()
-        try:
-            until(lambda: listens(grpc), name, process)
-        except Failed as failed:
-            self.end()
-            raise Failed(f"{failed}: {self.log_path.read_text(errors='replace')[-800:]}") from None
+        self.broker = broker = Broker(partitions=None, flags=settings, binary=binary, data_dir=folder / name, **options)
+        broker.log_path = folder / f"{name}.log"
+        self.name, self.environment = name, broker.client_variables
+        self.address = broker.client_environment()["TIDEMILL_ADDRESS"]
+        self.http, self.rest, self.data_dir = broker.http, broker.rest, broker.data_dir
+        self.launch()
+        self.wait_until_ready(broker)
 
-    def launch(self) -> subprocess.Popen:
-        """Starts its process, for the first time or after the last one has ended."""
-        with open(self.log_path, "ab") as log:
-            # Release 0.1 has no REST address, and no flag for it.
-            process = subprocess.Popen([str(word) for word in self.command], stdout=log, stderr=log, stdin=subprocess.DEVNULL,
-                                       env={**os.environ, "TIDEMILL_REST_ADDR": self.rest})
-        self.servers = [process]
-        return process
-
-    def is_ready(self) -> bool:
-        try:
-            urllib.request.urlopen(f"http://{self.http}/health/ready", timeout=5).close()
-        except OSError:
-            return False
-        return True
+    def launch(self) -> None:
+        self.broker.launch()
+        self.servers = [self.broker.process]
 
 
 class LoadedCluster(Loaded):
@@ -79,31 +59,30 @@ class LoadedCluster(Loaded):
 
     def __init__(self, name: str, binary: str | pathlib.Path, folder: pathlib.Path, size: int, settings: Sequence[str]) -> None:
         super().__init__()
-        self.name, self.binary, self.brokers = name, binary, []
-        peers = [free_address() for _ in range(size)]
+        (folder / name).mkdir(exist_ok=True)
+        self.name, self.binary = name, binary
+        self.brokers = Cluster(size, partitions=None, flags=settings, binary=binary, directory=folder / name).brokers
         try:
-            for node, peer in enumerate(peers):
-                member = ["--node-id", node, "--cluster-size", size, "--replication-factor", size, "--peer-addr", peer,
-                          "--contact-points", ",".join(peers)] if size > 1 else []
-                self.brokers.append(LoadedBroker(f"{name}-{node}", binary, folder, [*settings, *member]))
-                self.servers += self.brokers[-1].servers
+            for broker in self.brokers:
+                broker.launch()
+                self.servers.append(broker.process)
             self.go_on()
         except BaseException:
             self.end()
             raise
-        self.address = ",".join(broker.address for broker in self.brokers)
+        self.address = ",".join(broker.grpc for broker in self.brokers)
         self.http = ",".join(broker.http for broker in self.brokers)
 
     def go_on(self) -> None:
         super().go_on()
         for broker in self.brokers:
-            until(broker.is_ready, broker.name, broker.servers[0])
+            self.wait_until_ready(broker)
 
     def crash(self, node: int) -> None:
         """Kills a broker and restarts it."""
-        self.servers[node].kill()
-        self.servers[node].wait()
-        self.servers[node] = self.brokers[node].launch()
+        self.brokers[node].kill()
+        self.brokers[node].launch()
+        self.servers[node] = self.brokers[node].process
         self.go_on()
 
     def with_verified_history(self, *flags: object) -> Result:

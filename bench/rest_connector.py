@@ -15,20 +15,19 @@ from __future__ import annotations
 import argparse
 import collections
 import contextlib
-import json
 import os
 import pathlib
 import resource
 import select
 import socket
 import statistics
-import subprocess
 import sys
-import tempfile
 import threading
 import time
 
-ROOT = pathlib.Path(__file__).resolve().parents[1]
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
+from tests.harness import ROOT, Broker  # noqa: E402
+
 RESPONSE = b'HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 11\r\n\r\n{"ok":true}'
 MODEL = """<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" xmlns:z="http://camunda.org/schema/zeebe/1.0"
   id="d" targetNamespace="t"><process id="{name}" isExecutable="true">
@@ -83,20 +82,15 @@ def cpu_microseconds(broker: int) -> collections.Counter[str]:
     return times
 
 
-def free_addresses(count: int) -> list[str]:
-    with contextlib.ExitStack() as stack:
-        sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
-        return [f"127.0.0.1:{it.getsockname()[1]}" for it in sockets]
 
 
-def measure(options: argparse.Namespace, folder: pathlib.Path, grpc: str, mock: str, name: str) -> float:
+def measure(options: argparse.Namespace, broker: Broker, mock: str, name: str) -> float:
     """Completed instances per second."""
     job_type, mode = JOB_TYPES[name], options.worker_mode if name == "worker" else "none"
-    model = folder / f"{name}.bpmn"
+    model = broker.directory / f"{name}.bpmn"
     model.write_text(MODEL.format(name=name, job_type=job_type, mock=mock))
-    command = [options.binary, "load", "--address", grpc, "--bpmn", model, "--worker-mode", mode, "--json", "--quiet"]
-    command += ["--duration", str(options.seconds), "--warmup", str(WARMUP_SECONDS), "--concurrency", str(options.concurrency)]
-    report = json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout)
+    report = broker.json("load", "--bpmn", model, "--worker-mode", mode, "--quiet", "--duration", options.seconds,
+                         "--warmup", WARMUP_SECONDS, "--concurrency", options.concurrency)
     return float(report["completed_per_s"])
 
 
@@ -110,26 +104,18 @@ def main() -> int:
     parser.add_argument("--history", default="full")
     parser.add_argument("--ratio-min", type=float, default=0.5)
     options = parser.parse_args()
-    mock, (grpc, http) = start_mock(), free_addresses(2)
+    mock = start_mock()
     rates: dict[str, list[float]] = {name: [] for name in JOB_TYPES}
-    with tempfile.TemporaryDirectory() as folder:
-        command = [options.binary, "start", "--data-dir", f"{folder}/data", "--grpc-addr", grpc, "--http-addr", http]
-        command += ["--rest-addr", http, "--history", options.history, "--log", "warn"]
-        with subprocess.Popen([*command, "--connectors", "rest", "--connector-allow", mock]) as broker:
-            try:
-                while subprocess.run([options.binary, "status", "--address", http], capture_output=True).returncode:
-                    if broker.poll() is not None:
-                        return 2
-                    time.sleep(0.1)
-                for name in list(JOB_TYPES) * options.rounds:
-                    before = cpu_microseconds(broker.pid)
-                    rates[name].append(measure(options, pathlib.Path(folder), grpc, mock, name))
-                    used = cpu_microseconds(broker.pid) - before
-                    count = max(1, rates[name][-1] * (options.seconds + WARMUP_SECONDS))
-                    parts = ", ".join(f"{part} {spent / count:.0f}" for part, spent in used.most_common() if spent >= count)
-                    print(f"{name:10} {rates[name][-1]:7.0f} instances/s, {used.total() / count:4.0f} µs of CPU ({parts})", flush=True)
-            finally:
-                broker.terminate()
+    flags = ["--history", options.history, "--connectors", "rest", "--connector-allow", mock]
+    with Broker(partitions=None, flags=flags, binary=options.binary) as broker:
+        for name in list(JOB_TYPES) * options.rounds:
+            before = cpu_microseconds(broker.process.pid)
+            rates[name].append(measure(options, broker, mock, name))
+            used = cpu_microseconds(broker.process.pid) - before
+            count = max(1, rates[name][-1] * (options.seconds + WARMUP_SECONDS))
+            parts = ", ".join(f"{part} {spent / count:.0f}" for part, spent in used.most_common() if spent >= count)
+            print(f"{name:10} {rates[name][-1]:7.0f} instances/s, {used.total() / count:4.0f} µs of CPU ({parts})", flush=True)
+        broker.stop()
     ratio = statistics.median(rates["connector"]) / statistics.median(rates["worker"])
     print(f"ratio of the medians: {ratio:.2f}")
     return int(ratio < options.ratio_min)

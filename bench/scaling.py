@@ -45,7 +45,6 @@ def measure(binary: pathlib.Path, directory: pathlib.Path, workload: str, cores:
         settings = ["--history", "off", "--shards", cores, "--partitions", cores]
         broker = loaded_broker.LoadedBroker("broker", binary, pathlib.Path(data), settings, prefix=pinned(broker_cpus))
         try:
-            in_turn.until(broker.is_ready, "the broker", broker.servers[0])
             # The generators complete each other's jobs. Those held by one that exits must time out soon.
             command = [*pinned(client_cpus), binary, "load", "--address", broker.address, "--workload", workload,
                        "--concurrency", IN_FLIGHT_PER_CORE, "--warmup", seconds / 2, "--duration", seconds,

@@ -17,9 +17,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
-import http.client
 import json
-import os
 import pathlib
 import random
 import shlex
@@ -28,18 +26,18 @@ import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 
 import in_turn
 from in_turn import Failed, Result
-from loaded_broker import ROOT, LoadedBroker
+from loaded_broker import ROOT, START_SECONDS_MAX, LoadedBroker
+
+from tests.harness import RESOURCE_EXHAUSTED, UNAVAILABLE, eventually
 
 FEW = 10_000
 VARIABLE_BYTES = 580
 # The load tool keeps a key of each instance, so a large number is made in several runs.
 FILL_SECONDS_MAX = 60
-START_SECONDS_MAX = 600
 SETTLE_SECONDS = 10
 # The load tool starts a few instances of its own while it completes the waiting ones.
 LEFT_MAX = 100
@@ -57,16 +55,6 @@ PROCESS = """<?xml version="1.0" encoding="UTF-8"?>
 """
 
 
-def answers(address: str, path: str, body: object) -> bool:
-    """Whether a request is carried out."""
-    connection = http.client.HTTPConnection(address, timeout=START_SECONDS_MAX)
-    try:
-        connection.request("POST", path, json.dumps(body), {"content-type": "application/json"})
-        return connection.getresponse().status == 200
-    except (OSError, http.client.HTTPException):
-        return False
-    finally:
-        connection.close()
 
 
 class Waiting(LoadedBroker):
@@ -76,7 +64,7 @@ class Waiting(LoadedBroker):
         settings = ["--partitions", str(arguments.partitions), "--log-retention-bytes", str(arguments.retention),
                     *shlex.split(arguments.settings)]
         super().__init__(name, arguments.tidemill, folder, settings)
-        self.tool, self.count, self.first_command = arguments.tidemill, 0, self.command
+        self.tool, self.count, self.settings = arguments.tidemill, 0, settings
         self.completed_count, self.retention, self.peak_bytes = 0, arguments.retention, 0
         process, variables = folder / "waiting.bpmn", folder / "variables.json"
         process.write_text(PROCESS, encoding="utf-8")
@@ -112,31 +100,23 @@ class Waiting(LoadedBroker):
             self.servers[0].kill()
             load.kill()
         self.servers[0].wait()
-        began, process = time.monotonic(), self.launch()
+        began = time.monotonic()
+        self.launch()
+        starting = UNAVAILABLE | RESOURCE_EXHAUSTED | {"DISCONNECTED": "ConnectionRefused"}
+        eventually("a new instance", lambda: not self.broker.is_running() or self.broker.create("waiting"), START_SECONDS_MAX, 0.02, starting)
+        first = time.monotonic() - began
+        self.wait_until_ready(self.broker)
+        return first, time.monotonic() - began
 
-        def seconds_until(is_done: Callable[[], bool]) -> float:
-            while not is_done():
-                if process.poll() is not None or time.monotonic() - began > START_SECONDS_MAX:
-                    raise Failed(f"{self.name} does not start: {self.log_path.read_text(errors='replace')[-800:]}")
-                time.sleep(0.02)
-            return time.monotonic() - began
-
-        first = seconds_until(lambda: answers(self.rest, "/v2/process-instances", {"processDefinitionId": "waiting"}))
-        return first, seconds_until(self.serves_all)
-
-    def serves_all(self) -> bool:
-        status = subprocess.run([self.tool, "status", "--json", "--address", self.address], capture_output=True, text=True,
-                                env={**os.environ, "TIDEMILL_HTTP_ADDRESS": self.http})
-        partitions = json.loads(status.stdout)["partitions"] if status.returncode == 0 else []
-        return bool(partitions) and all(partition["health"] == "HEALTHY" for partition in partitions)
 
     def restart(self) -> None:
         self.end()
-        in_turn.until(self.serves_all, self.name, self.launch(), START_SECONDS_MAX)
+        self.launch()
+        self.wait_until_ready(self.broker)
 
     def limit_memory(self, memory: str) -> None:
         """Starts it again with this budget."""
-        self.command = [*self.first_command, "--memory", memory]
+        self.broker.flags = [*self.settings, "--memory", memory]
         self.restart()
 
     def write_like(self, other: Waiting) -> None:
@@ -178,20 +158,15 @@ class Waiting(LoadedBroker):
         self.peak_bytes = max(self.peak_bytes, total)
         return total
 
-    def metric(self, name: str) -> float:
-        """The sum of a metric over all labels."""
-        with urllib.request.urlopen(f"http://{self.http}/metrics", timeout=START_SECONDS_MAX) as response:
-            lines = response.read().decode().splitlines()
-        return sum(float(line.split()[-1]) for line in lines if line.startswith((name + "{", name + " ")))
 
     def complete_waiting(self) -> None:
         """Runs workers until the waiting instances have completed."""
         before = float("inf")
         # Each killed load generator has left instances of another process behind.
-        abandoned = self.metric("tidemill_process_instances") - self.count
+        abandoned = self.broker.metric("tidemill_process_instances") - self.count
         if abandoned < 0:
             raise Failed(f"{self.name} has lost {-abandoned:,.0f} instances")
-        while (running := self.metric("tidemill_process_instances") - abandoned) > LEFT_MAX:
+        while (running := self.broker.metric("tidemill_process_instances") - abandoned) > LEFT_MAX:
             if running >= before:
                 raise Failed(f"{running:,.0f} instances of {self.name} do not complete")
             self.state_disk_bytes()
@@ -216,7 +191,7 @@ def measure_disk(many: Waiting, idle_seconds: float) -> str:
     """Measures the disk use before and after the waiting instances complete."""
     # The metrics lag behind a restart.
     time.sleep(SETTLE_SECONDS)
-    rows, used = many.metric("zeebe_snapshot_size_bytes"), many.state_disk_bytes()
+    rows, used = many.broker.metric("zeebe_snapshot_size_bytes"), many.state_disk_bytes()
     if not rows:
         return "disk: too few instances for a snapshot"
     many.complete_waiting()

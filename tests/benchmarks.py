@@ -1,6 +1,6 @@
-#!/usr/bin/env python3
 """The scripts that measure Tidemill beside other systems, without those systems: turns, medians, ratios, arguments, and the
 plan of the installation. Also the growth detector of the soak test, and the CPUs of the scaling curve."""
+
 from __future__ import annotations
 
 import importlib.machinery
@@ -13,14 +13,9 @@ import sys
 import tempfile
 import types
 
-ROOT = pathlib.Path(__file__).resolve().parents[1]
-sys.path[:0] = [str(ROOT / folder) for folder in ("bench", "bench/engines", "tests/broker")]
-sys.dont_write_bytecode = True
-import drift  # noqa: E402
-import in_turn  # noqa: E402
-import programs  # noqa: E402
-import scaling  # noqa: E402
-from checks import Suite, eventually, expect  # noqa: E402
+from bench import drift, in_turn, scaling
+from bench.engines import programs
+from tests.harness import ROOT, Suite, eventually, expect
 
 suite = Suite("benchmarks")
 RATE = in_turn.Figure("rate", lambda result: result["rate"], more_is_better=True)

@@ -1,32 +1,23 @@
-#!/usr/bin/env python3
 """Measures what a crowd at the REST address costs others: 10,000 connections that say nothing and 1,000 uploads that stop in
 the middle, while instances begin and end at a fixed rate by REST.
 
-    tests/crowded.py [--tidemill target/release/tidemill] [--rounds 5]
+  python -m tests.crowded [--tidemill target/release/tidemill] [--rounds 5]
 
 Each round measures without the crowd and with it, in turn. The crowd is a process of its own. It needs a file for each
 connection (`ulimit -n`), and the broker half as many again.
 """
 
 import argparse
-import json
 import multiprocessing
-import pathlib
 import resource
 import select
-import signal
 import socket
 import statistics
-import subprocess
 import sys
-import tempfile
 import threading
 import time
-import urllib.request
 
-ROOT = pathlib.Path(__file__).resolve().parents[1]
-sys.path.append(str(ROOT / "tests" / "broker"))
-from ports import free_port  # noqa: E402
+from tests.harness import ROOT, Broker, Http
 
 UPLOAD = (b"POST /v2/deployments HTTP/1.1\r\nhost: x\r\ncontent-type: multipart/form-data; boundary=b\r\n"
           b"content-length: 4000000\r\n\r\n") + b"x" * 10_000
@@ -71,16 +62,15 @@ class Crowd:
 class Probe:
     """Asks /health ten times a second, each time on a connection of its own."""
 
-    def __init__(self, port):
-        self.url, self.times, self.is_over = f"http://127.0.0.1:{port}/health", [], False
+    def __init__(self, address):
+        self.client, self.times, self.is_over = Http(address), [], False
         self.thread = threading.Thread(target=self.run)
         self.thread.start()
 
     def run(self):
         while not self.is_over:
             began = time.monotonic()
-            with urllib.request.urlopen(self.url, timeout=60) as answer:
-                answer.read()
+            self.client.get("/health")
             self.times.append((time.monotonic() - began) * 1000)
             time.sleep(0.1)
 
@@ -90,15 +80,13 @@ class Probe:
         return max(self.times)
 
 
-def measure(binary, ports, options):
-    probe = Probe(ports[2])
-    command = [binary, "load", "--address", f"127.0.0.1:{ports[0]}", "--rest", f"http://127.0.0.1:{ports[2]}", "--json",
-               "--quiet", "--mode", "open", "--rate", options.rate, "--duration", options.duration, "--warmup", "1"]
+def measure(broker, options):
+    probe = Probe(broker.rest)
     try:
-        done = subprocess.run([str(word) for word in command], capture_output=True, text=True, check=True)
+        latency = broker.json("load", "--rest", f"http://{broker.rest}", "--quiet", "--mode", "open", "--rate", options.rate,
+                              "--duration", options.duration, "--warmup", 1)["latency_ms"]
     finally:
         slowest = probe.end()
-    latency = json.loads(done.stdout.splitlines()[-1])["latency_ms"]
     return latency["p50"], latency["p99"], slowest
 
 
@@ -115,22 +103,12 @@ def main():
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     if hard < 1.6 * (options.idle + options.uploads):
         sys.exit(f"crowded: the limit of open files is {hard}; raise it (ulimit -n) to 1.6 times the crowd")
-    ports, rows = [free_port() for _ in range(3)], {"alone": [], "crowded": []}
-    with tempfile.TemporaryDirectory(prefix="crowded-") as folder:
-        addresses = [f"127.0.0.1:{port}" for port in ports]
-        command = [options.tidemill, "start", "--data-dir", f"{folder}/data", "--grpc-addr", addresses[0],
-                   "--http-addr", addresses[1], "--rest-addr", addresses[2]]
-        with open(f"{folder}/log", "wb") as log:
-            broker = subprocess.Popen(command, stdout=log, stderr=log)
-        try:
-            time.sleep(2)
-            for _ in range(options.rounds):
-                rows["alone"].append(measure(options.tidemill, ports, options))
-                with Crowd(ports[2], options.idle, options.uploads):
-                    rows["crowded"].append(measure(options.tidemill, ports, options))
-        finally:
-            broker.send_signal(signal.SIGTERM)
-            broker.wait(timeout=60)
+    rows = {"alone": [], "crowded": []}
+    with Broker(partitions=None, binary=options.tidemill) as broker:
+        for _ in range(options.rounds):
+            rows["alone"].append(measure(broker, options))
+            with Crowd(int(broker.rest.split(":")[1]), options.idle, options.uploads):
+                rows["crowded"].append(measure(broker, options))
     for index, figure in enumerate(("p50 ms", "p99 ms", "slowest /health ms")):
         alone, crowded = ([row[index] for row in rows[name]] for name in ("alone", "crowded"))
         ratio = statistics.median(there / here for here, there in zip(alone, crowded))

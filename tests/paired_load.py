@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Measures two binaries of Tidemill side by side: same machine, same hour, same load tool, rounds in turn.
 
-    tests/paired_load.py --other BEFORE/tidemill [--tidemill target/release/tidemill] [--rounds 5] [point ...]
+  python -m tests.paired_load --other BEFORE/tidemill [--tidemill target/release/tidemill] [--rounds 5] [point ...]
 
 Points: straight, one_task, ten_tasks (at --concurrency in flight), one_at_a_time (one_task, one in flight),
 open (one_task at --rate) and order (the order workload at --concurrency).
@@ -12,12 +11,12 @@ better than 1 is better for --tidemill. Without --other one binary is measured a
 
 What a setting costs is measured with one binary for both:
 
-    tests/paired_load.py --other target/release/tidemill --other-settings "--history off" one_task
-    tests/paired_load.py --other target/release/tidemill --login one_task
+  python -m tests.paired_load --other target/release/tidemill --other-settings "--history off" one_task
+  python -m tests.paired_load --other target/release/tidemill --login one_task
 
 So is REST beside gRPC, with polls for jobs on both sides, because REST has no streams:
 
-    tests/paired_load.py --other target/release/tidemill --by-rest --worker-mode poll open
+  python -m tests.paired_load --other target/release/tidemill --by-rest --worker-mode poll open
 """
 
 import argparse
@@ -27,11 +26,9 @@ import shlex
 import sys
 import tempfile
 
-ROOT = pathlib.Path(__file__).resolve().parents[1]
-sys.path += [str(ROOT / "bench"), str(ROOT / "tests" / "broker")]
-import in_turn  # noqa: E402
-from loaded_broker import LoadedBroker  # noqa: E402
-from login import Login  # noqa: E402
+from bench import in_turn
+from bench.loaded_broker import LoadedBroker
+from tests.harness import ROOT
 
 POINTS = ["straight", "one_task", "ten_tasks", "one_at_a_time", "open", "order"]
 HEAD = (
@@ -135,8 +132,7 @@ def main():
         try:
             settings, more = [*partitions, *shlex.split(arguments.settings)], {}
             if arguments.login:
-                login = Login(arguments.tidemill, folder)
-                settings, more = settings + login.settings, {"scheme": "https://", "environment": login.environment}
+                more = {"tls": True, "users": {"ann": "--role admin"}}
             brokers.append(LoadedBroker("tidemill", arguments.tidemill, folder, settings, **more))
             if arguments.other:
                 brokers.append(LoadedBroker("other", arguments.other, folder, partitions + shlex.split(arguments.other_settings)))

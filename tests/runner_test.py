@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Checks that the test runner reports every kind of failure."""
 
 import contextlib
@@ -7,14 +6,11 @@ import pathlib
 import sys
 import tempfile
 
-ROOT = pathlib.Path(__file__).resolve().parents[1]
-sys.path[:0] = [str(ROOT), str(ROOT / "tests" / "broker")]
-from checks import Suite, expect  # noqa: E402
-
-from tests.runner.main import matching, summarize, with_dependencies  # noqa: E402
-from tests.runner.scheduler import Scheduler  # noqa: E402
-from tests.runner.step import Step, Tier  # noqa: E402
-from tests.runner.steps import all_steps  # noqa: E402
+from tests.harness import Suite, expect
+from tests.runner.main import matching, summarize, with_dependencies
+from tests.runner.scheduler import Scheduler
+from tests.runner.step import Step, Tier
+from tests.runner.steps import all_steps
 
 suite = Suite("runner")
 

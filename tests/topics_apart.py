@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Saturates one topic and measures another one, each with a core of its own.
 
-  topics_apart.py [--seconds 8] [--rate 50] [--flood 64] [--tidemill target/release/tidemill]
+  python -m tests.topics_apart [--seconds 8] [--rate 50] [--flood 64] [--tidemill target/release/tidemill]
 
 A broker with two shards; topic `quiet` lies on one core, topic `flood` on another. Instances of one task are run
 through `quiet` at a steady rate: alone, then while an instance in `flood` goes round and round, which keeps that core
@@ -10,26 +9,20 @@ time, and the ratios. Topics share gateway threads and the disk, and on a machin
 clients and of the gateway threads: what that adds is in the last ratio. No figure fails the run; instances that do
 not complete exactly once do.
 """
+
 import argparse
 import json
 import os
 import pathlib
-import subprocess
-import sys
 import time
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE / "broker"))
-
-import common  # noqa: E402
-import loops  # noqa: E402
+from tests.broker import loops
+from tests.harness import TARGET, Broker
 
 
 def load(broker, topic, core, *arguments):
-    command = [str(common.TIDEMILL), "load", "--address", broker.grpc, "--topic", topic, "--json", "--quiet",
-               *arguments]
     pin = (lambda: os.sched_setaffinity(0, {core})) if core is not None else None
-    return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, preexec_fn=pin)
+    return broker.spawn("load", "--topic", topic, "--json", "--quiet", *arguments, preexec_fn=pin)
 
 
 def finish(process):
@@ -46,13 +39,10 @@ def steady(broker, options, core):
 
 
 def busy_cores(broker, seconds=0.5):
-    def used():
-        fields = pathlib.Path(f"/proc/{broker.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
-    before = used()
+    before = broker.cpu_seconds()
     time.sleep(seconds)
-    return (used() - before) / seconds
+    return (broker.cpu_seconds() - before) / seconds
 
 
 def main():
@@ -60,25 +50,25 @@ def main():
     parser.add_argument("--seconds", type=float, default=8)
     parser.add_argument("--rate", type=float, default=50)
     parser.add_argument("--flood", type=int, default=64)
-    parser.add_argument("--tidemill", type=pathlib.Path, default=common.TARGET / "release" / "tidemill")
+    parser.add_argument("--tidemill", type=pathlib.Path, default=TARGET / "release" / "tidemill")
     options = parser.parse_args()
-    common.TIDEMILL = options.tidemill
     cores = sorted(os.sched_getaffinity(0))
     if len(cores) < 2:
         raise SystemExit("topics_apart: this needs two cores")
-    with common.Broker(partitions=2, flags=["--shards", "2", "--gateway-threads", "2"]) as broker:
+    # The measurement needs one shard and one gateway thread for each of its two topics.
+    with Broker(binary=options.tidemill, flags=["--shards", "2", "--gateway-threads", "2"]) as broker:
         for topic in ("flood", "quiet"):
             broker.run("topic", "create", topic)
         # Partitions 3 and 4, dealt out in turn: the first core has `flood`, the second `quiet`.
         alone = steady(broker, options, cores[-1])
         show("alone", alone, alone)
-        process = pathlib.Path(broker.folder.name) / "loop.bpmn"
+        process = broker.directory / "loop.bpmn"
         process.write_text(loops.GATEWAYS_ONLY)
-        broker.run("deploy", str(process), "--topic", "flood")
-        instance = json.loads(broker.run("create", "loop", "--topic", "flood", "--json").stdout)
+        broker.run("deploy", process, "--topic", "flood")
+        instance = broker.json("create", "loop", "--topic", "flood")
         print(f"the loop takes {busy_cores(broker):.2f} cores")
         show("loop", steady(broker, options, cores[-1]), alone)
-        broker.run("cancel", str(instance["processInstanceKey"]))
+        broker.run("cancel", instance["processInstanceKey"])
         noise = load(broker, "flood", cores[0], "--mode", "closed", "--concurrency", str(options.flood),
                      "--duration", str(options.seconds + 6), "--warmup", "1")
         time.sleep(2)

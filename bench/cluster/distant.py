@@ -21,16 +21,15 @@ import json
 import pathlib
 import subprocess
 import sys
-import time
 
 import measuring
-from networks import Loopback
-from ports import free_address
-from records import Copy
+
+from tests.cluster.records import Replica
+from tests.harness import free_address, same
+from tests.harness.networks import Loopback
 
 
 class Distant(Loopback):
-    name = "loopback with delays"
 
     def __init__(self, size, delay_ms, proxy):
         self.size, self.delay_ms, self.proxy_path, self.proxy = size, delay_ms, proxy, None
@@ -48,10 +47,11 @@ class Distant(Loopback):
         self.proxy.wait()
 
     def addresses(self, node):
-        return self.rows[node][:3]
+        grpc, http, peer, _ = self.rows[node]
+        return [grpc, http, free_address(), peer]
 
-    def advertised(self, node, _):
-        return self.rows[node][3]
+    def advertised(self, peer):
+        return next(row[3] for row in self.rows if row[2] == peer)
 
 
 class Execution:
@@ -61,7 +61,7 @@ class Execution:
         self.begun, self.times_ms = {}, []
 
     def each(self, line):
-        if b'"ELEMENT_ACTIVATING"' not in line and b'"ELEMENT_COMPLETED"' not in line or b'"PROCESS"' not in line:
+        if '"ELEMENT_ACTIVATING"' not in line and '"ELEMENT_COMPLETED"' not in line or '"PROCESS"' not in line:
             return
         record = json.loads(line)
         if record["recordType"] != "EVENT" or record["value"].get("bpmnElementType") != "PROCESS":
@@ -78,15 +78,13 @@ class Execution:
 
 def rebalance(cluster):
     wanted = {partition: (partition - 1) % cluster.size for partition in range(1, cluster.partitions + 1)}
-    until = time.monotonic() + 120
-    while cluster.until_led() != wanted:
-        assert time.monotonic() < until, f"leaders are not where they should be: {cluster.until_led()}"
-        cluster.brokers[0].run("cluster", "rebalance", check=False, timeout=120)
-        time.sleep(0.5)
+    cluster.wait_until_healthy()
+    cluster.brokers[0].run("cluster", "rebalance")
+    same(cluster.wait_for_leaders(), wanted)
 
 
 def terms(cluster):
-    return cluster.brokers[0].seen("term")
+    return measuring.terms(cluster.brokers[0])
 
 
 def run(cluster, options):
@@ -100,7 +98,7 @@ def run(cluster, options):
     rebalance(cluster)
     executions = Execution()
     # One partition per leader.
-    copies = [Copy(broker, broker.node + 1, each=executions.each) for broker in cluster.brokers]
+    copies = [Replica(broker, broker.node + 1, each=executions.each) for broker in cluster.brokers]
     for copy in copies:
         copy.read()
     executions.begun, executions.times_ms = {}, []
@@ -111,7 +109,7 @@ def run(cluster, options):
     after = [measuring.stage_buckets(broker, "committed") for broker in cluster.brokers]
     term_after = terms(cluster)
     for copy in copies:
-        assert copy.read(), f"broker {copy.broker.node} cannot be read: {copy.error}"
+        copy.read()
     return report(cluster, options, line, executions, total(before), total(after), term_before, term_after)
 
 
@@ -160,7 +158,7 @@ def main():
         raise SystemExit(f"{options.proxy} is absent: cargo build --release -p tidemill-bench --bin delay-proxy")
     network = Distant(options.brokers, options.delay_ms, options.proxy)
     with measuring.folder_of(options) as folder:
-        cluster = measuring.our_cluster(folder / "tidemill", options, network, size=options.brokers,
+        cluster = measuring.our_cluster(folder / "tidemill", options, network=network, size=options.brokers,
                                      partitions=options.partitions, replicas=options.copies,
                                      flags=options.broker_flags.split())
         with cluster:

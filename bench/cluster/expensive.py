@@ -15,7 +15,6 @@ the workload's requests succeeds, because it would measure nothing.
 import argparse
 import collections
 import dataclasses
-import http.client
 import importlib
 import itertools
 import json
@@ -31,6 +30,8 @@ from xml.sax.saxutils import escape, quoteattr
 
 # The module has no type annotations.
 measuring: Any = importlib.import_module("measuring")
+# The import above has made the test library available.
+from tests.harness import Api, Refused  # noqa: E402
 
 P99_MS_MAX = 1_000
 MEMORY_FACTOR_MAX = 1.25
@@ -65,20 +66,16 @@ class Client:
     """Sends REST requests, and counts their statuses."""
 
     def __init__(self, address: str) -> None:
-        self.address = address
+        self.api = Api(address)
         self.statuses: list[int] = []
 
     def post(self, path: str, body: bytes, content_type: str = "application/json") -> tuple[int, Any]:
         """Returns the status and the response. Status 0 is a network error."""
-        connection = http.client.HTTPConnection(self.address, timeout=REQUEST_TIMEOUT_SECONDS)
         try:
-            connection.request("POST", f"/v2/{path}", body, {"Content-Type": content_type})
-            response = connection.getresponse()
-            status, text = response.status, response.read().decode()
-        except (OSError, http.client.HTTPException) as error:
+            response = self.api.request("POST", path, body, {"Content-Type": content_type}, timeout=REQUEST_TIMEOUT_SECONDS)
+            status, text = response.status, response.text
+        except Refused as error:
             status, text = 0, str(error)
-        finally:
-            connection.close()
         self.statuses.append(status)
         return status, json.loads(text) if status == 200 else text
 
@@ -259,12 +256,7 @@ def cancellations(client: Client) -> Request:
 
 
 def incident_count(client: Client) -> int:
-    connection = http.client.HTTPConnection(client.address, timeout=REQUEST_TIMEOUT_SECONDS)
-    try:
-        connection.request("GET", "/query/incidents")
-        return connection.getresponse().read().count(b"--memory")
-    finally:
-        connection.close()
+    return client.api.request("GET", "/query/incidents").text.count("--memory")
 
 
 GATEWAYS = '<exclusiveGateway id="a"/><exclusiveGateway id="b"/>'
@@ -325,14 +317,14 @@ class Result:
 
 def peak_mib(broker: Any) -> int:
     if not broker.is_running():
-        raise RuntimeError(f"broker {broker.node} has exited\n{broker.cluster.logs()}")
+        raise RuntimeError(f"broker {broker.node} has exited")
     lines = pathlib.Path(f"/proc/{broker.process.pid}/status").read_text().splitlines()
     kib = {line.split(":")[0]: int(line.split()[1]) for line in lines if line.endswith(" kB")}
     return (kib["VmHWM"] - kib["RssFile"]) // 1024
 
 
 def term(cluster: Any) -> int:
-    return max(int(broker.seen("term").get(1, 0)) for broker in cluster.brokers)
+    return max(int(measuring.terms(broker).get(1, 0)) for broker in cluster.brokers)
 
 
 def repeat(request: Request, numbers: "itertools.count[int]", count_max: float, deadline: float) -> int:
@@ -353,9 +345,8 @@ def run(name: str, in_flight: int, options: argparse.Namespace) -> Result:
         measuring.our_cluster(directory, options, partitions=1, flags=flags) as cluster,
         ThreadPoolExecutor(in_flight + 1) as threads,
     ):
-        leader = cluster.leader()
         # The first leader may hand over to the preferred one.
-        leader.first_accepted(time.monotonic())
+        cluster.wait_until_healthy()
         leader, first_term = cluster.leader(), term(cluster)
         client = Client(leader.http)
         request = WORKLOADS[name](client)

@@ -7,13 +7,13 @@ import sys
 import tempfile
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(ROOT / folder) for folder in ("bench", "bench/engines", "tests/cluster", "tests/broker")]
+sys.path[:0] = [str(ROOT / folder) for folder in ("", "bench", "bench/engines")]
 sys.dont_write_bytecode = True
 
 import in_turn  # noqa: E402
 import programs  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from networks import Loopback  # noqa: E402
+
+from tests.harness import Cluster  # noqa: E402
 
 TARGET = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "release"
 
@@ -36,9 +36,13 @@ def folder_of(options):
         yield pathlib.Path(name)
 
 
-def our_cluster(folder, options, network=None, **more):
+def our_cluster(folder, options, **more):
     folder.mkdir(parents=True, exist_ok=True)
-    return Cluster(folder, options.tidemill, network or Loopback(), **more)
+    return Cluster(directory=folder, binary=options.tidemill, **more)
+
+
+def terms(broker):
+    return {row["partition"]: row["term"] for row in broker.get("/cluster")["partitions"]}
 
 
 def measured(options, command, **more):

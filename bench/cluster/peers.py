@@ -11,7 +11,8 @@ from collections.abc import Sequence
 import measuring
 import programs
 from in_turn import Result, System, until
-from ports import free_address
+
+from tests.harness import free_address
 
 NUMBERS = (1, 2, 3)
 

@@ -32,22 +32,23 @@ class Ours(in_turn.System):
         super().__init__()
         self.folder, self.options, self.replicas, self.runs = folder, options, replicas, 0
         self.cluster = measuring.our_cluster(folder / self.name, options, size=replicas + 1, partitions=1,
-                                             replicas=replicas, first=replicas)
+                                             replicas=replicas, start=False)
         self.cluster.__enter__()
+        self.cluster.start(self.cluster.brokers[:replicas])
         self.servers = [broker.process for broker in self.cluster.brokers[:replicas]]
 
     def go_on(self):
         super().go_on()
-        self.cluster.until_led()
+        self.cluster.wait_for_leaders()
 
     def end(self):
-        self.cluster.__exit__()
+        self.cluster.__exit__(None, None, None)
 
     def append(self, in_flight, warmup, seconds, *more):
         self.runs += 1
         folder = self.folder / f"client-{self.runs}"
         folder.mkdir()
-        *brokers, client = (broker.peer for broker in self.cluster.brokers)
+        *brokers, client = (broker.membership["--peer-addr"] for broker in self.cluster.brokers)
         command = [self.options.tidemill, "bench", "replicated", "--contact-points", ",".join(brokers), "--peer-addr",
                    client, "--directory", folder, "--bytes", self.options.bytes, "--record", self.options.record,
                    "--in-flight", in_flight, "--seconds", seconds, "--warmup", warmup, *more]

@@ -14,8 +14,9 @@ from collections.abc import Sequence
 
 import programs
 from in_turn import Failed, Result, System, measured, until
-from loaded_broker import ROOT, LoadedBroker, LoadedCluster, listens
-from ports import free_address
+from loaded_broker import ROOT, LoadedBroker, LoadedCluster
+
+from tests.harness import free_address, is_listening
 
 # For a Java program to start, and for an answer beyond the time of its measurement.
 JAVA_SECONDS_MAX = 600
@@ -111,7 +112,7 @@ class Single(System):
     def serve(self, name: str, command: Sequence[object], address: str, **more: object) -> None:
         server = self.spawn(name, command, **more)
         self.servers.append(server)
-        until(lambda: listens(address), f"{name} in {self.folder}", server)
+        until(lambda: is_listening(address), f"{name} in {self.folder}", server)
 
     def java(self, main: str, *arguments: object, options: Sequence[str] = ()) -> Sequence[object]:
         classes = self.program("classes")

@@ -15,22 +15,19 @@ import bisect
 import contextlib
 import dataclasses
 import importlib
-import json
 import pathlib
 import statistics
-import subprocess
 import sys
 import tempfile
 import time
-import urllib.error
-import urllib.request
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-# The suites' helpers, such as those that start servers, import each other by their plain names.
-sys.path += [str(ROOT / directory) for directory in ("bench", "bench/cluster", "tests/sinks")]
+from tests.harness import ROOT, eventually
+
+# These scripts import each other by their plain names.
+sys.path += [str(ROOT / directory) for directory in ("bench", "bench/cluster")]
 
 # These modules have no type annotations.
 measuring: Any = importlib.import_module("measuring")
@@ -99,7 +96,7 @@ class Target:
         """Deletes the data of a run. It can also verify that the data is complete."""
 
 
-class Broker:
+class SinkSystem:
     """A broker with one partition. By default, it retains its whole log."""
 
     def __init__(
@@ -108,27 +105,11 @@ class Broker:
         flags = ["--partitions", "1", "--history", history, "--sink-dir", directory, *log_flags]
         self.binary = binary
         self.system = loaded_broker.LoadedBroker(name, binary, directory, flags)
-        # The gRPC port opens before the HTTP port does, and before the partition has a leader.
-        wait = [binary, "status", "--address", self.system.address, "--wait", "60"]
-        try:
-            subprocess.run(wait, check=True, stdout=subprocess.DEVNULL)
-            in_turn.until(lambda: loaded_broker.listens(self.system.http), name, self.system.servers[0])
-        except BaseException:
-            self.close()
-            raise
+        self.api = self.system.broker
 
     def close(self) -> None:
         self.system.end()
 
-    def call(self, path: str, body: Json | None = None) -> Any:
-        """Sends a GET request, or a POST request if there is a body."""
-        data = None if body is None else json.dumps(body).encode()
-        request = urllib.request.Request(f"http://{self.system.http}{path}", data, {"content-type": "application/json"})
-        try:
-            with urllib.request.urlopen(request, timeout=DRAIN_SECONDS_MAX) as response:
-                return json.loads(response.read() or "null")
-        except urllib.error.HTTPError as error:
-            raise SystemExit(f"{path}: {error.read().decode()}") from None
 
     def load(self, rate: int, seconds: float, warmup: float = 0) -> Json:
         """Runs one-task instances at a fixed rate, and returns the report of `tidemill load`."""
@@ -136,32 +117,34 @@ class Broker:
         return dict(self.system.under_load(self.binary, *flags))
 
     def status(self, sink: str) -> Json:
-        (status,) = (status for status in self.call("/sinks")["sinks"] if status["sink"] == sink)
+        (status,) = (status for status in self.api.get("/sinks")["sinks"] if status["sink"] == sink)
         return dict(status)
 
     def heap_mib(self) -> float:
         """The resident memory that is not backed by files."""
-        fields = in_turn.read(self.system.servers[0].pid, "status").split()
-        return int(fields[fields.index("RssAnon:") + 1]) / 1024
+        return float(self.api.resident_bytes("RssAnon")) / (1 << 20)
 
     def until_drained(self, sink: str) -> float:
         """Waits until the target has acknowledged the whole log. Returns the peak of `heap_mib` during the wait."""
-        deadline, peak = time.monotonic() + DRAIN_SECONDS_MAX, 0.0
-        while True:
-            status, peak = self.status(sink), max(peak, self.heap_mib())
-            if status["skippedRecords"] or status["deadLetters"] or time.monotonic() > deadline:
+        heaps = []
+
+        def is_drained() -> bool:
+            status = self.status(sink)
+            heaps.append(self.heap_mib())
+            if status["skippedRecords"] or status["deadLetters"]:
                 raise SystemExit(f"the sink did not export the whole log: {status}")
-            if status["state"] == "running" and status["nextPosition"] > 1 and not status["lagRecords"]:
-                return peak
-            time.sleep(POLL_SECONDS)
+            return bool(status["state"] == "running" and status["nextPosition"] > 1 and not status["lagRecords"])
+
+        eventually(lambda: f"the export: {self.status(sink)}", is_drained, DRAIN_SECONDS_MAX, POLL_SECONDS)
+        return max(heaps)
 
     def drain(self, sink: str, settings: Json) -> tuple[float, float]:
         """Exports the log with a temporary sink. Returns the seconds that this took, and the growth of the heap in MiB."""
         heap, start = self.heap_mib(), time.monotonic()
-        self.call(f"/sinks/{sink}", settings)
+        self.api.post(f"/sinks/{sink}", settings)
         peak = self.until_drained(sink)
         seconds = time.monotonic() - start
-        self.call(f"/sinks/{sink}/remove", {})
+        self.api.post(f"/sinks/{sink}/remove", {})
         return seconds, peak - heap
 
 
@@ -173,8 +156,8 @@ def lags(samples: Sequence[tuple[float, int, int]]) -> list[float]:
     ]
 
 
-def measure_lag(broker: Broker, settings: Json, rate: int, seconds: float) -> Json:
-    broker.call("/sinks/lag", settings | {"from": "now"})
+def measure_lag(broker: SinkSystem, settings: Json, rate: int, seconds: float) -> Json:
+    broker.api.post("/sinks/lag", settings | {"from": "now"})
     broker.load(rate, min(seconds, 1))
     broker.until_drained("lag")
     samples = []
@@ -185,19 +168,19 @@ def measure_lag(broker: Broker, settings: Json, rate: int, seconds: float) -> Js
             samples.append((time.monotonic(), status["nextPosition"], status["nextPosition"] + status["lagRecords"]))
             time.sleep(POLL_SECONDS)
     broker.until_drained("lag")
-    broker.call("/sinks/lag/remove", {})
+    broker.api.post("/sinks/lag/remove", {})
     ages = lags(samples)
     return {"load_per_s": load.result()["completed_per_s"], "lag_median_s": statistics.median(ages), "lag_max_s": max(ages)}
 
 
-def export_backlog(broker: Broker, directory: pathlib.Path, instances: int) -> Backlog:
+def export_backlog(broker: SinkSystem, directory: pathlib.Path, instances: int) -> Backlog:
     broker.drain("backlog", {"type": "file", "path": str(directory / "backlog"), "rotate-bytes": "64G"})
     (path,) = directory.glob("backlog/*/*.jsonl")
     with path.open("rb") as lines:
         return Backlog(path, sum(1 for _ in lines), instances)
 
 
-def compare(broker: Broker, target: Target, directory: pathlib.Path, options: argparse.Namespace) -> Json:
+def compare(broker: SinkSystem, target: Target, directory: pathlib.Path, options: argparse.Namespace) -> Json:
     fill_seconds = max(1, options.instances / LOAD_RATE_MAX)
     instances = broker.load(round(options.instances / fill_seconds), fill_seconds)["started"]
     _, memory_mib = broker.drain("warmup", target.settings("warmup"))
@@ -266,7 +249,7 @@ def main(target_type: type[Target], description: str | None) -> int:
     with contextlib.ExitStack() as stack:
         directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(dir=options.directory))).resolve()
         target = target_type(directory, stack)
-        broker = stack.enter_context(contextlib.closing(Broker("tidemill", options.tidemill, directory, target.history)))
+        broker = stack.enter_context(contextlib.closing(SinkSystem("tidemill", options.tidemill, directory, target.history)))
         result = compare(broker, target, directory, options)
     print(report(result))
     measuring.keep(options, {"target": target_type.__name__, **result})

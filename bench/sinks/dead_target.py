@@ -8,16 +8,14 @@ first, so that the measurement includes the skipping of records.
 """
 
 import contextlib
-import importlib
 import pathlib
 import socket
 import sys
 import tempfile
-from typing import Any
+
+from tests.harness import free_address
 
 from . import common
-
-ports: Any = importlib.import_module("ports")
 
 P99_RATIO_MAX = 1.1
 LOG_FLAGS = ("--log-retention-bytes", "0", "--snapshot-log-bytes", "32M")
@@ -25,16 +23,16 @@ SINK_LOG_BYTES = 128 << 20
 FILLER_BYTES = 1 << 20
 
 
-def add_sinks(broker: common.Broker, address: str) -> None:
+def add_sinks(broker: common.SinkSystem, address: str) -> None:
     policy = {"on-lag": "skip", "log-bytes": SINK_LOG_BYTES}
-    broker.call("/sinks/kafka", {"type": "kafka", "url": address, **policy})
-    broker.call("/sinks/webhook", {"type": "webhook", "url": f"http://{address}/", **policy})
+    broker.api.post("/sinks/kafka", {"type": "kafka", "url": address, **policy})
+    broker.api.post("/sinks/webhook", {"type": "webhook", "url": f"http://{address}/", **policy})
 
 
-def fill_log(broker: common.Broker) -> None:
+def fill_log(broker: common.SinkSystem) -> None:
     """A message is in the log at least twice: as a command and as an event."""
     for _ in range(SINK_LOG_BYTES // FILLER_BYTES):
-        broker.call("/v2/messages/publication", {"name": "filler", "variables": {"text": "x" * FILLER_BYTES}})
+        broker.api.post("/v2/messages/publication", {"name": "filler", "variables": {"text": "x" * FILLER_BYTES}})
 
 
 def main() -> int:
@@ -47,10 +45,10 @@ def main() -> int:
         directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(dir=options.directory))).resolve()
         # The kernel completes connections to this socket, but nothing reads from them.
         silent = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
-        targets = {"no-sink": None, "refusing": ports.free_address(), "hanging": f"127.0.0.1:{silent.getsockname()[1]}"}
+        targets = {"no-sink": None, "refusing": free_address(), "hanging": f"127.0.0.1:{silent.getsockname()[1]}"}
         brokers = {}
         for name, address in targets.items():
-            broker = common.Broker(name, options.tidemill, directory, log_flags=LOG_FLAGS)
+            broker = common.SinkSystem(name, options.tidemill, directory, log_flags=LOG_FLAGS)
             brokers[name] = stack.enter_context(contextlib.closing(broker))
             if address:
                 add_sinks(broker, address)
@@ -58,7 +56,7 @@ def main() -> int:
         for number, point, system in in_turn.rounds([it.system for it in brokers.values()], [options.rate], options.rounds):
             broker = brokers[system.name]
             report = broker.load(options.rate, options.seconds, warmup=0.5)
-            skipped = sum(sink["skippedRecords"] for sink in broker.call("/sinks")["sinks"])
+            skipped = sum(sink["skippedRecords"] for sink in broker.api.get("/sinks")["sinks"])
             results.append({**report, "system": system.name, "point": point, "round": number, "skipped": skipped})
             common.measuring.keep(options, results[-1])
     figures = [*in_turn.figures("instances"), in_turn.Figure("skipped records", lambda result: result["skipped"])]

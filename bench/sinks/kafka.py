@@ -18,7 +18,7 @@ from typing import Any
 from . import common
 
 confluent_kafka: Any = importlib.import_module("confluent_kafka")
-kafka_server: Any = importlib.import_module("kafka_server")
+kafka_server: Any = importlib.import_module("tests.sinks.kafka_server")
 
 PRODUCER_SETTINGS = {
     "acks": "all",

@@ -18,7 +18,7 @@ from typing import Any
 from . import common
 
 # This module has no type annotations.
-opensearch_server: Any = importlib.import_module("opensearch_server")
+opensearch_server: Any = importlib.import_module("tests.sinks.opensearch_server")
 
 # The types of a one-task instance's events that the sink exports by default.
 VALUE_TYPES = ["PROCESS_INSTANCE", "PROCESS_INSTANCE_CREATION", "JOB", "VARIABLE"]

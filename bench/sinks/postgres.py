@@ -13,7 +13,7 @@ from typing import Any
 from . import common
 
 # This module has no type annotations.
-postgres_server: Any = importlib.import_module("postgres_server")
+postgres_server: Any = importlib.import_module("tests.sinks.postgres_server")
 
 
 class Postgres(common.Target):

@@ -1,14 +1,10 @@
-#!/usr/bin/env python3
 """Tests ad-hoc sub-processes through gRPC, REST, the command line and the history, across a crash of the broker."""
 
 import json
 import sys
-import urllib.error
-import urllib.request
 
-from calls import Client, is_refused, protocol
-from checks import Suite, eventually, expect
-from common import PATIENCE_SECONDS, Broker
+from tests.harness import Broker, Suite, eventually, expect, expect_refused
+from tests.harness.rpc import Client, protocol
 
 suite = Suite("ad-hoc sub-processes")
 
@@ -27,27 +23,6 @@ def deploy(client, process, inside, extensions="", scope="tools"):
         <zeebe:adHoc outputCollection="results" outputElement="=result"/></extensionElements>{inside}</adHocSubProcess>
       </process></definitions>"""
     client.deploy_text(f"{process}.bpmn", text)
-
-
-def post(broker, path, body):
-    request = urllib.request.Request(
-        f"http://{broker.http}/v2/{path}", json.dumps(body).encode(), {"content-type": "application/json"}
-    )
-    try:
-        with urllib.request.urlopen(request, timeout=PATIENCE_SECONDS) as response:
-            return response.status, json.loads(response.read() or "null")
-    except urllib.error.HTTPError as error:
-        return error.code, json.loads(error.read())
-
-
-def found(broker, resource, **filters):
-    """Waits until a search has results."""
-
-    def search():
-        status, body = post(broker, f"{resource}/search", {"filter": filters})
-        return status == 200 and body["items"]
-
-    return eventually(f"{resource} {filters}", search)
 
 
 def take(client, job_type):
@@ -69,8 +44,8 @@ def decide(client, job, activate=(), is_fulfilled=False):
 
 
 def expect_results(broker, instance, expected):
-    found(broker, "process-instances", processInstanceKey=instance, state="COMPLETED")
-    (variable,) = found(broker, "variables", scopeKey=instance, name="results")
+    broker.find("process-instances", processInstanceKey=instance, state="COMPLETED")
+    (variable,) = broker.find("variables", scopeKey=instance, name="results")
     expect(json.loads(variable["value"]) == expected, f"{variable}")
 
 
@@ -79,9 +54,9 @@ def activation(broker):
     with Client(broker.grpc) as client:
         deploy(client, "manual", task("call") + task("write"))
         for instance in [str(client.create("manual")) for _ in range(broker.partitions)]:
-            (tools,) = found(broker, "element-instances", processInstanceKey=instance, type="AD_HOC_SUB_PROCESS")
+            (tools,) = broker.find("element-instances", processInstanceKey=instance, type="AD_HOC_SUB_PROCESS")
             key = tools["elementInstanceKey"]
-            waits = json.loads(broker.get(f"/v2/process-instances/{instance}/statistics/wait-states")[1])["items"]
+            waits = broker.get(f"/v2/process-instances/{instance}/statistics/wait-states")["items"]
             expect(waits == [{"elementId": "tools", "waitingCount": 1}], f"{waits}")
             call = {"elements": [{"elementId": "call"}]}
             for scope, body, expected in [
@@ -94,14 +69,14 @@ def activation(broker):
                 (key, {"elements": call["elements"] * 1001}, 400),
                 (key, call, 204),
             ]:
-                status, problem = post(broker, f"element-instances/ad-hoc-activities/{scope}/activation", body)
+                status, problem = broker.request("POST", f"element-instances/ad-hoc-activities/{scope}/activation", body)
                 expect(status == expected, f"{str(body)[:100]}: {status} {problem}")
             refused = broker.run("activate", key, "unknown", check=False)
             expect(refused.returncode and "no element 'unknown'" in refused.stderr, refused.stderr)
             broker.run("activate", key, "write", "--cancel-remaining", "--variables", '{"result": 7}')
             client.complete(take(client, "write"))
             expect_results(broker, instance, [7])
-            flows = found(broker, "element-instances", elementInstanceScopeKey=key)
+            flows = broker.find("element-instances", elementInstanceScopeKey=key)
             states = sorted((flow["type"], flow["state"]) for flow in flows)
             expect(
                 states == [("AD_HOC_SUB_PROCESS_INNER_INSTANCE", it) for it in ("COMPLETED", "TERMINATED")], f"{states}"
@@ -116,10 +91,10 @@ def worker(broker):
         instance = str(client.create("agent"))
         job = take(client, "agent")
         client.call("FailJob", protocol.FailJobRequest(jobKey=job.key, retries=0))
-        (incident,) = found(broker, "incidents", errorType="AD_HOC_SUB_PROCESS_NO_RETRIES")
+        (incident,) = broker.find("incidents", errorType="AD_HOC_SUB_PROCESS_NO_RETRIES")
         broker.run("resolve", incident["incidentKey"])
         job = take(client, "agent")
-        is_refused("INVALID_ARGUMENT", "cannot both", decide, client, job, ["fast"], True)
+        expect_refused("INVALID_ARGUMENT", "cannot both", decide, client, job, ["fast"], True)
         decide(client, job, ["fast", "slow"])
         deploy(client, "agent", task("fast") + task("slow"), definition, scope="renamed")
         broker.run("migrate", instance, "--to", "agent", "--map", "tools=renamed")
@@ -130,12 +105,10 @@ def worker(broker):
     with Client(broker.grpc) as client:
         client.complete(take(client, "slow"))
     expect_results(broker, instance, ["fast", "slow"])
-    jobs = found(broker, "jobs", processInstanceKey=instance, kind="AD_HOC_SUB_PROCESS")
+    jobs = broker.find("jobs", processInstanceKey=instance, kind="AD_HOC_SUB_PROCESS")
     expect([job["state"] for job in jobs] == ["COMPLETED"] * 2, f"{jobs}")
 
 
 if __name__ == "__main__":
-    with Broker(flags=["--history", "full"]) as started:
-        for title, check in suite.checks:
-            suite.one(title, check, started)
-    sys.exit(suite.tally())
+    with Broker() as started:
+        sys.exit(suite.main(started))

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Backup stores that misbehave: a bucket that throttles or drops connections, a filesystem without hard links, lost objects.
 
 The bucket is a small in-process imitation of S3 that can inject faults. backups.py uses an independent one.
@@ -12,7 +11,6 @@ import pathlib
 import re
 import shutil
 import ssl
-import subprocess
 import sys
 import tempfile
 import threading
@@ -20,9 +18,8 @@ import urllib.parse
 from unittest import mock
 from xml.sax.saxutils import escape
 
-from certificates import server_certificate
-from checks import Skipped, Suite, eventually, expect
-from common import PATIENCE_SECONDS, ROOT, TIDEMILL, Broker
+from tests.harness import PROCESSES, TIMEOUT_SECONDS, Broker, Suite, eventually, expect, require, tidemill
+from tests.harness.certificates import server_certificate
 
 suite = Suite("backup_stores")
 # Faults besides HTTP status codes: the connection is closed before or after the request takes effect.
@@ -119,7 +116,7 @@ def bucket(scheme="http"):
 
 
 def backup(*arguments):
-    return subprocess.run([TIDEMILL, "backup", *arguments], capture_output=True, text=True, timeout=300)
+    return tidemill("backup", *arguments, check=False)
 
 
 @suite.check("S3 requests are retried, conditional puts and deletes included")
@@ -172,24 +169,21 @@ def prefixes():
 
 @suite.check("a directory store needs no hard links")
 def without_hard_links():
-    if not shutil.which("strace"):
-        raise Skipped("strace is missing")
+    require("strace")
     for error in ("EOPNOTSUPP", "EPERM", "ENOSYS"):
         with tempfile.TemporaryDirectory() as directory:
             store = ["--backup-store", f"{directory}/store"]
             # With -D the broker stays the direct child, and strace ends with it.
             strace = ["strace", "-D", "-f", "--seccomp-bpf", "-o", f"{directory}/trace", "-e", "trace=/^link(at)?$"]
             strace += ["-e", f"inject=/^link(at)?$:error={error}"]
-            broker = Broker(partitions=1, flags=store)
-            broker.command = lambda command=broker.command, strace=strace: [*strace, *command()]
-            with broker:
+            with Broker(partitions=1, flags=store, prefix=strace) as broker:
                 broker.run("backup", "create", "1")
                 broker.run("backup", "verify", "1", *store)
                 for copy in (1, 2):
                     place = ["--data-dir", f"{directory}/copy-{copy}", "--cluster-size", "3", "--json"]
-                    command = [*strace, TIDEMILL, "backup", "restore", "1", *store, *place]
-                    done = subprocess.run(command, capture_output=True, text=True)
-                    expect(done.returncode == 0 and json.loads(done.stdout)["copy"] == copy, done.stdout + done.stderr)
+                    restore = broker.spawn("backup", "restore", 1, *store, *place, prefix=strace)
+                    output, errors = restore.communicate(timeout=TIMEOUT_SECONDS)
+                    expect(restore.returncode == 0 and json.loads(output)["copy"] == copy, output + errors)
 
 
 @suite.check("verify fails for each corrupt or missing object that a restore needs")
@@ -197,11 +191,12 @@ def every_object():
     with tempfile.TemporaryDirectory() as directory:
         root = pathlib.Path(directory) / "store"
         store = ["--backup-store", str(root)]
+        # The backup must contain a snapshot.
         with Broker(partitions=1, flags=[*store, "--backup-log", "--snapshot-log-bytes", "64KiB"]) as broker:
-            process = str(ROOT / "tests" / "processes" / "one_task.bpmn")
+            process = str(PROCESSES / "one_task.bpmn")
             broker.run("deploy", process)
             broker.run("create", "one_task", "--variables", json.dumps({"type": "work", "padding": "x" * 100_000}))
-            eventually("a snapshot", lambda: list(broker.data_dir.rglob("*.snapshot")), seconds=PATIENCE_SECONDS)
+            eventually("a snapshot", lambda: list(broker.data_dir.rglob("*.snapshot")))
             broker.run("backup", "create", "1")
             broker.run("topic", "create", "later", "--partitions", "1")
             broker.run("deploy", process, "--topic", "later")
@@ -209,7 +204,7 @@ def every_object():
             def is_archived():
                 return any(root.glob("log/*/2/*[0-9]")) and "log up to" in backup("verify", "1", *store).stdout
 
-            eventually("the topic's log in the store", is_archived, seconds=PATIENCE_SECONDS, pause=0.5)
+            eventually("the topic's log in the store", is_archived, pause=0.5)
             broker.stop()
         verified = backup("verify", "1", *store)
         expect("log up to" in verified.stdout, verified.stdout + verified.stderr)

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Backups, the archived log and a standby follow topics that grow or are deleted.
 
-backup_topics.py [WORD...]
+  python -m tests.broker.backup_topics [WORD...]
 
 WORDs select checks by title.
 """
@@ -11,17 +10,16 @@ import json
 import sys
 import time
 
-from backups import PROCESS, backup, check_restored, in_topic, jobs_in, text_of, until_logged
-from checks import Suite, expect
-from restored_clusters import wait_for, wait_until_healthy
-from standby import Site, catch_up, command, documented_clusters, expect_refusal, launched, restart, result
+from tests.broker.backups import PROCESS, backup, check_restored, in_topic, jobs_in, text_of, until_logged
+from tests.broker.standby import Site, catch_up, command, documented_clusters, expect_refusal, restart, result
+from tests.harness import Suite, eventually, expect
 
 suite = Suite("backup_topics")
 
 
 def restore(site, broker, *words, check=True):
     place = ["--backup-store", site.store, "--data-dir", str(broker.data_dir)]
-    return broker.run("backup", "restore", *map(str, words), *place, check=check)
+    return broker.run("backup", "restore", *words, *place, check=check)
 
 
 def restored(site, *words, partitions=2):
@@ -35,30 +33,24 @@ def at(ms):
 
 
 def topic_events(broker):
-    return [it for it in broker.records('"TOPIC"') if (it["valueType"], it["recordType"]) == ("TOPIC", "EVENT")]
-
-
-def topic_names(broker):
-    return [topic["name"] for topic in result(broker.run("topic", "list", "--json"))["topics"]]
+    return [it for it in broker.records('"TOPIC"', partition=1) if (it["valueType"], it["recordType"]) == ("TOPIC", "EVENT")]
 
 
 def grow(broker, count, *words):
-    broker.run("cluster", "change", "--partitions", str(count), *words)
+    broker.run("cluster", "change", "--partitions", count, *words)
 
 
 def finish_growth(broker, count):
     """Waits until a growth that the broker was restored in is complete, so that all its records can be read."""
     if topic_events(broker):
-        wait_for("the growth", lambda: topic_events(broker)[-1]["value"].get("stage", "ACTIVE") == "ACTIVE")
-        added = topic_events(broker)[-1]["value"]["firstPartition"]
-        ids, page = [*range(1, broker.partitions + 1), *range(added, added + count)], broker.page
-        broker.partitions, broker.page = count, lambda number, position: page(ids[number - 1], position)
+        eventually("the growth", lambda: topic_events(broker)[-1]["value"].get("stage", "ACTIVE") == "ACTIVE")
+        eventually("the new partitions", lambda: len(broker.topics()["default"]) == count)
         broker.run("status", "--wait", "120")
 
 
 def verify_all(site, broker):
-    for made in result(broker.run("backup", "list", "--backup-store", site.store, "--json"))["backups"]:
-        broker.run("backup", "verify", str(made["id"]), "--backup-store", site.store)
+    for made in broker.json("backup", "list", "--backup-store", site.store)["backups"]:
+        broker.run("backup", "verify", made["id"], "--backup-store", site.store)
 
 
 @suite.check("a topic that grows under load is restored from every backup, at every stage, and by a standby")
@@ -113,7 +105,7 @@ def deletion():
         for name in ("old", "brief"):
             primary.run("topic", "delete", name, "--yes", "--force")
         deleted_ms = next(event["timestamp"] for event in topic_events(primary) if event["intent"] == "DELETED")
-        wait_for("the deletion", lambda: len(list((primary.data_dir / "partitions").iterdir())) == 1)
+        eventually("the deletion", lambda: len(list((primary.data_dir / "partitions").iterdir())) == 1)
         primary.run("sinks", "resume", "backup-log")
         primary.kill()
         primary.start()
@@ -123,7 +115,7 @@ def deletion():
         command([standby], "promote", "--force")
 
         def expect_state(broker, partition):
-            expect(topic_names(broker) == ["default", "old"] and jobs_in(broker, "old") == 1, topic_names(broker))
+            expect(list(broker.topics()) == ["default", "old"] and jobs_in(broker, "old") == 1, broker.topics())
             stored = sorted(path.name for path in (broker.data_dir / "partitions").iterdir())
             expect(stored == ["1", str(partition)], stored)
 
@@ -137,7 +129,7 @@ def deletion():
         in_topic(primary, "old")
         until_logged(primary, time.time())
         verify_all(site, primary)
-        primary.run("backup", "delete", str(first))
+        primary.run("backup", "delete", first)
         archived = {path.parent.name for path in site.folder.glob("store/log/*/*/*")}
         expect(archived == {"1", "6"}, f"the store has log of partitions {archived}")
         with restored(site, "--to", "latest", partitions=1) as broker:
@@ -147,12 +139,15 @@ def deletion():
 @suite.check("a standby cluster follows growth and concurrent deletions and backups, and a single broker restores them")
 def cluster():
     with Site() as site, concurrent.futures.ThreadPoolExecutor() as pool:
-        primary, standby = documented_clusters(site)
-        wait_until_healthy([launched(broker) for broker in primary])
+        primary_cluster, standby_cluster = documented_clusters(site)
+        primary, standby = primary_cluster.brokers, standby_cluster.brokers
+        primary_cluster.start()
+        primary_cluster.wait_until_healthy()
         first = primary[0]
-        first.run("deploy", str(PROCESS))
+        first.run("deploy", PROCESS)
         traffic = site.traffic(*primary)
-        catch_up([launched(broker) for broker in standby])
+        standby_cluster.start()
+        catch_up(standby)
         for _ in range(3):
             first.run("topic", "create", "doomed", "--partitions", "2", "--replication-factor", "3")
             deleting = pool.submit(first.run, "topic", "delete", "doomed", "--yes", "--force")
@@ -174,13 +169,13 @@ def cluster():
         traffic.end()
         verify_all(site, first)
         point = result(command(standby, "promote", "--force", "--json"))["recoveryPoint"]
-        wait_until_healthy(standby)
+        standby_cluster.wait_until_healthy()
         finish_growth(standby[0], 5)
         refused = restore(site, site.broker(), "--to", "latest", "--cluster-size", 1, check=False)
         expect_refusal(refused, "were added to topic default")
         with restored(site, *at(before_growth["timeMs"]), "--cluster-size", 1, partitions=3) as single:
             for broker, state in ((single, before_growth), (standby[0], point)):
-                expect(topic_names(broker) == ["default", "kept"] and jobs_in(broker, "kept") == 1, topic_names(broker))
+                expect(list(broker.topics()) == ["default", "kept"] and jobs_in(broker, "kept") == 1, broker.topics())
                 note = traffic.check(broker, state)
         return note
 

@@ -8,8 +8,8 @@ import socket
 import struct
 import time
 
-from calls import Client, is_refused
-from checks import eventually, expect
+from tests.harness import Refused, eventually, expect, expect_refused
+from tests.harness.rpc import Client
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 DATA, HEADERS, RST_STREAM, SETTINGS, PING, GOAWAY, WINDOW_UPDATE, CONTINUATION = 0, 1, 3, 4, 6, 7, 8, 9
@@ -97,15 +97,15 @@ def messages(suite, client):
         ):
             suite.one(
                 f"{name} with {title}",
-                is_refused,
+                expect_refused,
                 ["INTERNAL", "INVALID_ARGUMENT"],
                 [],
                 lambda name=name, body=body, stream=stream: client.raw(name, body, stream=stream),
             )
-    suite.one("an unknown RPC is named", is_refused, "UNIMPLEMENTED", "Nope", client.raw, "Nope", b"")
+    suite.one("an unknown RPC is named", expect_refused, "UNIMPLEMENTED", "Nope", client.raw, "Nope", b"")
     suite.one(
         "an unknown service is named",
-        is_refused,
+        expect_refused,
         "UNIMPLEMENTED",
         "no.Such",
         client.raw,
@@ -126,10 +126,9 @@ def refused_or_answered(client, name):
     """Empty requests of RPCs that come with time: any clear refusal, but no silence."""
     codes = ["UNIMPLEMENTED", "INVALID_ARGUMENT", "NOT_FOUND", "UNAVAILABLE"]
     try:
-        is_refused(codes, [], client.raw, name, b"")
-    except AssertionError as error:
-        if "but got an answer" not in str(error):
-            raise
+        client.raw(name, b"")
+    except Refused as refused:
+        expect(refused.code in codes and refused.message.strip(), refused)
 
 
 def frames():
@@ -192,7 +191,7 @@ def noise(broker, count, where):
     noises = [chance.choice(beginnings) + chance.randbytes(chance.randint(0, 5000)) for _ in range(count)]
     with concurrent.futures.ThreadPoolExecutor(10) as threads:
         list(threads.map(lambda data: exchange(where, data, seconds=0.05), noises))
-    expect(broker.process.poll() is None, f"the broker ended; seed {seed}")
+    expect(broker.is_running(), f"the broker ended; seed {seed}")
     return f"seed {seed}"
 
 

@@ -6,13 +6,13 @@ import json
 import resource
 import socket
 import time
-import urllib.request
 
 import grpc
-from bad_bytes import DATA, PREFACE, SETTINGS, address, frame, message, open_call
-from calls import Client, protocol
-from checks import eventually, expect
 from pyzeebe.proto.gateway_pb2_grpc import GatewayStub
+
+from tests.broker.bad_bytes import DATA, PREFACE, SETTINGS, address, frame, message, open_call
+from tests.harness import BACKPRESSURE, Http, Refused, eventually, expect
+from tests.harness.rpc import Client, protocol
 
 CROWD = 3000
 CROWD_CHANNELS = 8
@@ -33,12 +33,9 @@ def held_by_clients(broker):
     return broker.metric("tidemill_gateway_parked_polls") + broker.metric("tidemill_gateway_job_streams")
 
 
-async def until_held(broker, readers):
-    """Until nearly all calls wait at the broker (now and then polls ask again), or one has ended before its time."""
-    for _ in range(600):
-        if held_by_clients(broker) > 0.9 * CROWD or any(reader.done() for reader in readers):
-            return
-        await asyncio.sleep(0.1)
+def is_held(broker, readers):
+    """Whether nearly all calls wait in the broker, or one has ended early. Some polls are always being repeated."""
+    return held_by_clients(broker) > 0.9 * CROWD or any(reader.done() for reader in readers)
 
 
 async def crowd(broker, name, make):
@@ -51,7 +48,7 @@ async def crowd(broker, name, make):
         getattr(GatewayStub(channels[number % CROWD_CHANNELS]), name)(make(number)) for number in range(CROWD)
     ]
     readers = [asyncio.ensure_future(call.read()) for call in calls]
-    await until_held(broker, readers)
+    await asyncio.to_thread(eventually, "the waiting calls", lambda: is_held(broker, readers))
     held, early = held_by_clients(broker), [reader for reader in readers if reader.done()]
     for call in calls[::2]:
         call.cancel()
@@ -116,8 +113,7 @@ def stalled_uploads(broker):
                 connection.sendall(head + b"x" * 10_000)
             open_ones.append(connection)
         for path in ("/health", "/v2/topology"):
-            with urllib.request.urlopen(f"http://{broker.rest}{path}", timeout=60) as answer:
-                expect(answer.status == 200, f"{path}: {answer.status}")
+            Http(broker.rest).get(path)
         note = f"{count} connections, {count // 11} uploads; resident {broker.resident_bytes() >> 20} MiB"
     return note
 
@@ -141,7 +137,7 @@ def cut_stream(broker):
     job_type, instances = "cut", set()
     with Client(broker.grpc) as client:
         for number in range(20):
-            gone = Client(broker.grpc, [("grpc.use_local_subchannel_pool", 1)])
+            gone = Client(broker.grpc)
             call = gone.stub.StreamActivatedJobs(stream(job_type, timeout_ms=1500))
             waiting = gone.stub.ActivateJobs(poll(job_type, timeout_ms=1500))
             time.sleep(0.02)
@@ -152,28 +148,31 @@ def cut_stream(broker):
         worked_off(client, job_type, instances)
 
 
-def worked_off(client, job_type, instances, seconds=120):
-    """Works jobs until every one of these instances had one; none of them may come again after that."""
-    began, todo = time.monotonic(), set(instances)
-    while todo:
-        expect(time.monotonic() - began < seconds, f"{len(todo)} of {len(instances)} jobs did not come")
+def worked_off(client, job_type, instances):
+    """Completes exactly one job of each instance."""
+    todo = set(instances)
+
+    def work():
         for job in client.activate(job_type, wait_ms=1_000):
             expect(job.processInstanceKey in todo, f"job {job.key} came again after it was completed")
             client.complete(job)
             todo.discard(job.processInstanceKey)
+        return not todo
+
+    eventually(lambda: f"{len(todo)} of {len(instances)} jobs", work, pause=0)
 
 
 def slow_reader(broker):
     """A job stream that nobody reads: what does not fit goes to others, what it got comes back."""
     job_type = "slow"
-    with Client(broker.grpc) as client, Client(broker.grpc, [("grpc.use_local_subchannel_pool", 1)]) as lazy:
+    with Client(broker.grpc) as client, Client(broker.grpc) as lazy:
         call = lazy.stub.StreamActivatedJobs(stream(job_type, timeout_ms=4_000))
-        time.sleep(0.5)
+        eventually("the stream", lambda: any(it["jobType"] == job_type for it in broker.get("/actuator/jobstreams/client")))
         before = broker.resident_bytes()
         instances = {client.create("one_task", type=job_type, text="y" * 20_000) for _ in range(400)}
         grown = broker.resident_bytes() - before
         jobs = eventually(
-            "a job for somebody else", lambda: client.activate(job_type, most=400, timeout_ms=60_000)
+            "a job for somebody else", lambda: client.activate(job_type, count=400, timeout_ms=60_000)
         )
         for job in jobs:
             client.complete(job)
@@ -219,8 +218,10 @@ def results_of_the_gone(broker):
         calls, jobs = [start() for _ in range(50)], []
 
         def have_all_jobs():
-            # One that ends now was refused, so that another one takes its place.
-            calls[:] = [start() if call.done() else call for call in calls]
+            for index, call in enumerate(calls):
+                if call.done():
+                    expect(Refused(call.code().name, call.details(), "").matches(BACKPRESSURE), call)
+                    calls[index] = start()
             jobs.extend(client.activate("gone"))
             return len(jobs) >= len(calls)
 

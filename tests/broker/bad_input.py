@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Bad requests, bad bytes, bad clients: each is answered as by Zeebe, and the broker goes on.
 
-  bad_input.py [--io auto|uring|portable] [rest] [requests] [bytes] [clients]
+  python -m tests.broker.bad_input [--io auto|uring|portable] [rest] [requests] [bytes] [clients]
 
 Starts a broker of two partitions. Some instances wait through it all, new ones are run through in between; in
 the end each of them has completed exactly once, also after a restart.
@@ -10,19 +9,14 @@ the end each of them has completed exactly once, also after a restart.
 import argparse
 import sys
 
-import bad_bytes
-import bad_clients
-import bad_requests
-import bad_rest
-from calls import Client
-from checks import Suite, expect
-from common import Broker
-from probe import Probe
+from tests.broker import bad_bytes, bad_clients, bad_requests, bad_rest
+from tests.broker.probe import Probe
+from tests.harness import Broker, Suite
+from tests.harness.rpc import Client
 
 
 def restart(broker):
-    code = broker.stop()
-    expect(code == 0, f"exit code {code} after SIGTERM")
+    broker.stop()
     broker.start()
 
 
@@ -32,8 +26,8 @@ def main():
     parser.add_argument("parts", nargs="*", default=["rest", "requests", "bytes", "clients"])
     options = parser.parse_args()
     suite = Suite(f"bad_input {options.io}")
-    # With everything on that has routes of its own.
-    with Broker(io=options.io, flags=["--history=full", "--controlled-clock"]) as broker:
+    # Without the flag, the clock's routes refuse a request before they validate it.
+    with Broker(io=options.io, flags=["--controlled-clock"]) as broker:
         probe = Probe(broker)
         if "rest" in options.parts:
             bad_rest.add(suite, broker)

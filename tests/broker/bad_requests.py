@@ -3,9 +3,11 @@ that names what and where. The broker has two partitions."""
 
 import json
 
-from calls import PARTITION_KEYS, PROCESSES, is_refused, protocol
+from tests.harness import PROCESSES, expect_refused
+from tests.harness.rpc import protocol
 
 MIB = 1 << 20
+PARTITION_KEYS = 1 << 51
 UNKNOWN = PARTITION_KEYS + 10**12
 KEYED = {
     "CompleteJob": lambda key: protocol.CompleteJobRequest(jobKey=key),
@@ -30,9 +32,9 @@ def deployment(*resources):
     return protocol.DeployResourceRequest(resources=resources)
 
 
-def activation(job_type="t", timeout=1000, most=1, **more):
+def activation(job_type="t", timeout=1000, count=1, **more):
     return protocol.ActivateJobsRequest(
-        type=job_type, worker="w", timeout=timeout, maxJobsToActivate=most, requestTimeout=-1, **more
+        type=job_type, worker="w", timeout=timeout, maxJobsToActivate=count, requestTimeout=-1, **more
     )
 
 
@@ -219,7 +221,7 @@ def is_refused_row(client, code, words, name, request, *more):
         client.create("one_task", type="refused")
         (job, *_) = client.activate("refused")
         request = protocol.UpdateJobRetriesRequest(jobKey=job.key, retries=more[0])
-    is_refused(code, words, client.call, name, request)
+    expect_refused(code, words, client.call, name, request)
 
 
 def add(suite, client):

@@ -2,12 +2,10 @@
 none changes anything. What is wrong with a field comes from its description there, so that a new route is asked as well.
 """
 
-import http.client
 import json
 import re
-import time
 
-from checks import expect
+from tests.harness import Api, expect
 
 MIB = 1 << 20
 # A key that nothing has, on a partition that there is.
@@ -36,36 +34,12 @@ WRONG = {
 BOUNDS = {"int32": (-(1 << 31), (1 << 31) - 1), "int64": (-(1 << 63), (1 << 63) - 1)}
 
 
-class Api:
-    """A connection that is kept, as clients do, and the document of the API."""
+class DescribedApi(Api):
+    """The API with its OpenAPI document. Like real clients, it reuses the connection after an error."""
 
     def __init__(self, address):
-        self.address, self.connection, self.slowest = address, None, (0.0, "")
-        status, answer = self.ask("GET", "/v2/openapi.json")
-        expect(status == 200, f"no document: {answer}")
-        self.document = answer
-
-    def ask(self, method, path, body=None, headers=None):
-        """Status and JSON; the body is JSON, or bytes as they are."""
-        data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
-        headers = headers or (JSON if data is not None else {})
-        self.connection = self.connection or http.client.HTTPConnection(self.address, timeout=60)
-        began = time.monotonic()
-        try:
-            self.connection.request(method.upper(), path, data, headers)
-            response = self.connection.getresponse()
-            text = response.read()
-        except (http.client.HTTPException, OSError):
-            self.connection.close()
-            self.connection = None
-            raise
-        seconds = time.monotonic() - began
-        self.slowest = max(self.slowest, (seconds, f"{method} {path}"))
-        if response.status >= 400:
-            media_type = response.headers.get_content_type()
-            expect(media_type == "application/problem+json", f"{method} {path}: {response.status} {media_type}")
-        is_json = "json" in response.headers.get("content-type", "")
-        return response.status, json.loads(text) if is_json else text
+        super().__init__(address, keep_alive=True)
+        self.document = self.get("openapi.json")
 
     def schema(self, schema):
         """A description without references, and without the choice of having none."""
@@ -202,7 +176,8 @@ def broken_forms():
 
 
 def refused(api, method, path, wanted, word, body, headers=None):
-    status, problem = api.ask(method, path, body, headers)
+    status, problem = response = api.request(method.upper(), path, body, headers)
+    expect(response.headers.get_content_type() == "application/problem+json", f"{method} {path} {body!r:.200}: {response!r:.300}")
     if status == 404 and path.endswith("/search"):
         # What it is to be looked for in comes first.
         return
@@ -258,14 +233,14 @@ def ends_of(broker):
     ends = []
     for partition in range(1, broker.partitions + 1):
         position = 0
-        while lines := broker.page(partition, position):
+        while lines := broker.record_page(partition, position):
             position = json.loads(lines[-1])["position"] + 1
         ends.append(position)
     return ends
 
 
 def at_every_route(broker):
-    api, total, failures, ends = Api(broker.rest), 0, [], ends_of(broker)
+    api, total, failures, ends = DescribedApi(broker.rest), 0, [], ends_of(broker)
     for method, path, operation in api.routes():
         # Documents have other forms and no keys; documents.py sends them bad requests.
         if BATCHES.search(path) or NAMED.search(path) or path.startswith("/v2/documents"):
@@ -276,13 +251,12 @@ def at_every_route(broker):
             failures.append(str(failure))
     expect(not failures, "\n".join(failures))
     for partition, end in enumerate(ends, 1):
-        while lines := broker.page(partition, end):
+        while lines := broker.record_page(partition, end):
             records = [json.loads(line) for line in lines]
             events = [record for record in records if record["recordType"] == "EVENT"]
             expect(not events, f"they changed something: {events[:1]}")
             end = records[-1]["position"] + 1
-    seconds, where = api.slowest
-    return f"{total} requests; the slowest took {seconds * 1000:.0f} ms: {where}"
+    return f"{total} requests"
 
 
 def add(suite, broker):

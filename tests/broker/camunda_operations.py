@@ -5,7 +5,7 @@ import functools
 import re
 from dataclasses import dataclass
 
-from common import TARGET
+from tests.harness import TARGET
 
 SCHEMAS = TARGET / "tools" / "camunda-schemas"
 CLIENT = SCHEMAS / "python" / "camunda_orchestration_sdk"

@@ -1,34 +1,26 @@
-#!/usr/bin/env python3
 """Camunda's connector runtime next to the built-in connectors, with the settings of docs/use/camunda-connectors.md.
 
-  camunda_runtime.py [WORD...]
+  python -m tests.broker.camunda_runtime [WORD...]
 
 Needs `python3 -m tests.runner.install connector-runtime`. The connectors are in tests/clients/connector_runtime.
 """
 
-import os
-import pathlib
 import re
 import subprocess
 import sys
-import tempfile
 
-from checks import Suite, eventually, expect
-from common import PATIENCE_SECONDS, ROOT, TARGET, TIDEMILL, Broker
-from documents import PASSWORD, same
-from rest_connector import Mock, connectors, contains, with_environment
-from secret_store import Models, with_start_properties
+from tests.broker.rest_connector import Mock, Tasks, connectors
+from tests.broker.secret_store import with_start_properties
+from tests.harness import PASSWORD, ROOT, TARGET, TIMEOUT_SECONDS, Broker, Suite, contains, eventually, expect, same
 
 RUNTIME = TARGET / "tools" / "connector-runtime"
 PAGE = (ROOT / "docs/use/camunda-connectors.md").read_text()
 REVERSE = "tests:reverse:1"
 RESULT = {"resultExpression": "={out: reversed}"}
 suite = Suite("camunda_runtime")
-directory = tempfile.TemporaryDirectory()
-users, log = pathlib.Path(directory.name, "users.toml"), pathlib.Path(directory.name, "runtime.log")
-flags = ["--history", "full", "--auth", "basic", "--users-file", str(users), *connectors()]
-broker = with_environment(Broker(flags=flags), SECRET_IN_BROKER="of the broker")
-models = Models(broker, "root")
+users = {"root": "--role admin", "connectors": " ".join(re.findall(r"--role \w+", PAGE))}
+broker = Broker(flags=connectors(), users=users, environment={"SECRET_IN_BROKER": "of the broker"})
+models, log = Tasks(broker, "root"), broker.directory / "runtime.log"
 
 
 def start_runtime():
@@ -65,8 +57,8 @@ def failures():
 def inbound():
     properties = {"inbound.type": "tests:once:1", "text": "{{secrets.IN_RUNTIME}}"}
     properties["resultExpression"] = "={event: string length(text)}"
-    models.deploy_xml(with_start_properties("inbound", properties))
-    (variable,) = eventually("the instance", lambda: models.search("variables", name="event"), PATIENCE_SECONDS, 0.3)
+    models.deploy({"inbound.bpmn": with_start_properties("inbound", properties)})
+    (variable,) = models.find("variables", name="event")
     same(variable["value"], str(len("of the runtime")))
 
 
@@ -78,15 +70,10 @@ def built_in():
 
 
 def main():
-    runtime_roles = re.findall(r"--role \w+", PAGE)
-    for user, roles in (("root", ["--role admin"]), ("connectors", runtime_roles)):
-        add = ["user", "add", user, "--users-file", users, *" ".join(roles).split(), "--password-stdin"]
-        subprocess.run([TIDEMILL, *add], input=PASSWORD, text=True, check=True, capture_output=True)
-    os.environ |= {"TIDEMILL_USER": "root", "TIDEMILL_PASSWORD": PASSWORD}
-    with directory, broker:
+    with broker:
         runtime = start_runtime()
         try:
-            eventually("its start", lambda: runtime.poll() or "Started Connectors" in log.read_text(), 2 * PATIENCE_SECONDS, 0.3)
+            eventually("its start", lambda: runtime.poll() or "Started Connectors" in log.read_text(), 2 * TIMEOUT_SECONDS, 0.3)
             expect(runtime.poll() is None, log.read_text())
             failed = suite.main()
             if failed:

@@ -1,26 +1,23 @@
-#!/usr/bin/env python3
 """Nothing that Camunda 8.10 publishes is ignored: each extension, operation and field is executed or rejected by name.
 
-  camunda_surface.py [WORD...]
+  python -m tests.broker.camunda_surface [WORD...]
 
 Needs `python3 -m tests.runner.install camunda-schemas`. WORDs choose checks by title.
 """
 
 import functools
-import http.client
 import itertools
 import json
 import re
 import sys
 
-import modeler_extensions as extensions
-from camunda_operations import UNKNOWN_KEY, operations, variants
-from checks import Suite, eventually, expect
-from common import PATIENCE_SECONDS, ROOT, Broker
-from modeler_extensions import JOB, definitions, node
+from tests.broker import modeler_extensions as extensions
+from tests.broker.camunda_operations import UNKNOWN_KEY, operations, variants
+from tests.broker.modeler_extensions import JOB, definitions, node
+from tests.harness import ROOT, Broker, Suite, eventually, expect
 
 suite = Suite("camunda_surface")
-broker = Broker(partitions=1, flags=["--history", "full"])
+broker = Broker(partitions=1)
 process_ids = (f"process{number:03}" for number in itertools.count())
 MANUAL = (ROOT / "docs/reference/rest-api.md").read_text().partition("## Unsupported endpoints")[2]
 UNSUPPORTED_FIELDS = re.findall(r"`([\w$.]+)`", MANUAL.partition("## Unsupported fields")[2])
@@ -30,45 +27,16 @@ STOP = "zzz"
 FREE_FORM = re.compile(r"/cluster-variables/.* value$")
 
 
-@functools.cache
-def connection():
-    return http.client.HTTPConnection(broker.rest, timeout=PATIENCE_SECONDS)
-
-
-def send(method, path, body=None, media_type="application/json"):
-    data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
-    connection().request(method, path, data, {"content-type": media_type} if data else {})
-    response = connection().getresponse()
-    text = response.read()
-    return response.status, json.loads(text) if text.startswith(b"{") else {}
-
-
-def call(method, path, body=None, status=(200, 204)):
-    found, response = send(method, f"/v2/{path}", body)
-    expect(found in status, f"{method} {path}: {found} {response}")
-    return response
-
-
-def try_deploy(files):
-    part = '--part\r\nContent-Disposition: form-data; name="resources"; filename="{}"\r\n\r\n{}\r\n'
-    body = "".join(part.format(*file) for file in files.items()) + "--part--\r\n"
-    return send("POST", "/v2/deployments", body.encode(), "multipart/form-data; boundary=part")
-
-
-def deploy(files):
-    status, response = try_deploy(files)
-    expect(status == 200, f"{response}: {files}")
-    return response
-
-
 def start(content, after="", **request):
     process_id = next(process_ids)
-    deploy({"p.bpmn": definitions(process_id, content, after=after)})
-    return call("POST", "process-instances", {"processDefinitionId": process_id, **request})["processInstanceKey"]
+    broker.deploy({"p.bpmn": definitions(process_id, content, after=after)})
+    return broker.post("process-instances", {"processDefinitionId": process_id, **request})["processInstanceKey"]
 
 
-def search(path, **filter_):
-    return call("POST", f"{path}/search", {"filter": filter_})["items"]
+def invoke(operation, body=None):
+    """The status, and the response if it is an object."""
+    status, response = broker.request(operation.method, operation.url(), body)
+    return status, response if isinstance(response, dict) else {}
 
 
 def expect_none(problems):
@@ -81,9 +49,9 @@ class Log:
     @classmethod
     def read(cls):
         """The new events. A rejected command ensures that earlier commands were processed."""
-        call("POST", f"jobs/{UNKNOWN_KEY}/completion", status=[404])
+        broker.post(f"jobs/{UNKNOWN_KEY}/completion", status=[404])
         records = []
-        while lines := broker.page(1, cls.position):
+        while lines := broker.record_page(1, cls.position):
             records += map(json.loads, lines)
             cls.position = records[-1]["position"] + 1
         return [record for record in records if record["recordType"] == "EVENT"]
@@ -93,17 +61,17 @@ def behavior(case, changed=None):
     """The events of an instance whose jobs and tasks are all completed, without what differs between runs."""
     Log.read()
     process_id = next(process_ids)
-    first_key = int(deploy({"p.bpmn": case.xml(process_id, changed)})["deploymentKey"])
+    first_key = int(broker.deploy({"p.bpmn": case.xml(process_id, changed)})["deploymentKey"])
     request = {"processDefinitionId": process_id, "variables": extensions.VARIABLES}
-    key = call("POST", "process-instances", request)["processInstanceKey"]
-    call("PUT", f"element-instances/{key}/variables", {"variables": {"late": 1}}, status=(204, 404))
+    key = broker.post("process-instances", request)["processInstanceKey"]
+    broker.call("PUT", f"element-instances/{key}/variables", {"variables": {"late": 1}}, status=(204, 404))
     events = []
     while new := Log.read():
         events += new
         ended = {event["key"] for event in events if event["intent"] == "CANCELED"}
         for event in new:
             if (event["valueType"], event["intent"]) == ("JOB", "CREATED") and event["key"] not in ended:
-                call("POST", f"jobs/{event['key']}/completion")
+                broker.post(f"jobs/{event['key']}/completion")
 
     def without_run(event):
         value = {name: it for name, it in event["value"].items() if name not in ("resource", "checksum")}
@@ -120,12 +88,12 @@ def modeler_schema():
     differences = extensions.schema() ^ (covered | extensions.WITHOUT_EFFECT.keys())
     expect(not differences, f"the schema and the cases differ in {differences}")
     for tag in ("first", "second"):
-        deploy(extensions.targets(tag))
+        broker.deploy(extensions.targets(tag))
     problems = []
     for case in extensions.CASES:
         if case.element in extensions.REJECTED:
-            status, problem = try_deploy({"p.bpmn": case.xml("rejected")})
-            expect(status == 400 and f"'zeebe:{case.element}' is not supported" in problem["detail"], f"{problem}")
+            problem = broker.deploy({"p.bpmn": case.xml("rejected")}, 400)
+            expect(f"'zeebe:{case.element}' is not supported" in problem["detail"], f"{problem}")
             continue
         original = behavior(case)
         expect(behavior(case) == original, f"two runs of {case.element} differ")
@@ -151,9 +119,9 @@ def served_operations():
 @suite.check("every operation is served, or returns a 501 problem and is listed in the manual")
 def rest_operations():
     served, problems = served_operations(), []
-    declared = {(it["method"], re.sub(r"{\w+}", "{}", it["path"])) for it in json.loads(broker.get("/operations")[1])["routes"]}
+    declared = {(it["method"], re.sub(r"{\w+}", "{}", it["path"])) for it in broker.get("/operations")["routes"]}
     for operation in operations():
-        status, response = send(operation.method, operation.url())
+        status, response = invoke(operation)
         if operation not in served:
             if (status, response.get("title")) != (501, "NOT_IMPLEMENTED"):
                 problems.append(f"{operation} is listed as unsupported, but returns {status} {response}")
@@ -179,7 +147,7 @@ def field_responses(replace, stops_searches=False):
                     body["changeset"] = {"retries": 1}
                 if stops_searches and path[0] in ("filter", "sort", "page"):
                     body["filter"] = body.get("filter", {}) | {STOP: 1} if path != ("filter",) else body["filter"]
-                yield f"{operation} {'.'.join(path)}", path[-1], *send(operation.method, operation.url(), body)
+                yield f"{operation} {'.'.join(path)}", path[-1], *invoke(operation, body)
 
 
 @suite.check("every request field, operator and enumeration value is known, or is listed in the manual")
@@ -191,8 +159,8 @@ def rest_fields_are_known():
         is_expected = f".{STOP}]" in detail or any(field in detail for field in UNSUPPORTED_FIELDS)
         if (is_unknown or status in (500, 501)) and not is_expected:
             problems.append(f"{name}: {status} {detail[:150]}")
-    for listener in search("global-task-listeners"):
-        call("DELETE", f"global-task-listeners/{listener['id']}")
+    for listener in broker.search("global-task-listeners"):
+        broker.call("DELETE", f"global-task-listeners/{listener['id']}")
     expect_none(problems)
     expect(count > 1000, f"only {count} requests")
     return f"{count} requests"
@@ -229,7 +197,7 @@ def rest_parameters():
 @suite.check("every RPC and request field of the gRPC protocol is declared and read")
 def grpc_fields():
     own = re.sub(r"//.*", "", (ROOT / "server/api/grpc/proto/gateway.proto").read_text())
-    rpcs = {it["path"].rpartition("/")[2] for it in json.loads(broker.get("/operations")[1])["rpcs"]}
+    rpcs = {it["path"].rpartition("/")[2] for it in broker.get("/operations")["rpcs"]}
     code, problems = sources("server/api/grpc/src"), []
     for line in (ROOT / "tests/broker/gateway_fields.txt").read_text().splitlines():
         name, *fields = line.split()
@@ -247,7 +215,7 @@ def grpc_fields():
 
 @suite.check("the Modeler's task testing: the version is 8.10, and one task runs alone")
 def task_testing():
-    topology = call("GET", "topology")
+    topology = broker.get("topology")
     expect({topology["gatewayVersion"], topology["brokers"][0]["version"]} == {"8.10.0"}, f"{topology}")
     task = node("scriptTask", '<zeebe:script expression="=one + 1" resultVariable="two"/>', id_="tested")
     flows = '<sequenceFlow id="g" sourceRef="e" targetRef="tested"/><sequenceFlow id="h" sourceRef="tested" targetRef="last"/>'
@@ -257,9 +225,9 @@ def task_testing():
         startInstructions=[{"elementId": "tested"}],
         runtimeInstructions=[{"type": "TERMINATE_PROCESS_INSTANCE", "afterElementId": "tested"}],
     )
-    eventually("the end", lambda: search("process-instances", processInstanceKey=key, state="TERMINATED"))
-    variables = {it["name"]: it["value"] for it in search("variables", processInstanceKey=key)}
-    expect(variables == {"one": "1", "two": "2"} and not search("jobs", processInstanceKey=key), f"{variables}")
+    eventually("the end", lambda: broker.search("process-instances", processInstanceKey=key, state="TERMINATED"))
+    variables = {it["name"]: it["value"] for it in broker.search("variables", processInstanceKey=key)}
+    expect(variables == {"one": "1", "two": "2"} and not broker.search("jobs", processInstanceKey=key), f"{variables}")
     expect({record["brokerVersion"] for record in Log.read()} == {"8.6.0"}, "the version of the record format has changed")
 
 
@@ -267,25 +235,25 @@ def task_testing():
 def mappings():
     inputs = '<zeebe:ioMapping><zeebe:input target="a"/><zeebe:input source="" target="b.c"/></zeebe:ioMapping>'
     key = start(node("serviceTask", '<zeebe:taskDefinition type="mapped"/>' + inputs), variables={"a": 1})
-    (job,) = call("POST", "jobs/activation", {"type": "mapped", "timeout": 60_000, "maxJobsToActivate": 1})["jobs"]
+    (job,) = broker.post("jobs/activation", {"type": "mapped", "timeout": 60_000, "maxJobsToActivate": 1})["jobs"]
     expect(job["variables"] == {"a": None, "b": {"c": None}}, f"{job}")
-    call("POST", f"jobs/{job['jobKey']}/completion", {"variables": {"a": 2}})
-    expect([it["value"] for it in search("variables", scopeKey=key)] == ["1"], "the outer variable has changed")
+    broker.post(f"jobs/{job['jobKey']}/completion", {"variables": {"a": 2}})
+    expect([it["value"] for it in broker.search("variables", scopeKey=key)] == ["1"], "the outer variable has changed")
     secret = node("serviceTask", JOB + inputs.replace('source=""', 'source="=&quot;camunda.secrets.TOKEN&quot;"'))
-    status, problem = try_deploy({"p.bpmn": definitions("secret", secret)})
-    expect(status == 400 and "camunda.secrets" in problem["detail"], f"{problem}")
-    call("POST", "expression/evaluation", {"expression": "=camunda.secrets.TOKEN"}, status=[501])
+    problem = broker.deploy({"p.bpmn": definitions("secret", secret)}, 400)
+    expect("camunda.secrets" in problem["detail"], f"{problem}")
+    broker.post("expression/evaluation", {"expression": "=camunda.secrets.TOKEN"}, status=[501])
 
 
 @suite.check("an instance can be created by version tag")
 def version_tags():
     for tag, content in [("a", '<task id="e"/>'), ("a", '<endEvent id="e"/>'), ("b", '<task id="e"/>')]:
-        deploy({"p.bpmn": definitions("tagged", content, f'<zeebe:versionTag value="{tag}"/>')})
+        broker.deploy({"p.bpmn": definitions("tagged", content, f'<zeebe:versionTag value="{tag}"/>')})
     request = {"processDefinitionId": "tagged", "processDefinitionVersionTag": "a"}
-    expect(call("POST", "process-instances", request)["processDefinitionVersion"] == 2, "it is not the latest with the tag")
-    call("POST", "process-instances", request | {"processDefinitionVersionTag": "c"}, status=[404])
+    expect(broker.post("process-instances", request)["processDefinitionVersion"] == 2, "it is not the latest with the tag")
+    broker.post("process-instances", request | {"processDefinitionVersionTag": "c"}, status=[404])
     for invalid in ({"processDefinitionVersion": 1}, {"processDefinitionId": None}, {"processDefinitionVersionTag": ""}):
-        call("POST", "process-instances", request | invalid, status=[400])
+        broker.post("process-instances", request | invalid, status=[400])
 
 
 @suite.check("the wait state search reports what each element waits for")
@@ -303,15 +271,15 @@ def wait_states():
     }
     flows = "".join(f'<sequenceFlow id="to_{id_}" sourceRef="e" targetRef="{id_}"/>' for id_ in elements)
     after = extensions.MESSAGE.replace("@", '<zeebe:subscription correlationKey="=1"/>') + '<signal id="signalled" name="go"/>'
-    deploy({"p.bpmn": definitions("waits", '<parallelGateway id="e"/>' + "".join(elements.values()) + flows, after=after)})
+    broker.deploy({"p.bpmn": definitions("waits", '<parallelGateway id="e"/>' + "".join(elements.values()) + flows, after=after)})
     root = start(node("callActivity", '<zeebe:calledElement processId="waits"/>'), variables={"go": False})
 
     def waits(**filter_):
-        found = search("element-instances/wait-states", rootProcessInstanceKey=root, **filter_)
+        found = broker.search("element-instances/wait-states", rootProcessInstanceKey=root, **filter_)
         return {item["elementId"]: item["details"] for item in found}
 
     eventually("the wait states", lambda: waits().keys() == elements.keys())
-    (job,), (task,) = search("jobs", type="waiting"), search("user-tasks", elementId="task")
+    (job,), (task,) = broker.search("jobs", type="waiting"), broker.search("user-tasks", elementId="task")
     expected = {
         "job": {"jobKey": job["jobKey"], "jobType": "waiting", "jobKind": "BPMN_ELEMENT", "listenerEventType": None, "retries": 2},
         "task": {"taskKey": task["userTaskKey"], "dueDate": "2030-01-01T00:00:00.000Z"},
@@ -323,16 +291,16 @@ def wait_states():
     expected = {id_: it | {"waitStateType": id_.replace("task", "user_task").upper()} for id_, it in expected.items()}
     expect(waits() == expected, f"{waits()}")
     expect(waits(waitStateType={"$in": ["TIMER", "JOB"]}, elementType={"$neq": "SERVICE_TASK"}).keys() == {"timer"}, "filters")
-    call("POST", f"jobs/{job['jobKey']}/completion")
+    broker.post(f"jobs/{job['jobKey']}/completion")
     expect(not waits(elementId="job") and not waits(processInstanceKey=root), "an element that does not wait is listed")
 
 
 @suite.check("usage metrics count root instances, decisions and assignees")
 def usage_metrics():
     def usage(query="", start="2000-01-01T00:00:00Z", end="2200-01-01T00:00:00Z", status=(200,)):
-        return call("GET", f"system/usage-metrics?startTime={start}&endTime={end}{query}", status=status)
+        return broker.get(f"system/usage-metrics?startTime={start}&endTime={end}{query}", status=status)
 
-    deploy({name: content for name, content in extensions.targets("usage").items() if name != "script.rpa"})
+    broker.deploy({name: content for name, content in extensions.targets("usage").items() if name != "script.rpa"})
     before = usage()
     start(node("callActivity", '<zeebe:calledElement processId="child"/>'))
     start(node("businessRuleTask", '<zeebe:calledDecision decisionId="decision" resultVariable="a"/>'))
@@ -346,7 +314,7 @@ def usage_metrics():
     for empty in (usage("&tenantId=other"), usage(end="2001-01-01T00:00:00Z")):
         expect(not any(empty[name] for name in [*added, "activeTenants"]), f"{empty}")
     usage(end="1999-01-01T00:00:00Z", status=[400])
-    call("GET", "system/usage-metrics", status=[400])
+    broker.get("system/usage-metrics", status=[400])
 
 
 if __name__ == "__main__":

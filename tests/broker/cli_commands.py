@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """The client commands of `tidemill` that change processes, its JSON envelope, and its use of a single address.
 
-  cli_commands.py [WORD...]
+  python -m tests.broker.cli_commands [WORD...]
 
 The effects of commands are checked through the REST API and the records. WORDs choose checks by title.
 """
@@ -10,15 +9,10 @@ import json
 import os
 import pathlib
 import random
-import signal
 import socket
-import subprocess
 import sys
-import urllib.error
-import urllib.request
 
-from checks import Skipped, Suite, eventually, expect
-from common import PATIENCE_SECONDS, ROOT, TIDEMILL, Broker
+from tests.harness import ROOT, TIMEOUT_SECONDS, Broker, Skipped, Suite, eventually, expect, same, tidemill
 
 DECISIONS = ROOT / "tests" / "records" / "scenarios" / "decision_by_tag_1.dmn"
 suite = Suite("cli_commands")
@@ -63,22 +57,7 @@ def numeric_keys(document):
 
 class World:
     def __init__(self, broker):
-        self.broker, self.directory = broker, pathlib.Path(broker.folder.name)
-
-    def rest(self, path, body=None):
-        """The status and the document of a REST response."""
-        data = None if body is None else json.dumps(body).encode()
-        request = urllib.request.Request(f"http://{self.broker.http}/v2/{path}", data, {"content-type": "application/json"})
-        try:
-            with urllib.request.urlopen(request, timeout=PATIENCE_SECONDS) as response:
-                return response.status, json.loads(response.read() or "null")
-        except urllib.error.HTTPError as error:
-            return error.code, json.load(error)
-
-    def search(self, entity, **conditions):
-        status, found = self.rest(f"{entity}/search", {"filter": conditions})
-        expect(status == 200, found)
-        return found["items"]
+        self.broker, self.directory = broker, broker.directory
 
     def envelopes(self, *words):
         """Runs a command with `--output json`, and checks the shape of every line."""
@@ -113,27 +92,22 @@ class World:
         eventually("the distribution", lambda: sum(map(created, self.broker.records(key))) == self.broker.partitions)
         return key
 
-    def create(self, process, **variables):
-        status, created = self.rest("process-instances", {"processDefinitionId": process, "variables": variables})
-        expect(status == 200, created)
-        return created["processInstanceKey"]
-
     def expect_active(self, instance, *expected):
         def active():
-            elements = self.search("element-instances", processInstanceKey=instance, state="ACTIVE")
+            elements = self.broker.search("element-instances", processInstanceKey=instance, state="ACTIVE")
             return {element["elementId"]: element["elementInstanceKey"] for element in elements if element["type"] != "PROCESS"}
 
         eventually(f"{expected} being active", lambda: set(active()) == set(expected))
         return active()
 
     def variables(self, scope):
-        return {found["name"]: json.loads(found["value"]) for found in self.search("variables", scopeKey=scope)}
+        return {found["name"]: json.loads(found["value"]) for found in self.broker.search("variables", scopeKey=scope)}
 
     def job(self, instance):
-        return eventually("a job", lambda: self.search("jobs", processInstanceKey=instance))[0]
+        return self.broker.find("jobs", processInstanceKey=instance)[0]
 
     def incident(self, instance):
-        return eventually("an incident", lambda: self.search("incidents", processInstanceKey=instance, state="ACTIVE"))[0]
+        return self.broker.find("incidents", processInstanceKey=instance, state="ACTIVE")[0]
 
     def script(self, name, source):
         path = self.directory / name
@@ -163,7 +137,7 @@ def directory(world):
     (root / "z.bpmn").unlink()
     expect(world.run("deploy", root)["decisions"][0]["decisionDefinitionKey"], "no decision was deployed")
     world.run("deploy", root / "x", root / "A.BPMN")
-    found = world.search("process-definitions", processDefinitionId={"$like": "dir_*"})
+    found = world.broker.search("process-definitions", processDefinitionId={"$like": "dir_*"})
     versions = sorted((definition["processDefinitionId"], definition["version"]) for definition in found)
     expect(versions == [("dir_a", 1), ("dir_b", 1), ("dir_c", 1)], versions)
 
@@ -172,7 +146,7 @@ def directory(world):
 def single_steps(world):
     catch = '<intermediateCatchEvent id="wait"><signalEventDefinition signalRef="go"/></intermediateCatchEvent>'
     world.deploy("steps", ("wait", catch), task("work", "steps"), user_task("review"), outside='<signal id="go" name="go ahead"/>')
-    instance = world.create("steps", a=1)
+    instance = world.broker.create("steps", {"a": 1})
     world.expect_active(instance, "wait")
     world.run("signal", "go ahead", "--variables", '{"b": 2}')
     element = world.expect_active(instance, "work")["work"]
@@ -183,7 +157,7 @@ def single_steps(world):
     expect(world.run("complete", job, "--variables", '{"c": 3}') == {"jobKey": job, "userTaskKey": None}, "not a job")
     world.fails("NOT_FOUND", f"no open job or user task has the key {job}", "complete", job)
     world.expect_active(instance, "review")
-    key = world.search("user-tasks", processInstanceKey=instance)[0]["userTaskKey"]
+    key = world.broker.search("user-tasks", processInstanceKey=instance)[0]["userTaskKey"]
     running = world.run("instance", instance)
     expect(world.run("complete", key, "--variables", '{"d": "\\"é"}')["userTaskKey"] == key, "not a user task")
     world.expect_active(instance)
@@ -200,7 +174,7 @@ def single_steps(world):
 @suite.check("modify moves, activates and terminates elements")
 def modify(world):
     world.deploy("modified", task("one"), task("two"), task("three"))
-    instance = world.create("modified")
+    instance = world.broker.create("modified")
     world.run("modify", instance, "--move", "one=three", "--variables", '{"why": "skipped"}')
     world.expect_active(instance, "three")
     expect(world.variables(instance) == {"why": "skipped"}, world.variables(instance))
@@ -221,14 +195,14 @@ def migrate(world):
         return world.deploy("migrated", task(name, "migrated"), inside="".join(timer(it, name, duration) for it, duration in timers))
 
     def due_dates():
-        elements = json.loads(world.broker.get(f"/query/instance/{instance}")[1])["elements"]
+        elements = world.broker.get(f"/query/instance/{instance}")["elements"]
         return {wait["elementId"]: wait["dueDate"] for it in elements for wait in it["waitsFor"] if wait["type"] == "TIMER"}
 
     def definition():
-        return world.rest(f"process-instances/{instance}")[1]["processDefinitionKey"]
+        return world.broker.get(f"process-instances/{instance}")["processDefinitionKey"]
 
     version("old", ("kept", "P1D"), ("removed", "P2D"))
-    instance = world.create("migrated")
+    instance = world.broker.create("migrated")
     due = eventually("timers", due_dates)["kept"]
     second, third = version("old", ("kept", "P9D")), version("new", ("kept", "P9D"))
     world.fails("INVALID_ARGUMENT", "--map old=TARGET", "migrate", instance, "--to", "migrated")
@@ -243,24 +217,24 @@ def migrate(world):
 @suite.check("delete removes finished instances and definitions, but no running instance")
 def delete(world):
     definition = world.deploy("deleted", task("work", "deleted"))
-    first, second = world.create("deleted"), world.create("deleted")
+    first, second = world.broker.create("deleted"), world.broker.create("deleted")
     world.fails("FAILED_PRECONDITION", "running", "delete", "instance", first)
     for instance in (first, second):
         world.run("cancel", instance)
     world.run("delete", "instance", first)
-    eventually("the deletion", lambda: world.rest(f"process-instances/{first}")[0] == 404)
+    eventually("the deletion", lambda: world.broker.request("GET", f"process-instances/{first}").status == 404)
     world.run("delete", "definition", definition)
-    expect(world.rest("process-instances", {"processDefinitionId": "deleted"})[0] == 404, "it can still be started")
-    expect(world.rest(f"process-instances/{second}")[0] == 200, "the history was deleted as well")
+    expect(world.broker.request("POST", "process-instances", {"processDefinitionId": "deleted"}).status == 404, "it can still be started")
+    expect(world.broker.request("GET", f"process-instances/{second}").status == 200, "the history was deleted as well")
     world.run("delete", "resource", definition, "--history")
-    eventually("the deletion", lambda: world.rest(f"process-instances/{second}")[0] == 404)
+    eventually("the deletion", lambda: world.broker.request("GET", f"process-instances/{second}").status == 404)
 
 
 @suite.check("a worker's program gets variables and arguments verbatim, and its output completes the job")
 def program(world):
     world.deploy("program", task("work", "program"))
     text = "$(touch x) `id`; 'é\" \n"
-    instance = world.create("program", text=text)
+    instance = world.broker.create("program", {"text": text})
     source = 'json.dump({"input": json.load(sys.stdin), "words": sys.argv[1:], "job": os.environ["TIDEMILL_JOB_KEY"]}, sys.stdout)'
     event = world.run("worker", "program", "--jobs", 1, "--exec", world.script("a program", source), "--", text, "*", "--json")
     expect(event["outcome"] == "COMPLETED" and event["variables"] == {"text": text}, event)
@@ -272,7 +246,7 @@ def program(world):
 @suite.check("a failing program fails the job, and resolve needs only the incident's key")
 def failing_program(world):
     world.deploy("failing", task("work", "failing"))
-    instance = world.create("failing")
+    instance = world.broker.create("failing")
     cases = [
         ('sys.stderr.write("x" * 100_000 + "\\ncard declined\\n"); sys.exit(3)', "x\ncard declined"),
         ('print("done")', "is invalid"),
@@ -291,7 +265,7 @@ def failing_program(world):
 @suite.check("a program and its children are killed at the timeout, and when the worker is stopped")
 def killed_program(world):
     world.deploy("slow", task("work", "slow", retries=2))
-    instance, pids = world.create("slow"), world.directory / "pids"
+    instance, pids = world.broker.create("slow"), world.directory / "pids"
     arguments = ["--exec", "sh", "--", "-c", 'sleep 600 & echo $$ $! > "$0.new"; mv "$0.new" "$0"; wait', str(pids)]
 
     def expect_killed():
@@ -303,12 +277,10 @@ def killed_program(world):
     unrunnable.write_text("#!/missing/interpreter\n")
     unrunnable.chmod(0o755)
     world.fails("UNKNOWN", "interpreter", "worker", "slow", "--exec", unrunnable)
-    with subprocess.Popen([TIDEMILL, "worker", "slow", *arguments], env=world.broker.environment(), stderr=subprocess.DEVNULL) as worker:
-        try:
-            eventually("the start of the program", pids.exists)
-        finally:
-            worker.send_signal(signal.SIGTERM)
-    expect(worker.returncode == 0, f"exit code {worker.returncode}")
+    worker = world.broker.spawn("worker", "slow", *arguments)
+    eventually("the start of the program", pids.exists)
+    worker.terminate()
+    same(worker.wait(TIMEOUT_SECONDS), 0)
     expect_killed()
     # Neither of the two workers above has used up a retry or kept the job locked.
     event = world.run("worker", "slow", "--jobs", 1, "--timeout", 1, *arguments)
@@ -323,7 +295,7 @@ def resolve(world):
     with Broker(partitions=1, flags=["--history", "off"]) as broker:
         for current in (World(broker), world):
             current.deploy("resolved", task("work", "=kind"))
-            instance = current.create("resolved")
+            instance = current.broker.create("resolved")
 
             def incident(current=current, instance=instance):
                 return eventually("an incident", lambda: current.run("instance", instance)["incidents"])[0]["incidentKey"]
@@ -332,8 +304,7 @@ def resolve(world):
             current.run("worker", "resolved", "--jobs", 1, "--action", "fail")
             key = incident()
             current.run("resolve", key, "--retries", 4)
-            _, found = current.rest("jobs/activation", {"type": "resolved", "timeout": 60_000, "maxJobsToActivate": 1})
-            expect([job["retries"] for job in found["jobs"]] == [4], found)
+            same([job["retries"] for job in current.broker.wait_for_jobs("resolved")], [4])
             current.fails("NOT_FOUND", key, "resolve", key)
 
 
@@ -375,14 +346,14 @@ def envelope(world):
     result = world.broker.run("create", "immediate", "--result", "--variables", '{"orderKey": 5}', "--output", "json").stdout
     expect(json.loads(result)["data"]["variables"] == {"orderKey": 5}, f"user data was changed: {result}")
     expect(world.broker.run("cancel", instance, "--json").stdout == "{}\n", "--json has changed")
-    expect("sinks" in json.loads(world.broker.run("sinks", "--json", "resume", "history").stdout), "--json has changed")
+    expect("sinks" in json.loads(world.broker.run(*"sinks --json resume history".split()).stdout), "--json has changed")
 
 
 @suite.check("one address is enough, and never leads to another broker")
 def one_address(world):
     def run(*words):
         environment = {name: value for name, value in os.environ.items() if not name.startswith("TIDEMILL_")}
-        done = subprocess.run([TIDEMILL, *words, "--output", "json"], env=environment, capture_output=True, timeout=300)
+        done = tidemill(*words, "--output", "json", env=environment, check=False)
         return json.loads(done.stdout)
 
     world.deploy("addressed", task("work", "addressed"))
@@ -413,18 +384,15 @@ def one_address(world):
 def groups(world):
     path = world.directory / "users.toml"
     path.write_text('[groups.clerks]\nroles = ["worker"]\n')
-    warning = world.broker.run("user", "add", "ann", "--group", "clerks", "--group", "typo", "--users-file", str(path)).stderr
+    warning = world.broker.run("user", "add", "ann", "--group", "clerks", "--group", "typo", "--users-file", path).stderr
     expect("'typo'" in warning and "'clerks'" not in warning, warning)
     (user,) = world.run("user", "list", "--users-file", path)["items"]
     expect((user["roles"], user["groups"]) == (["worker"], ["clerks", "typo"]), user)
 
 
 def main():
-    with Broker(flags=["--history", "full"]) as broker:
-        for title, function in suite.checks:
-            if len(sys.argv) == 1 or any(word in title for word in sys.argv[1:]):
-                suite.one(title, function, World(broker))
-    return suite.tally()
+    with Broker() as broker:
+        return suite.main(World(broker))
 
 
 if __name__ == "__main__":

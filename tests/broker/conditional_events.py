@@ -1,17 +1,12 @@
-#!/usr/bin/env python3
 """Conditional events through REST, gRPC and the command line, on two partitions and a tenant.
 
-conditional_events.py [WORD...]
+  python -m tests.broker.conditional_events [WORD...]
 """
 
-import json
 import sys
-import urllib.error
-import urllib.request
 
-from calls import Client, protocol
-from checks import Suite, eventually, expect
-from common import PATIENCE_SECONDS, Broker
+from tests.harness import Broker, Suite, eventually, expect
+from tests.harness.rpc import Client, protocol
 
 suite = Suite("conditional_events")
 broker = Broker()
@@ -27,9 +22,8 @@ def deploy(name, elements, path, tenant=""):
     text = f"""<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" id="d" targetNamespace="t"
         xmlns:zeebe="http://camunda.org/schema/zeebe/1.0">
         <process id="{name}" isExecutable="true">{elements}{flows}</process></definitions>"""
-    resource = protocol.Resource(name=f"{name}.bpmn", content=text.encode())
     with Client(broker.grpc) as client:
-        response = client.call("DeployResource", protocol.DeployResourceRequest(resources=[resource], tenantId=tenant))
+        response = client.deploy_text(f"{name}.bpmn", text, tenant)
     return response.deployments[0].process.processDefinitionKey
 
 
@@ -39,14 +33,8 @@ def deploy_restock(name, condition, tenant=""):
     return deploy(name, start + wait, [("start", "wait")], tenant)
 
 
-def evaluate(**body):
-    url, headers = f"http://{broker.rest}/v2/conditionals/evaluation", {"Content-Type": "application/json"}
-    request = urllib.request.Request(url, json.dumps(body).encode(), headers)
-    try:
-        with urllib.request.urlopen(request, timeout=PATIENCE_SECONDS) as response:
-            return response.status, json.load(response)
-    except urllib.error.HTTPError as error:
-        return error.code, json.load(error)
+def evaluate(status=200, **body):
+    return broker.post("conditionals/evaluation", body, status)
 
 
 def definitions(response):
@@ -64,17 +52,17 @@ def rest():
         ({"variables": {"a": 3}, "processDefinitionKey": str(second)}, [second]),
         ({"variables": {"a": 3}, "tenantId": "acme"}, [of_tenant]),
     ]:
-        status, response = evaluate(**body)
-        expect(status == 200 and definitions(response) == expected, response)
+        response = evaluate(**body)
+        expect(definitions(response) == expected, response)
         expect(response["tenantId"] == body.get("tenantId", "<default>"), response)
-    expect(evaluate(variables={}, processDefinitionKey=str(first + 1))[0] == 404, "an unknown definition")
-    expect(evaluate()[0] == 400, "no variables")
+    evaluate(404, variables={}, processDefinitionKey=str(first + 1))
+    evaluate(400)
 
 
 @suite.check("the command line starts an instance, which shows its condition and continues after a restart")
 def command_line():
     key = deploy_restock("restock", "stock &lt; 5")
-    response = json.loads(broker.run("trigger", "--variables", '{"stock": 3}', "--definition", str(key), "--json").stdout)
+    response = broker.json("trigger", "--variables", '{"stock": 3}', "--definition", key)
     expect(definitions(response) == [key], response)
     instance = str(response["processInstances"][0]["processInstanceKey"])
     expect("condition '=stock > 10'" in broker.run("instance", instance).stdout, "the wait state is missing")
@@ -102,7 +90,7 @@ def endless():
 
 def main():
     with broker:
-        eventually("the topic", lambda: broker.run("topic", "create", "acme", "--tenant", "acme", check=False).returncode == 0)
+        broker.run("topic", "create", "acme", "--tenant", "acme")
         return suite.main()
 
 

@@ -1,22 +1,18 @@
-#!/usr/bin/env python3
 """Business IDs and cluster variables through REST, gRPC and the command line, with several partitions and topics.
 
-  context.py [WORD...]
+  python -m tests.broker.context [WORD...]
 
 WORDs choose checks by title. The last check restarts the broker with unique business IDs.
 """
 
-import json
+import functools
 import sys
-import urllib.error
-import urllib.request
 
-from calls import Client, is_refused, protocol
-from checks import Suite, eventually, expect
-from common import PATIENCE_SECONDS, Broker
+from tests.harness import Broker, Suite, expect, expect_refused, same
+from tests.harness.rpc import Client, protocol
 
 suite = Suite("context")
-broker = Broker(partitions=3, flags=["--history", "full"])
+broker = Broker(partitions=3)
 
 MODEL = """<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" id="d" targetNamespace="t"
   xmlns:zeebe="http://camunda.org/schema/zeebe/1.0"><message id="m" name="{id}"/>
@@ -29,51 +25,29 @@ MODEL = """<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" id="
   <sequenceFlow id="f3" sourceRef="a" targetRef="b"/></process></definitions>"""
 
 
-def rest(path, body=None, method="POST", status=200):
-    data = None if body is None else json.dumps(body).encode()
-    request = urllib.request.Request(f"http://{broker.rest}/v2/{path}", data, {"content-type": "application/json"}, method=method)
-    try:
-        with urllib.request.urlopen(request, timeout=PATIENCE_SECONDS) as response:
-            found, text = response.status, response.read()
-    except urllib.error.HTTPError as error:
-        found, text = error.code, error.read()
-    expect(found == status, f"{method} {path}: {found} instead of {status}: {text[:300]}")
-    return json.loads(text or "null")
-
-
-def same(found, expected):
-    expect(found == expected, f"{str(found)[:300]} instead of {expected}")
-
-
 def deploy(process, tenant=""):
-    resource = protocol.Resource(name="p.bpmn", content=MODEL.format(id=process).encode())
     with Client(broker.grpc) as client:
-        client.call("DeployResource", protocol.DeployResourceRequest(resources=[resource], tenantId=tenant))
-
-
-def create(process, status=200, **fields):
-    return rest("process-instances", {"processDefinitionId": process, **fields}, status=status).get("processInstanceKey")
+        client.deploy_text("p.bpmn", MODEL.format(id=process), tenant)
 
 
 def take(process, tenant="<default>"):
-    body = {"type": process, "timeout": 600_000, "maxJobsToActivate": 1, "requestTimeout": -1, "tenantIds": [tenant]}
-    return eventually("a job", lambda: rest("jobs/activation", body)["jobs"])[0]
+    return broker.wait_for_jobs(process, tenantIds=[tenant])[0]
 
 
 def search(resource, field, **filters):
-    return sorted(item[field] for item in rest(f"{resource}/search", {"filter": filters})["items"])
+    return sorted(item[field] for item in broker.search(resource, **filters))
 
 
 @suite.check("a global variable reaches every partition of every topic, and a tenant's variable overrides it")
 def scopes():
     def shops(tenant):
         for _ in range(3):
-            create("shop", tenantId=tenant)
+            broker.create("shop", tenantId=tenant)
         return [take("shop", tenant)["variables"]["shop"] for _ in range(3)]
 
     broker.run("cluster-variable", "set", "shop", '"Oslo"')
     broker.run("topic", "create", "acme", "--tenant", "acme", "--partitions", "2")
-    same(rest("expression/evaluation", {"expression": "=camunda.vars.env.shop", "tenantId": "acme"})["result"], "Oslo")
+    same(broker.post("expression/evaluation", {"expression": "=camunda.vars.env.shop", "tenantId": "acme"}, 200)["result"], "Oslo")
     for tenant in ("<default>", "acme"):
         deploy("shop", tenant)
     broker.run("cluster-variable", "set", "shop", '"Bern"')
@@ -84,15 +58,15 @@ def scopes():
     expect("Rome" in broker.run("cluster-variable", "list").stdout, "the list has the tenant's variable")
     broker.run("cluster-variable", "delete", "shop")
     same(shops("<default>"), [None] * 3)
-    rest("cluster-variables/global/shop", method="GET", status=404)
+    broker.get("cluster-variables/global/shop", 404)
 
 
 @suite.check("cluster variables are validated and can be searched")
 def validation():
     route = "cluster-variables/global"
-    created = rest(route, {"name": "v-long", "value": "é" * 9000, "metadata": {"team": "billing", "rank": 2.5}})
+    created = broker.post(route, {"name": "v-long", "value": "é" * 9000, "metadata": {"team": "billing", "rank": 2.5}}, 200)
     same([created[name] for name in ("scope", "tenantId", "kind")], ["GLOBAL", None, "JSON"])
-    same(rest("cluster-variables/tenants/%3Cdefault%3E", {"name": "v-short", "value": [1]})["tenantId"], "<default>")
+    same(broker.post("cluster-variables/tenants/%3Cdefault%3E", {"name": "v-short", "value": [1]}, 200)["tenantId"], "<default>")
     for status, body in [
         (409, {"name": "v-long", "value": 1}),
         (400, {"name": "a b", "value": 1}),
@@ -102,9 +76,9 @@ def validation():
         (400, {"name": "a", "value": "x" * 1_000_000}),
         (501, {"name": "a", "value": 1, "kind": "SECRET_REFERENCE"}),
     ]:
-        rest(route, body, status=status)
-    rest(f"{route}/missing", {"value": 1}, "PUT", 404)
-    rest("cluster-variables/tenants/nobody", {"name": "a", "value": 1}, status=400)
+        broker.post(route, body, status)
+    broker.call("PUT", f"{route}/missing", {"value": 1}, 404)
+    broker.post("cluster-variables/tenants/nobody", {"name": "a", "value": 1}, 400)
     for filters, expected in [
         ({"name": {"$like": "v-*"}}, ["v-long", "v-short"]),
         ({"tenantId": "<default>", "scope": "TENANT", "value": "[1]"}, ["v-short"]),
@@ -114,7 +88,7 @@ def validation():
     ]:
         same(search("cluster-variables", "name", **filters), expected)
     for query, is_cut in [("", True), ("?truncateValues=false", False)]:
-        (item,) = rest(f"cluster-variables/search{query}", {"filter": {"name": "v-long"}})["items"]
+        (item,) = broker.post(f"cluster-variables/search{query}", {"filter": {"name": "v-long"}}, 200)["items"]
         same((item["isTruncated"], item["value"] != created["value"]), (is_cut, is_cut))
 
 
@@ -127,53 +101,53 @@ def late_assignment():
             client.raw("AssignProcessInstanceBusinessId", request.SerializeToString())
 
     def by_route(job, business_id):
-        rest(f"process-instances/{job['processInstanceKey']}/business-id-assignment", {"businessId": business_id}, status=204)
+        broker.post(f"process-instances/{job['processInstanceKey']}/business-id-assignment", {"businessId": business_id}, 204)
 
     deploy("late")
     for business_id, assign in [("by-route", by_route), ("by-rpc", by_rpc), ("by-job", None)]:
-        instance, job = create("late"), take("late")
-        rest(f"process-instances/{instance}/suspension", {}, status=204)
-        rest(f"process-instances/{instance}/business-id-assignment", {"businessId": "suspended"}, status=409)
-        rest(f"process-instances/{instance}/resumption", {}, status=204)
+        instance, job = broker.create("late"), take("late")
+        broker.post(f"process-instances/{instance}/suspension", {}, 204)
+        broker.post(f"process-instances/{instance}/business-id-assignment", {"businessId": "suspended"}, 409)
+        broker.post(f"process-instances/{instance}/resumption", {}, 204)
         if assign:
             assign(job, business_id)
-        rest(f"jobs/{job['jobKey']}/completion", {} if assign else {"businessId": business_id}, status=204)
+        broker.post(f"jobs/{job['jobKey']}/completion", {} if assign else {"businessId": business_id}, 204)
         job = take("late")
         same(job["businessId"], business_id)
-        same(rest("expression/evaluation", {"expression": "=camunda.processInstance", "scopeKey": instance})["result"],
+        same(broker.post("expression/evaluation", {"expression": "=camunda.processInstance", "scopeKey": instance}, 200)["result"],
              {"key": int(instance), "businessId": business_id})
         same(search("process-instances", "processInstanceKey", businessId=business_id), [instance])
         same(search("jobs", "elementId", businessId=business_id), ["b"])
-        rest(f"process-instances/{instance}/business-id-assignment", {"businessId": "other"}, status=409)
-        rest(f"jobs/{job['jobKey']}/completion", {"businessId": "other"}, status=409)
-        rest(f"jobs/{job['jobKey']}/completion", {}, status=204)
+        broker.post(f"process-instances/{instance}/business-id-assignment", {"businessId": "other"}, 409)
+        broker.post(f"jobs/{job['jobKey']}/completion", {"businessId": "other"}, 409)
+        broker.post(f"jobs/{job['jobKey']}/completion", {}, 204)
 
 
 @suite.check("unique IDs hold for earlier instances, for gRPC and for messages on other partitions")
 def uniqueness():
     deploy("unique")
-    instances = {business_id: create("unique", businessId=business_id) for business_id in "ABC"}
+    instances = {business_id: broker.create("unique", businessId=business_id) for business_id in "ABC"}
     for _ in instances:
         take("unique")
-    rest(f"process-instances/{instances['A']}/suspension", {}, status=204)
-    rest("cluster-variables/global", {"name": "durable", "value": 7})
+    broker.post(f"process-instances/{instances['A']}/suspension", {}, 204)
+    broker.post("cluster-variables/global", {"name": "durable", "value": 7}, 200)
     broker.kill()
     broker.flags.append("--unique-business-ids")
     broker.start()
-    same(rest("cluster-variables/global/durable", method="GET")["value"], "7")
+    same(broker.get("cluster-variables/global/durable")["value"], "7")
     for business_id, instance in instances.items():
-        create("unique", 409, businessId=business_id)
-        rest("messages/correlation", {"name": "unique", "businessId": business_id}, status=404)
+        expect_refused("ALREADY_EXISTS", business_id, functools.partial(broker.create, "unique", businessId=business_id))
+        broker.post("messages/correlation", {"name": "unique", "businessId": business_id}, 404)
         broker.run("publish", "unique", "--business-id", business_id, "--time-to-live", "600")
-        rest(f"process-instances/{instance}/cancellation", {}, status=204)
+        broker.post(f"process-instances/{instance}/cancellation", {}, 204)
         same(take("unique")["businessId"], business_id)
         # Field 10 is the business ID, which the client's protocol predates.
         request = protocol.CreateProcessInstanceRequest(bpmnProcessId="unique", version=-1).SerializeToString()
         request += b"\x52\x01" + business_id.encode()
         with Client(broker.grpc) as client:
-            is_refused("ALREADY_EXISTS", business_id, client.raw, "CreateProcessInstance", request)
+            expect_refused("ALREADY_EXISTS", business_id, client.raw, "CreateProcessInstance", request)
     message = {"name": "unique", "businessId": "D", "variables": {"large": "x" * 10_000}}
-    started = rest("messages/correlation", message)["processInstanceKey"]
+    started = broker.post("messages/correlation", message, 200)["processInstanceKey"]
     same(search("process-instances", "processInstanceKey", businessId="D"), [started])
 
 

@@ -1,14 +1,13 @@
-#!/usr/bin/env python3
-"""kill -9 under load, again and again: every acknowledged create and complete has to be there, exactly once.
+"""Kills a broker under load repeatedly. The log and the history must have all acknowledged work exactly once.
 
-  crash.py [--rounds 20] [--io auto|uring|portable] [--forget] [--flush-off] [--seed N]
+  python -m tests.broker.crash [--rounds 20] [--io auto|uring|portable] [--forget] [--flush-off] [--seed N]
 
---forget puts the data directory on a filesystem that loses what was not flushed at each kill (needs FUSE and root);
---flush-off lets the broker acknowledge before it flushes: with --forget that has to be found out, and the run says so.
-Prints the time back to serving of each round and what was checked. Exit code 0 only when all is as it has to be.
+--forget puts the data directory on a filesystem that loses unflushed writes at each kill. It needs FUSE and root.
+--flush-off lets the broker acknowledge before it flushes. With --forget, the test then must detect a loss.
 """
+
 import argparse
-import collections
+import contextlib
 import pathlib
 import random
 import subprocess
@@ -16,7 +15,8 @@ import sys
 import tempfile
 import time
 
-from common import ROOT, TARGET, TIDEMILL, Broker
+from tests.cluster.load import read_ledger
+from tests.harness import TARGET, Broker, Events, Suite, check_history, eventually, expect
 
 
 class ForgetfulDisk:
@@ -45,38 +45,58 @@ class ForgetfulDisk:
         self.process.wait(timeout=30)
 
 
-def read_ledger(path, instances, jobs):
-    """Adds what a load run saw acknowledged."""
-    for line in path.read_text().splitlines() if path.exists() else []:
-        kind, key = line.split()
-        (instances if kind == "instance" else jobs).add(int(key))
+def start_load(broker, ledger, seconds, concurrency, rate=1000):
+    """With short timeouts, the jobs that were active at a restart soon become available again."""
+    return broker.spawn("load", "--create-only", "--warmup", 0, "--duration", seconds, "--mode", "open", "--rate", rate,
+                        "--concurrency", concurrency, "--request-timeout", 2, "--job-timeout", 2, "--ledger", ledger,
+                        "--json", "--quiet")
 
 
-def check(broker, instances, jobs):
-    """Holds the committed stream against what clients were told."""
-    activated, completed, jobs_completed, created = (collections.Counter() for _ in range(4))
-    for record in broker.records('"EVENT"'):
-        if record["recordType"] != "EVENT":
-            continue
-        kind, intent, value = record["valueType"], record["intent"], record["value"]
-        if kind == "PROCESS_INSTANCE" and value["bpmnElementType"] == "PROCESS":
-            activated[record["key"]] += intent == "ELEMENT_ACTIVATED"
-            completed[record["key"]] += intent == "ELEMENT_COMPLETED"
-        elif kind == "JOB":
-            created[record["key"]] += intent == "CREATED"
-            jobs_completed[record["key"]] += intent == "COMPLETED"
-    problems = []
+def check_exactly_once(broker, keys):
+    """Completes the remaining jobs, and compares the log and the history with the acknowledged keys."""
+    expect(keys["instance"], "no instance was acknowledged")
+    events = Events(broker).update()
+    events.check(keys["instance"], keys["job"])
+    job_type = next(it["value"]["type"] for it in broker.records('"JOB"') if it["intent"] == "CREATED")
 
-    def expect(what, keys):
-        if keys:
-            problems.append(f"{len(keys)} {what}, such as {sorted(keys)[:3]}")
-    expect("acknowledged instances are gone", {key for key in instances if not activated[key]})
-    expect("acknowledged instances did not complete", {key for key in instances if not completed[key]})
-    expect("acknowledged job completions are gone", {key for key in jobs if not jobs_completed[key]})
-    for what, counts in (("instances started", activated), ("instances completed", completed),
-                         ("jobs created", created), ("jobs completed", jobs_completed)):
-        expect(f"{what} twice", {key for key, count in counts.items() if count > 1})
-    return problems, sum(completed.values())
+    def is_complete():
+        for job in broker.activate(job_type, 1000):
+            broker.post(f"jobs/{job['jobKey']}/completion")
+        return keys["instance"] <= events.update().completed.keys()
+
+    eventually("the completion of all acknowledged instances", is_complete)
+    events.check()
+    check_history(broker, events.activated, events.completed)
+    return f"{len(keys['instance'])} instances and {len(keys['job'])} job completions were acknowledged"
+
+
+def crash_repeatedly(options):
+    rng = random.Random(options.seed)
+    flags = ["--flush-may-lose-ms", 600_000] if options.flush_off else []
+    with (
+        contextlib.closing(ForgetfulDisk()) if options.forget else contextlib.nullcontext() as disk,
+        Broker(data_dir=disk and pathlib.Path(disk.folder.name, "data"), io=options.io, flags=flags) as broker,
+    ):
+        ledgers = [broker.directory / f"ledger-{number}" for number in range(options.rounds)]
+        for number, ledger in enumerate(ledgers, 1):
+            load = start_load(broker, ledger, seconds=3, concurrency=256, rate=options.rate)
+            broker.wait_for_requests(50)
+            time.sleep(rng.uniform(0, 2))
+            broker.kill()
+            forgot = disk.forget() if disk else "the page cache survives"
+            print(f"crash: round {number}: ready after {broker.start():.3f} s ({forgot})", flush=True)
+            load.communicate(timeout=300)
+        keys = read_ledger(*ledgers)
+        if options.flush_off and options.forget:
+            events = Events(broker).update()
+            try:
+                events.check(keys["instance"], keys["job"])
+            except AssertionError as loss:
+                return f"detected: {loss}"
+            raise AssertionError("the loss of unflushed data was not detected")
+        note = check_exactly_once(broker, keys)
+        broker.stop()
+        return note
 
 
 def main():
@@ -88,63 +108,10 @@ def main():
     parser.add_argument("--rate", type=float, default=1000, help="instances per second")
     parser.add_argument("--seed", type=int, default=int(time.time()))
     options = parser.parse_args()
-    chance = random.Random(options.seed)
-    disk = ForgetfulDisk() if options.forget else None
-    flags = ["--flush-may-lose-ms", "600000"] if options.flush_off else []
-    broker = Broker(disk.folder.name if disk else None, io=options.io, flags=flags)
-    instances, jobs, back = set(), set(), []
-    print(f"crash: {options.rounds} rounds, seed {options.seed}, io {options.io}, "
-          f"{'forgetful disk, ' if disk else ''}{'flushing OFF' if flags else 'every batch flushed'}", flush=True)
-    try:
-        broker.start()
-        for number in range(options.rounds):
-            ledger = pathlib.Path(broker.folder.name) / "ledger"
-            ledger.unlink(missing_ok=True)
-            load = subprocess.Popen(
-                [str(TIDEMILL), "load", "--address", broker.grpc, "--create-only", "--warmup", "0", "--duration", "3",
-                 "--mode", "open", "--rate", str(options.rate), "--concurrency", "256", "--request-timeout", "2", "--job-timeout", "2", "--ledger", str(ledger),
-                 "--json", "--quiet"],
-                stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
-            broker.until_busy(more=50)
-            time.sleep(chance.uniform(0, 2))
-            broker.kill()
-            forgot = disk.forget() if disk else "page cache survives"
-            seconds = broker.start()
-            back.append(seconds)
-            load.communicate(timeout=300)
-            before = len(instances), len(jobs)
-            read_ledger(ledger, instances, jobs)
-            print(f"crash: round {number + 1}: back after {seconds:.3f} s ({forgot}); "
-                  f"{len(instances) - before[0]} instances, {len(jobs) - before[1]} completions acknowledged", flush=True)
-        # What was given out before the last kill comes back when its time-out ends; a quiet run works it off.
-        deadline = time.monotonic() + 120
-        while True:
-            broker.run("load", "--address", broker.grpc, "--create-only", "--warmup", "0", "--duration", "1", "--concurrency", "1",
-                       "--quiet", "--json", check=False)
-            problems, completed = check(broker, instances, jobs)
-            waits = any("did not complete" in problem for problem in problems) and not options.flush_off
-            if not waits or time.monotonic() > deadline:
-                break
-        code = broker.stop()
-        if code:
-            problems.append(f"exit code {code} after SIGTERM")
-    finally:
-        if broker.process and broker.process.poll() is None:
-            broker.kill()
-        if disk:
-            disk.close()
-    back.sort()
-    print(f"crash: {len(instances)} acknowledged instances and {len(jobs)} acknowledged completions checked, "
-          f"{completed} instances completed; back to serving: median {back[len(back) // 2]:.3f} s, worst {back[-1]:.3f} s")
-    for problem in problems:
-        print(f"crash: {problem}")
-    if options.flush_off and options.forget:
-        print("crash: lost data was found out, as it has to be" if problems else "crash: nothing was lost?")
-        return 0 if problems else 1
-    print("crash: exactly once" if not problems else "crash: FAILED")
-    return 1 if problems else 0
+    suite = Suite(f"crash {options.io}")
+    suite.one(f"{options.rounds} kills under load, seed {options.seed}", crash_repeatedly, options)
+    return suite.tally()
 
 
 if __name__ == "__main__":
-    assert ROOT.exists()
     sys.exit(main())

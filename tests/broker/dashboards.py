@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The dashboard and the alerts: everything that they ask for is in `/metrics` of a broker that works.
 
 Prometheus answers a question about a metric or a label that is not there with silence, and an alert that is silent for
@@ -11,8 +10,8 @@ import sys
 
 import promql_parser
 import yaml
-from checks import Suite, eventually, expect
-from common import ROOT, Broker
+
+from tests.harness import ORDER, ROOT, Broker, Suite, eventually, expect
 
 DASHBOARDS = ROOT / "dashboards"
 # Of Prometheus itself, or only where there are several brokers.
@@ -76,7 +75,7 @@ def missing(expression, series):
 
 def work(broker):
     """Instances that end, wait, fail and time out, so that there is something of everything."""
-    broker.run("deploy", str(ROOT / "samples" / "order.bpmn"))
+    broker.run("deploy", ORDER)
     for number in range(8):
         variables = json.dumps({"orderId": f"A-{number}", "total": 1250})
         broker.run("create", "order", "--variables", variables)
@@ -85,10 +84,10 @@ def work(broker):
 
 @suite.check("every expression finds its metrics and labels")
 def everything_is_there():
-    with Broker(flags=["--history", "full"]) as broker:
+    with Broker() as broker:
         work(broker)
         eventually("jobs are counted", lambda: broker.metric("tidemill_waiting_jobs") >= 1)
-        series = series_of(broker.get("/metrics")[1])
+        series = series_of(broker.get("/metrics"))
         asked = list(expressions())
         expect(len(asked) > 50, f"only {len(asked)} expressions were found")
         lacking = [f"{title}: {gap}" for title, text in asked for gap in missing(text, series)]

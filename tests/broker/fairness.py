@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """An instance that goes round and round on a partition: the others hardly notice, and it can be cancelled.
 
-  fairness.py [--io auto|uring|portable] [--rate 100] [--seconds 5]
+  python -m tests.broker.fairness [--io auto|uring|portable] [--rate 100] [--seconds 5]
 
 Loops that deployment accepts, each on a broker of one partition: exclusive gateways only, and a timer that
 is due at once. Prints the p99 of other instances without and with the loop, and their ratio; no figure
@@ -12,17 +11,13 @@ afterwards.
 
 import argparse
 import bisect
-import json
-import os
-import pathlib
 import sys
 import time
 
-import loops
-from calls import Client
-from checks import Suite, eventually, expect
-from common import Broker
-from probe import Probe
+from tests.broker import loops
+from tests.broker.probe import Probe
+from tests.harness import Broker, Suite, eventually, expect
+from tests.harness.rpc import Client
 
 LOOPS = {"gateways only": loops.GATEWAYS_ONLY, "a timer due at once": loops.TIMER_DUE_AT_ONCE}
 # A round of either loop writes fewer records than this.
@@ -33,23 +28,18 @@ TURNS = "tidemill_shard_turns_total"
 IDLE_TURNS_MAX = 100
 
 
-def cpu_seconds(broker):
-    fields = pathlib.Path(f"/proc/{broker.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
-
 def busy_share(broker, seconds=1.0):
     """Processor time that the broker takes while nobody asks for anything, per second: for the report alone."""
-    before = cpu_seconds(broker)
+    before = broker.cpu_seconds()
     time.sleep(seconds)
-    return (cpu_seconds(broker) - before) / seconds
+    return (broker.cpu_seconds() - before) / seconds
 
 
 def end_of_log(broker):
     """A position up to which there are records; the last one when no more are written."""
 
     def is_written(position):
-        return bool(broker.get(f"/records?partition=1&from={position}&wait_ms=0")[1])
+        return bool(broker.record_page(1, position))
 
     behind = 1
     while is_written(behind):
@@ -71,32 +61,12 @@ def is_at_rest(broker):
 
 
 def measure(broker, options):
-    done = broker.run(
-        "load",
-        "--address",
-        broker.grpc,
-        "--mode",
-        "open",
-        "--rate",
-        str(options.rate),
-        "--duration",
-        str(options.seconds),
-        "--warmup",
-        "1",
-        "--json",
-        "--quiet",
-    )
-    report = json.loads(done.stdout)
+    report = broker.json("load", "--mode", "open", "--rate", options.rate, "--duration", options.seconds, "--warmup", 1, "--quiet")
     ledger = report["ledger"]
-    # A disk that stands still for a second makes the broker ask for patience, loop or not.
+    # A slow disk causes backpressure, with or without the loop.
     errors = [kind for kind in ledger["errors"] if "ResourceExhausted" not in kind]
     expect(ledger["exactly_once"] and not ledger["incomplete"] and not errors, f"others suffer: {ledger}")
     return report["latency_ms"]["p99"]
-
-
-def is_terminated(broker, instance):
-    status, text = broker.get(f"/query/instance/{instance}")
-    return status == 404 or "TERMINATED" in text or '"state":"ended"' in text
 
 
 def loop(io, process, options):
@@ -112,7 +82,7 @@ def loop(io, process, options):
         began = time.monotonic()
         client.cancel(instance)
         seconds = time.monotonic() - began
-        eventually("the end of the loop", lambda: is_terminated(broker, instance))
+        eventually("the end of the loop", lambda: not broker.is_active(instance))
         eventually("a broker at rest after the cancel", lambda: is_at_rest(broker))
         probe.check()
         return (

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Runs h2spec, the HTTP/2 conformance suite, against the gRPC port of a broker.
 
 Needs Go for the first run, which installs h2spec into .cache/.
@@ -6,22 +5,18 @@ Needs Go for the first run, which installs h2spec into .cache/.
 
 import os
 import pathlib
-import shutil
 import subprocess
 import sys
 import tempfile
 from xml.etree import ElementTree
 
-from checks import Skipped, Suite, expect
-from common import ROOT, Broker
+from tests.harness import ROOT, Broker, Suite, expect, require
 
 VERSION = "v2.2.1+incompatible"
 PROGRAM = ROOT / ".cache" / f"h2spec-{VERSION}" / "h2spec"
 CASE_COUNT = 146
 # Cases that h2spec fails or skips although the server is right, by section and title.
 EXPECTED_FAILURES = {}
-# A case that fails is run again, because some depend on how the server's reads split the client's frames.
-ATTEMPTS = 4
 
 suite = Suite("http2 conformance")
 
@@ -29,20 +24,19 @@ suite = Suite("http2 conformance")
 def install():
     if PROGRAM.exists():
         return
-    if not shutil.which("go"):
-        raise Skipped("`go` is missing")
+    require("go")
     command = ["go", "install", f"github.com/summerwind/h2spec/cmd/h2spec@{VERSION}"]
     environment = {**os.environ, "GOBIN": str(PROGRAM.parent), "CGO_ENABLED": "0"}
     done = subprocess.run(command, env=environment, capture_output=True, text=True)
     expect(done.returncode == 0, done.stderr)
 
 
-def h2spec(broker, *sections):
+def h2spec(broker):
     """Maps the section and title of each case to its failure, or to None if it passed."""
     host, port = broker.grpc.split(":")
     with tempfile.TemporaryDirectory(prefix="tidemill-h2spec-") as directory:
         report = pathlib.Path(directory) / "report.xml"
-        command = [PROGRAM, "--strict", "--timeout", "5", "-h", host, "-p", port, "-j", report, *sections]
+        command = [PROGRAM, "--strict", "--timeout", "5", "-h", host, "-p", port, "-j", report]
         done = subprocess.run(command, capture_output=True, text=True)
         expect(report.exists(), done.stdout[-2000:] + done.stderr)
         return {
@@ -58,13 +52,9 @@ def conformance():
         results = h2spec(broker)
         expect(len(results) == CASE_COUNT, f"h2spec ran {len(results)} cases")
         failures = {case: failure for case, failure in results.items() if failure and case not in EXPECTED_FAILURES}
-        for _ in range(ATTEMPTS - 1):
-            if failures:
-                again = h2spec(broker, *{section for section, _ in failures})
-                failures = {case: again[case] for case in failures if again[case]}
         expect(not failures, "\n".join(f"{case}: {failure}" for case, failure in failures.items()))
-        expect(broker.process.poll() is None, f"the broker exited:\n{broker.log()}")
-    return f"{sum(failure is None for failure in results.values())} of {CASE_COUNT} passed at the first attempt"
+        expect(broker.is_running(), f"the broker exited:\n{broker.log()}")
+    return f"{sum(failure is None for failure in results.values())} of {CASE_COUNT} passed"
 
 
 if __name__ == "__main__":

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Authorization filters data: no route or RPC shows another tenant's or another process's data.
 
-  isolation.py
+  python -m tests.broker.isolation
 
 One marker is planted in everything that belongs to a tenant, and another one in everything that belongs to a process.
 Restricted users then call every entry of the permission table, with every key that exists, and must never receive a
@@ -9,24 +8,18 @@ marker that is not theirs. The administrator makes the same requests and must re
 requests are valid. A new route or RPC fails here until it has a sample request.
 """
 
-import base64
-import http.client
 import itertools
 import json
-import pathlib
 import re
-import subprocess
 import sys
-import tempfile
 from dataclasses import dataclass
 
 import grpc
-from calls import SERVICE, protocol
-from checks import Suite, eventually, expect
-from common import PATIENCE_SECONDS, ROOT, TIDEMILL, Broker
+
+from tests.harness import ROOT, TIMEOUT_SECONDS, Broker, Suite, basic, eventually, expect
+from tests.harness.rpc import SERVICE, Client, protocol
 
 TENANT, PROCESS = "zztenant", "zzprocess"
-PASSWORD = "a long enough password"
 # The markers that each user must never receive.
 HIDDEN = {"clerk": [TENANT, PROCESS], "acme": [TENANT, PROCESS], "operator": [TENANT]}
 LIMITED = ["process:read", "process:start", "process:work", "process:change", "decision:read", "decision:evaluate"]
@@ -121,9 +114,7 @@ class Rule:
 
 def read_table(world):
     """The routes and the RPCs of the permission table, which the broker derives from their declarations."""
-    status, text = world.request("root", "GET", "/operations")
-    expect(status == 200, text)
-    table = json.loads(text.split("\n\n", 1)[1])
+    table = world.broker.get("/operations")
     rules = [
         Rule(route["method"], re.sub(r"{\w*Key}", "{key}", route["path"]), route["permission"] or "", route["isPublic"])
         for route in table["routes"]
@@ -205,10 +196,6 @@ def resources(name, called):
     }
 
 
-def authorization(user):
-    return "Basic " + base64.b64encode(f"{user}:{PASSWORD}".encode()).decode()
-
-
 def variables(name):
     return {f"{name}_name": f"{name}-value"}
 
@@ -220,39 +207,20 @@ class World:
 
     def __init__(self, broker):
         self.broker = broker
-        self.connection = http.client.HTTPConnection(broker.http, timeout=PATIENCE_SECONDS)
-        self.channel = grpc.insecure_channel(broker.grpc)
+        self.channel = Client(broker.grpc).channel
         self.routes, self.rpcs = read_table(self)
         self.keys = {"forms": [], "resources": []}
         self.streams = []
 
-    def request(self, user, method, path, body=None, topic=None):
-        headers = {"authorization": authorization(user), "content-type": "application/json"}
-        if topic:
-            headers["tidemill-topic"] = topic
-        data = None if body is None else json.dumps(body)
-        try:
-            self.connection.request(method, path, data, headers)
-            response = self.connection.getresponse()
-        except ConnectionError:
-            # The broker closes connections that are idle, or whose request it has refused without reading it.
-            self.connection.close()
-            self.connection.request(method, path, data, headers)
-            response = self.connection.getresponse()
-        return response.status, f"{response.headers}{response.read().decode(errors='replace')}"
-
-    def rest(self, path, body=None, user="root", method="POST", topic=None):
-        status, text = self.request(user, method, f"/v2/{path}", body or {}, topic)
-        expect(status < 300, f"{path}: {text}")
-        return json.loads(text.split("\n\n", 1)[1] or "null")
-
-    def search(self, resource, **filters):
-        return self.rest(f"{resource}/search", {"filter": filters, "page": {"limit": 1000}})["items"]
+    def observe(self, user, method, path, body=None, topic=None):
+        """The status, and everything that the user receives, including the headers."""
+        response = self.broker.client(user, topic).request(method, path, body)
+        return response.status, f"{response.headers}{response.text}"
 
     def open_rpc(self, user, path, message):
         call = self.channel.unary_stream(path if path.startswith("/") else SERVICE + path)
-        metadata = [("authorization", authorization(user))]
-        return call(message.SerializeToString(), metadata=metadata, timeout=10 * PATIENCE_SECONDS)
+        metadata = list(basic(user).items())
+        return call(message.SerializeToString(), metadata=metadata, timeout=10 * TIMEOUT_SECONDS)
 
     def rpc(self, user, path, message):
         """Whether the call succeeded, and everything that the client received."""
@@ -263,12 +231,10 @@ class World:
             return False, f"{error.code()} {error.details()} {error.trailing_metadata()}"
 
     def activate(self, name, job_type):
-        body = {"type": job_type, "timeout": 3_600_000, "maxJobsToActivate": 9, "worker": f"{name}-worker"}
-        return self.rest("jobs/activation", body | {"tenantIds": [self.OWNERS[name]], "requestTimeout": -1})["jobs"]
+        return self.broker.activate(job_type, 9, worker=f"{name}-worker", tenantIds=[self.OWNERS[name]])
 
     def create(self, name):
-        body = {"processDefinitionId": name, "variables": variables(name), "tags": [name]}
-        return self.rest("process-instances", body | {"tenantId": self.OWNERS[name]})["processInstanceKey"]
+        return self.broker.create(name, variables(name), tags=[name], tenantId=self.OWNERS[name])
 
     def plant(self):
         for tenant in ("acme", TENANT):
@@ -279,60 +245,58 @@ class World:
             request = protocol.DeployResourceRequest(resources=files, tenantId=tenant)
             is_deployed, text = self.rpc("root", "DeployResource", request)
             expect(is_deployed, text)
-        self.rest("cluster-variables/global", {"name": "1", "value": "shared"})
+        self.broker.post("cluster-variables/global", {"name": "1", "value": "shared"})
         for tenant in ("acme", TENANT):
-            self.rest(f"cluster-variables/tenants/{tenant}", {"name": "1", "value": f"{tenant}-value"})
+            self.broker.post(f"cluster-variables/tenants/{tenant}", {"name": "1", "value": f"{tenant}-value"})
         instances = {name: self.create(name) for name in self.OWNERS}
         for name, tenant in self.OWNERS.items():
             self.work_on(name, tenant, instances[name])
         # Changes that belong to no topic: a refused request, and the administration of a user.
-        refused = self.request(f"{TENANT}-worker", "POST", f"/v2/process-instances/{instances[TENANT]}/cancellation")
+        refused = self.observe(f"{TENANT}-worker", "POST", f"/v2/process-instances/{instances[TENANT]}/cancellation")
         expect(refused[0] == 403, f"{refused}")
-        self.rest(f"users/{TENANT}-worker", {"name": f"{TENANT} worker"}, method="PUT")
+        self.broker.call("PUT", f"users/{TENANT}-worker", {"name": f"{TENANT} worker"})
         self.collect_keys()
-        file = pathlib.Path(self.broker.folder.name, f"{TENANT}.txt")
+        file = self.broker.directory / f"{TENANT}.txt"
         file.write_text(TENANT)
-        self.document = json.loads(self.broker.run("document", "upload", str(file), "--id", "1", "--topic", TENANT).stdout)
+        self.document = json.loads(self.broker.run("document", "upload", file, "--id", "1", "--topic", TENANT).stdout)
 
     def work_on(self, name, tenant, instance):
         user = f"{TENANT}-user" if name == TENANT else "root"
         for job in self.activate(name, f"{name}-ending"):
-            self.rest(f"jobs/{job['jobKey']}/completion", {"variables": variables(name)})
+            self.broker.post(f"jobs/{job['jobKey']}/completion", {"variables": variables(name)})
         for job in self.activate(name, f"{name}-job"):
-            self.rest(
-                f"element-instances/{job['elementInstanceKey']}/variables", {"variables": variables(name)}, user, "PUT"
-            )
-            self.rest(f"jobs/{job['jobKey']}/failure", {"retries": 0, "errorMessage": f"{name}-error"})
+            self.broker.client(user).call("PUT", f"element-instances/{job['elementInstanceKey']}/variables", {"variables": variables(name)})
+            self.broker.post(f"jobs/{job['jobKey']}/failure", {"retries": 0, "errorMessage": f"{name}-error"})
         message = {"name": f"{name}-message", "correlationKey": "key", "variables": variables(name)}
-        self.rest("messages/correlation", message | {"tenantId": tenant})
-        for user_task in self.search("user-tasks", processDefinitionId=name):
-            self.rest(f"user-tasks/{user_task['userTaskKey']}/assignment", {"assignee": f"{name}-other"}, user)
+        self.broker.post("messages/correlation", message | {"tenantId": tenant})
+        for user_task in self.broker.search("user-tasks", processDefinitionId=name):
+            self.broker.client(user).post(f"user-tasks/{user_task['userTaskKey']}/assignment", {"assignee": f"{name}-other"})
         stream = protocol.StreamActivatedJobsRequest(type=f"{name}-idle", worker=name, timeout=1000, tenantIds=[tenant])
         self.streams.append(self.open_rpc(user, "StreamActivatedJobs", stream))
-        eventually("the stream opens", lambda: f"{name}-idle" in self.request("root", "GET", "/actuator/jobstreams")[1])
+        eventually("the stream opens", lambda: f"{name}-idle" in self.observe("root", "GET", "/actuator/jobstreams")[1])
         if name == TENANT:
             # The plan is invalid, so the items fail and the instance stays as it is.
             moves = [{"sourceElementId": f"{name}-timer", "targetElementId": f"{name}-none"}]
             body = {"filter": {"processInstanceKey": instance}, "moveInstructions": moves}
-            self.rest("process-instances/modification", body, user, topic=tenant)
-            eventually("the item fails", lambda: self.search("batch-operation-items", state="FAILED"))
+            self.broker.client(user).post("process-instances/modification", body, topic=tenant)
+            eventually("the item fails", lambda: self.broker.search("batch-operation-items", state="FAILED"))
 
     def collect_keys(self):
         for resource, field in KEY_FIELDS.items():
-            items = self.search(resource)
+            items = self.broker.search(resource)
             if resource == "element-instances":
                 items = [item for item in items if item["elementId"].endswith(("-failing", "staying"))]
             self.keys[resource] = [item[field] for item in items]
             expect(items, f"there are no {resource}")
-        choices = self.search("element-instances", type="AD_HOC_SUB_PROCESS")
+        choices = self.broker.search("element-instances", type="AD_HOC_SUB_PROCESS")
         self.keys["ad-hoc-activities"] = [item["elementInstanceKey"] for item in choices]
         self.keys["inputs"] = self.keys["jobs"]
         self.keys["instance"] = self.keys["process-instances"]
-        self.keys["forms"] = sorted({item["formKey"] for item in self.search("user-tasks") if item["formKey"]})
+        self.keys["forms"] = sorted({item["formKey"] for item in self.broker.search("user-tasks") if item["formKey"]})
         self.keys["resources"] = self.keys["forms"] + self.keys["process-definitions"]
-        self.keys["resources"] += [item["resourceKey"] for item in self.search("resources")]
+        self.keys["resources"] += [item["resourceKey"] for item in self.broker.search("resources")]
         self.error_hashes = [
-            item["errorHashCode"] for item in self.rest("incidents/statistics/process-instances-by-error")["items"]
+            item["errorHashCode"] for item in self.broker.post("incidents/statistics/process-instances-by-error", {})["items"]
         ]
 
     def paths(self, rule):
@@ -427,7 +391,7 @@ class World:
                 path += "?type=TOPIC&after=1:1:1"
             elif topic and not path.startswith("/v2/"):
                 path += f"?topic={topic}&partition=3&after=3:1:1"
-            status, text = self.request(user, rule.method, path, body, topic)
+            status, text = self.observe(user, rule.method, path, body, topic)
             request = f"{rule.method} {path} {json.dumps(body)} {topic}"
             is_echoed = status >= 400 or path.endswith("expression/evaluation")
             yield request, status, without_echo(text, request) if is_echoed else text
@@ -502,7 +466,7 @@ def table_is_complete(world):
     def shape(path):
         return re.sub(r"{\w+}", "{}", path)
 
-    for path, operations in world.rest("openapi.json", method="GET")["paths"].items():
+    for path, operations in world.broker.get("openapi.json")["paths"].items():
         for method in operations:
             patterns = [
                 shape(rule.path).replace("{}", "[^/]+") for rule in world.routes if rule.method == method.upper()
@@ -538,7 +502,7 @@ def administrator(world):
 
 @suite.check("restricted users receive their own data")
 def own_data(world):
-    (order,) = world.search("process-instances", processDefinitionId="order")
+    (order,) = world.broker.search("process-instances", processDefinitionId="order")
     key = order["processInstanceKey"]
     for user, path, expected in [
         ("clerk", f"/query/instance/{key}", "order-value"),
@@ -551,10 +515,10 @@ def own_data(world):
         ("acme", "/v2/users/acme", "acme"),
         (f"{TENANT}-user", "/audit", f"{TENANT}-worker"),
     ]:
-        status, text = world.request(user, "GET", path)
+        status, text = world.observe(user, "GET", path)
         expect(status == 200 and expected in text, f"{user} does not find {expected} in {path}: {text[:500]}")
     for user, expected in [("clerk", "root"), (f"{TENANT}-user", f"{TENANT}-worker")]:
-        actors = [item["actorId"] for item in world.rest("audit-logs/search", user=user)["items"]]
+        actors = [item["actorId"] for item in world.broker.client(user).post("audit-logs/search", {})["items"]]
         expect(expected in actors, f"{user} finds only {actors}")
 
 
@@ -574,7 +538,7 @@ def streams(world):
         return world.open_rpc(user, "StreamActivatedJobs", request)
 
     def is_open(user):
-        return f"{user}-open" in world.request("root", "GET", "/actuator/jobstreams")[1]
+        return f"{user}-open" in world.observe("root", "GET", "/actuator/jobstreams")[1]
 
     for user, own in [("clerk", "order"), ("acme", "acme"), ("root", TENANT)]:
         if user != "root":
@@ -628,33 +592,23 @@ def commands(world):
 
 @suite.check("the refused commands have changed nothing, and their audit entries leak no marker")
 def afterwards(world):
-    ended = world.search("process-instances", processDefinitionId=TENANT, state={"$neq": "ACTIVE"})
+    ended = world.broker.search("process-instances", processDefinitionId=TENANT, state={"$neq": "ACTIVE"})
     expect(not ended, f"{ended}")
     rules = [rule for rule in world.routes if rule.is_read() and re.search("audit|batch", rule.path)]
     rules = [rule for rule in rules if "{" not in rule.path]
     expect_no_leaks([leak for user in HIDDEN for rule in rules for leak in route_leaks(world, user, rule)])
 
 
-class AuthenticatedBroker(Broker):
-    def environment(self):
-        return super().environment() | {"TIDEMILL_USER": "root", "TIDEMILL_PASSWORD": PASSWORD}
-
-
 def run(suite):
     """Runs the checks of a suite in a world with planted markers."""
-    with tempfile.TemporaryDirectory(prefix="tidemill-isolation-") as directory:
-        users = pathlib.Path(directory) / "users.toml"
-        command = [TIDEMILL, "user", "add", "root", "--role", "admin", "--password-stdin", "--users-file", users]
-        subprocess.run(command, input=PASSWORD, text=True, check=True, capture_output=True)
-        text = users.read_text()
-        users.write_text(text + USERS.replace("HASH", re.search(r'"\$argon2.*"', text)[0]))
-        flags = ["--history", "full", "--auth", "basic", "--users-file", str(users)]
-        with AuthenticatedBroker(partitions=1, flags=flags) as broker:
-            world = World(broker)
+    broker = Broker(partitions=1, users={"root": "--role admin"})
+    text = broker.users_file.read_text()
+    broker.users_file.write_text(text + USERS.replace("HASH", re.search(r'"\$argon2.*"', text)[0]))
+    with broker:
+        world = World(broker)
+        with world.channel:
             if suite.one("the markers are planted", world.plant):
-                for title, check in suite.checks:
-                    suite.one(title, check, world)
-            world.channel.close()
+                return suite.main(world)
     return suite.tally()
 
 

@@ -1,71 +1,29 @@
-#!/usr/bin/env python3
 """kill -9 at random moments of snapshots, backups, log on its way to the store, restores, rows on their way to the disk, and
 the first start on an old release's data directory. After each one, all that was answered has to be there.
 
-  kills.py [--kills 14] [--seed N]
+  python -m tests.broker.kills [--kills 14] [--seed N]
 
 A broker lives for some kills under load. Then its state of a moment is restored, also with kills, and it has to be whole.
 """
+
 import argparse
 import collections
-import contextlib
-import json
 import pathlib
 import random
-import subprocess
 import sys
 import tempfile
 import time
 
-from backups import PROCESS, Traffic, ask, backup, check_waiting, text_of, until_logged
-from checks import eventually, expect
-from common import PATIENCE_SECONDS, ROOT, TIDEMILL, Broker
-
-sys.path.insert(0, str(ROOT / "tests" / "released"))
-import released  # noqa: E402
+from tests.broker.backups import PROCESS, Traffic, backup, check_waiting, text_of, until_logged
+from tests.harness import TIMEOUT_SECONDS, Broker, Events, check_history, eventually, expect
+from tests.released import released
 
 # Kills of the running broker between two restores, of one restore, of one old data directory, and of a broker with little memory.
 LIFE, RESTORES, OPENINGS, SPILLS = 6, 2, 2, 4
 # So many instances with a note of so many bytes are more than such a broker keeps in memory.
 SPILLED_COUNT, NOTE_BYTES = 1_500, 100_000
-# Small snapshots and much log: each kill meets something that is half written.
+# With frequent snapshots, most kills interrupt one.
 FLAGS = ["--snapshot-log-bytes", "65536"]
-
-
-@contextlib.contextmanager
-def telling_log(broker):
-    """What fails is told with the end of the broker's log, which goes with the broker."""
-    try:
-        yield
-    except AssertionError:
-        print(broker.log(), flush=True)
-        raise
-
-
-class Seen:
-    """What the committed stream holds, read on from where the last look ended."""
-
-    def __init__(self, partitions):
-        self.next = dict.fromkeys(range(1, partitions + 1), 0)
-        self.activated, self.completed = collections.Counter(), collections.Counter()
-
-    def look(self, broker):
-        for partition, position in self.next.items():
-            while lines := broker.page(partition, position):
-                position = json.loads(lines[-1])["position"] + 1
-                for record in (json.loads(line) for line in lines if '"PROCESS_INSTANCE"' in line):
-                    value = record["value"]
-                    if record["recordType"] == "EVENT" and value.get("bpmnElementType") == "PROCESS":
-                        self.activated[record["key"]] += record["intent"] == "ELEMENT_ACTIVATED"
-                        self.completed[record["key"]] += record["intent"] == "ELEMENT_COMPLETED"
-            self.next[partition] = position
-
-    def check(self, broker, created):
-        self.look(broker)
-        missing = [key for key in created.values() if not self.activated[key]]
-        expect(not missing, f"{len(missing)} of {len(created)} acknowledged instances are gone, such as {missing[:3]}")
-        twice = [key for counts in (self.activated, self.completed) for key, count in counts.items() if count > 1]
-        expect(not twice, f"done twice: {twice[:3]}")
 
 
 class LongNotes(Traffic):
@@ -75,14 +33,13 @@ class LongNotes(Traffic):
     def note(order):
         return (f"{order} " * NOTE_BYTES)[:NOTE_BYTES]
 
-    def create(self, client, order):
-        body = {"processDefinitionId": "message_wait", "variables": {"order": order, "note": self.note(order)}}
-        self.created[order] = int(ask(client, "process-instances", body)["processInstanceKey"])
+    def variables(self, order):
+        return {"order": order, "note": self.note(order)}
 
     def check(self, broker, orders):
         for order in orders:
-            status, text = broker.get(f"/query/instance/{self.created[order]}")
-            expect(status == 200 and self.note(order) in text, f"the instance of {order} is not whole: {status} {text[:300]}")
+            instance = broker.get(f"/query/instance/{self.created[order]}")
+            expect(self.note(order) in [it["value"] for it in instance["variables"]], f"the note of {order} has changed")
 
 
 class Kills:
@@ -101,9 +58,9 @@ class Kills:
         """Kills a broker under load, and restores a moment of its life."""
         store = f"file://{folder}/store"
         flags = [*FLAGS, "--backup-store", store, "--backup-log"]
-        with Broker(partitions=2, flags=flags) as broker, telling_log(broker):
-            broker.run("deploy", str(PROCESS))
-            traffic, seen = Traffic([broker.http], pause=0.02), Seen(2)
+        with Broker(partitions=2, flags=flags) as broker:
+            broker.run("deploy", PROCESS)
+            traffic, events = Traffic([broker], pause=0.02), Events(broker)
             try:
                 traffic.until(20)
                 backup(broker)
@@ -112,7 +69,7 @@ class Kills:
                 for number in range(min(LIFE, self.left)):
                     self.kill_running(broker)
                     created, _ = traffic.seen()
-                    seen.check(broker, created)
+                    events.update().check(created.values())
                     if number == LIFE // 2:
                         traffic.until(len(traffic.created) + 20)
                         # What waited before this time has to come back.
@@ -121,27 +78,25 @@ class Kills:
                 until_logged(broker, moment[0])
             finally:
                 traffic.end()
+            check_history(broker, events.update().activated, events.completed)
             broker.kill()
-            self.restore(broker, store, moment, folder / "new")
+            self.restore(broker, store, moment)
 
     def kill_running(self, broker):
-        making = None
-        if self.chance.random() < 0.5:
-            command = [str(TIDEMILL), "backup", "create"]
-            making = subprocess.Popen(command, env=broker.environment(), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        making = broker.spawn("backup", "create") if self.chance.random() < 0.5 else None
         time.sleep(self.chance.uniform(0, 1.5 if making else 6))
         broker.kill()
         if making:
-            making.wait(timeout=PATIENCE_SECONDS)
+            making.wait(timeout=TIMEOUT_SECONDS)
         seconds = broker.start()
         self.tell("a backup under way" if making else "snapshots and log under way", f" (back after {seconds:.1f} s)")
 
-    def restore(self, broker, store, moment, folder):
+    def restore(self, broker, store, moment):
         at, waiting = moment
-        new = Broker(folder, partitions=2, flags=["--backup-store", store])
-        command = [str(TIDEMILL), "backup", "restore", "--to", text_of(at), "--backup-store", store, "--data-dir", str(new.data_dir)]
+        new = Broker(partitions=2, flags=["--backup-store", store])
+        command = ["backup", "restore", "--to", text_of(at), "--backup-store", store, "--data-dir", str(new.data_dir)]
         for _ in range(min(RESTORES, self.left)):
-            restoring = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+            restoring = broker.spawn(*command)
             time.sleep(self.chance.uniform(0, 1))
             if restoring.poll() is not None:
                 # It was quicker: the next one finds data, and leaves it alone.
@@ -150,7 +105,7 @@ class Kills:
             restoring.kill()
             restoring.wait()
             self.tell("a restore")
-        done = broker.run(*command[1:], check=False)
+        done = broker.run(*command, check=False)
         expect(done.returncode == 0 or "is not empty" in done.stderr, done.stderr)
         with new:
             print(f"kills: restored {text_of(at)}: {check_waiting(new, waiting)}", flush=True)
@@ -158,12 +113,13 @@ class Kills:
     def spills(self, folder):
         """Kills a broker while rows leave its memory, and while checkpoints are written. Before the last start, one
         copy of every spill file is deleted."""
-        with Broker(folder, partitions=1, flags=["--memory", "320M"]) as broker, telling_log(broker):
-            broker.run("deploy", str(PROCESS))
-            traffic = LongNotes([broker.http], pause=0.005)
+        # The small budget makes the broker spill.
+        with Broker(directory=folder, partitions=1, flags=["--memory", "320M"]) as broker:
+            broker.run("deploy", PROCESS)
+            traffic = LongNotes([broker], pause=0.005)
             try:
-                eventually("rows on the disk", lambda: len(traffic.waiting()) >= SPILLED_COUNT, seconds=5 * PATIENCE_SECONDS)
-                eventually("a checkpoint", lambda: broker.metric("tidemill_checkpoints_total"), seconds=PATIENCE_SECONDS)
+                eventually("rows on the disk", lambda: len(traffic.waiting()) >= SPILLED_COUNT, seconds=5 * TIMEOUT_SECONDS)
+                eventually("a checkpoint", lambda: broker.metric("tidemill_checkpoints_total"))
                 for number in range(min(SPILLS, self.left)):
                     time.sleep(self.chance.uniform(0, 2))
                     broker.kill()
@@ -175,21 +131,22 @@ class Kills:
                     self.tell("rows on their way to the disk", f" (back after {seconds:.1f} s)")
             finally:
                 traffic.end()
-            expect("is_checkpoint=true" in broker.log_path.read_text(errors="replace"), "no start has loaded a checkpoint")
+            expect("is_checkpoint=true" in broker.log(), "no start has loaded a checkpoint")
             traffic.check(broker, traffic.waiting())
+            check_history(broker, traffic.created.values())
 
     def old(self, folder):
         """Kills the first starts on an earlier release's data, then runs its instances to completion."""
         for release in released.RELEASES:
             directory = folder / release
             released.unpack(release, directory)
-            broker = released.ArchivedBroker(directory)
+            broker = released.archived_broker(directory)
             for _ in range(min(OPENINGS, self.left)):
                 broker.launch()
                 time.sleep(self.chance.uniform(0, 2))
                 broker.kill()
                 self.tell(f"the first start on data of {release}")
-            broker.folder.cleanup()
+            broker.close()
             released.check_data(directory)
 
 

@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """Logins at a real identity provider, Keycloak: tokens of applications and people, by gRPC and REST, through `tidemill`
 and without it; what happens while the provider is away and while its keys change.
 
-  logins.py [WORD...]
+  python -m tests.broker.logins [WORD...]
 
 `tests/clients/run.sh install provider` fetches it. One broker; WORDs choose checks by title.
 """
@@ -22,13 +21,24 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
-from checks import Skipped, Suite, eventually, expect
-from common import PATIENCE_SECONDS, ROOT, TIDEMILL, Broker
-from ports import free_port
+from tests.harness import (
+    DISCONNECTED,
+    ORDER,
+    ROOT,
+    TIMEOUT_SECONDS,
+    UNAVAILABLE,
+    Broker,
+    Http,
+    Skipped,
+    Suite,
+    eventually,
+    expect,
+    free_port,
+    retry,
+)
 
 CLIENTS = ROOT / "tests" / "clients" / "run.sh"
 KEYCLOAK = ROOT / ".cache" / "clients" / "provider" / "keycloak"
-ORDER = str(ROOT / "samples" / "order.bpmn")
 # Tokens count for a minute more than they say.
 TOLERANCE_SECONDS = 60
 USERS = """
@@ -42,16 +52,6 @@ roles = ["admin"]
 roles = ["operator"]
 """
 suite = Suite("logins")
-
-
-def request(method, url, body=None, **headers):
-    """Status and text."""
-    asked = urllib.request.Request(url, body, {name.replace("_", "-"): text for name, text in headers.items()}, method=method)
-    try:
-        with urllib.request.urlopen(asked, timeout=PATIENCE_SECONDS) as answer:
-            return answer.status, answer.read().decode()
-    except urllib.error.HTTPError as error:
-        return error.code, error.read().decode()
 
 
 def form(**fields):
@@ -70,6 +70,7 @@ class Keycloak:
     def __init__(self, folder):
         self.folder, self.port, self.process = folder, free_port(), None
         self.address = f"http://127.0.0.1:{self.port}"
+        self.client = Http(f"127.0.0.1:{self.port}")
         shutil.copytree(KEYCLOAK / "data" / "h2", folder / "h2")
 
     def issuer(self, realm="main"):
@@ -85,10 +86,7 @@ class Keycloak:
 
     def is_there(self):
         assert self.process.poll() is None, (self.folder / "keycloak.log").read_text()[-3000:]
-        try:
-            return request("GET", f"{self.issuer()}/.well-known/openid-configuration")[0] == 200
-        except OSError:
-            return False
+        return self.client.request("GET", "/realms/main/.well-known/openid-configuration").status == 200
 
     def stop(self):
         if self.process and self.process.poll() is None:
@@ -97,9 +95,8 @@ class Keycloak:
             self.process.wait()
 
     def tokens(self, realm="main", **fields):
-        status, text = request("POST", f"{self.issuer(realm)}/protocol/openid-connect/token", form(**fields))
-        expect(status == 200, f"{fields}: {status} {text}")
-        return json.loads(text)["access_token"]
+        headers = {"content-type": "application/x-www-form-urlencoded"}
+        return self.client.post(f"/realms/{realm}/protocol/openid-connect/token", form(**fields), headers=headers)["access_token"]
 
     def token(self, client, realm="main"):
         """As an application."""
@@ -108,16 +105,12 @@ class Keycloak:
     def admin(self, method, path, body=None):
         """The provider's own API; only a token of its administrator gets in."""
         token = self.tokens("master", grant_type="password", client_id="admin-cli", username="admin", password="secret")
-        body = None if body is None else json.dumps(body).encode()
-        status, text = request(method, f"{self.address}/admin/realms/main/{path}", body,
-                               authorization=f"Bearer {token}", content_type="application/json")
-        expect(status < 300, f"{method} {path}: {status} {text}")
-        return json.loads(text or "null")
+        return self.client.call(method, f"/admin/realms/main/{path}", body, headers={"authorization": f"Bearer {token}"})
 
     def confirm(self, address, browser=None):
         """What a person does in a browser: logs in, and agrees if asked."""
         browser = browser or new_browser()
-        page = browser.open(address, timeout=PATIENCE_SECONDS).read().decode()
+        page = browser.open(address, timeout=TIMEOUT_SECONDS).read().decode()
         for _ in range(3):
             found = re.search(r'<form[^>]* action="([^"]+)"', page)
             if not found:
@@ -125,7 +118,7 @@ class Keycloak:
             hidden = dict(re.findall(r'<input type="hidden" name="([^"]+)" value="([^"]*)"', page))
             fields = hidden | {"username": "ann", "password": "secret", "accept": "Yes"}
             action = urllib.parse.urljoin(address, found[1].replace("&amp;", "&"))
-            page = browser.open(action, form(**fields), timeout=PATIENCE_SECONDS).read().decode()
+            page = browser.open(action, form(**fields), timeout=TIMEOUT_SECONDS).read().decode()
         return page
 
 
@@ -140,31 +133,15 @@ class World:
                  "--oidc-user-claim", "preferred_username", "--oidc-client-claim", "client_id",
                  "--oidc-groups-claim", "groups", "--users-file", str(folder / "users.toml")]
         self.broker = Broker(partitions=1, flags=flags)
-
-    def begin(self):
-        """Nobody may ask how the broker is before the provider is there, so that only its door is waited for."""
-        self.broker.launch()
-        eventually("the broker answers", lambda: self.health() == 200, PATIENCE_SECONDS)
-
-    def health(self):
-        try:
-            return self.broker.get("/health")[0]
-        except OSError:
-            return 0
+        self.broker.client_variables["HOME"] = str(folder)
 
     def me(self, token):
         """Status and names as REST tells them."""
-        status, text = request("GET", f"http://{self.broker.rest}/v2/authentication/me", authorization=f"Bearer {token}")
-        return status, json.loads(text)
-
-    def environment(self, **more):
-        return dict(os.environ, HOME=str(self.folder), TIDEMILL_ADDRESS=self.broker.grpc,
-                    TIDEMILL_HTTP_ADDRESS=self.broker.http, **more)
+        return tuple(self.broker.request("GET", "authentication/me", headers={"authorization": f"Bearer {token}"}))
 
     def run(self, *arguments, **more):
         """`tidemill` by gRPC; exit code and all that it says."""
-        done = subprocess.run([TIDEMILL, *arguments], env=self.environment(**more), capture_output=True, text=True,
-                              timeout=PATIENCE_SECONDS)
+        done = self.broker.run(*arguments, environment=more, check=False)
         return done.returncode, done.stdout + done.stderr
 
     def is_refused(self, token, code="Unauthenticated"):
@@ -183,13 +160,12 @@ def unsigned(**header):
 def away(world):
     world.is_refused(unsigned(kid="one"), "Unavailable")
     world.provider.start()
-    eventually("the provider is there", world.provider.is_there, PATIENCE_SECONDS)
+    eventually("the provider is there", world.provider.is_there, retry_on=DISCONNECTED)
     token = world.provider.token("app")
-    eventually("the broker has its keys", lambda: world.me(token)[0] == 200, PATIENCE_SECONDS)
+    retry(UNAVAILABLE, world.broker.get, "authentication/me", headers={"authorization": f"Bearer {token}"})
     # Begun here, because it takes a minute; seen at the end.
     brief = world.provider.token("brief")
-    world.worker = subprocess.Popen([TIDEMILL, "worker", "ship"], env=world.environment(TIDEMILL_TOKEN=brief),
-                                    stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    world.worker = world.broker.spawn("worker", "ship", environment={"TIDEMILL_TOKEN": brief}, stderr=subprocess.STDOUT)
     world.brief = brief, time.monotonic()
 
 
@@ -224,15 +200,13 @@ def secret(world):
 
 def log_in(world, *arguments):
     """`tidemill login`, and a person who follows it."""
-    environment = world.environment(TIDEMILL_ISSUER=world.provider.issuer())
-    with subprocess.Popen([TIDEMILL, "login", *arguments], env=environment, stdout=subprocess.PIPE,
-                          stderr=subprocess.PIPE, text=True) as verb:
+    with world.broker.spawn("login", *arguments, environment={"TIDEMILL_ISSUER": world.provider.issuer()}) as verb:
         line = verb.stderr.readline()
         address = re.search(r"open (\S+)", line)
         expect(address, f"no address: {line}")
         page = world.provider.confirm(address[1])
         try:
-            said, more = verb.communicate(timeout=PATIENCE_SECONDS)
+            said, more = verb.communicate(timeout=TIMEOUT_SECONDS)
         except subprocess.TimeoutExpired:
             verb.kill()
             raise AssertionError(f"nobody could log in: {page[-2000:]}") from None
@@ -273,26 +247,26 @@ def browser(world):
 def console(world):
     page, person = f"http://{world.broker.http}/", new_browser()
 
-    def ask(method, path, body=None):
+    def fetch(method, path, body=None):
         headers = {"origin": page.rstrip("/"), "content-type": "application/json"}
         asked = urllib.request.Request(page + path, body and json.dumps(body).encode(), headers, method=method)
-        with person.open(asked, timeout=PATIENCE_SECONDS) as answer:
+        with person.open(asked, timeout=TIMEOUT_SECONDS) as answer:
             return json.loads(answer.read() or "null")
 
     def leave():
-        return ask("POST", "console/login", {"page": f"{page}#/tasks"})["address"]
+        return fetch("POST", "console/login", {"page": f"{page}#/tasks"})["address"]
 
     expect('id="console"' in world.provider.confirm(leave(), person), "the browser did not come back to the console")
-    session = ask("GET", "console/session")
+    session = fetch("GET", "console/session")
     expect((session["name"], session["groups"]) == ("ann", ["clerks"]), f"{session}")
     expect("process:change" in session["permissions"], f"{session}")
-    expect(ask("GET", "v2/topology")["clusterSize"] == 1, "the session does not count")
+    expect(fetch("GET", "v2/topology")["clusterSize"] == 1, "the session does not count")
     # Who is logged in at the provider is not asked again.
-    expect('id="console"' in person.open(leave(), timeout=PATIENCE_SECONDS).read().decode(), "a name is asked for again")
-    address = ask("DELETE", "console/session")["address"]
+    expect('id="console"' in person.open(leave(), timeout=TIMEOUT_SECONDS).read().decode(), "a name is asked for again")
+    address = fetch("DELETE", "console/session")["address"]
     expect('id="console"' in world.provider.confirm(address, person), "the provider did not lead back to the console")
-    expect(ask("GET", "console/session")["name"] is None, "the session is still there")
-    asked = person.open(leave(), timeout=PATIENCE_SECONDS).read().decode()
+    expect(fetch("GET", "console/session")["name"] is None, "the session is still there")
+    asked = person.open(leave(), timeout=TIMEOUT_SECONDS).read().decode()
     expect('name="username"' in asked, "the login at the provider is still there")
 
 
@@ -300,7 +274,7 @@ def console(world):
 def expired(world):
     token, began = world.brief
     expect(world.worker.poll() is None, "it ended before its time")
-    said, _ = world.worker.communicate(timeout=TOLERANCE_SECONDS + PATIENCE_SECONDS)
+    said, _ = world.worker.communicate(timeout=TOLERANCE_SECONDS + TIMEOUT_SECONDS)
     expect("the token has expired" in said, said)
     expect(time.monotonic() - began >= TOLERANCE_SECONDS - 5, "clocks may differ by a minute")
     world.is_refused(token)
@@ -352,14 +326,10 @@ def main():
     with tempfile.TemporaryDirectory(prefix="tidemill-logins-") as folder:
         world = World(pathlib.Path(folder))
         try:
-            world.begin()
-            for title, check in suite.checks:
-                if not sys.argv[1:] or any(word in title for word in sys.argv[1:]):
-                    suite.one(title, check, world)
-            return suite.tally()
+            with world.broker:
+                return suite.main(world)
         finally:
             world.provider.stop()
-            world.broker.__exit__()
 
 
 if __name__ == "__main__":

@@ -1,24 +1,22 @@
 """What the machine denies: io_uring by a seccomp filter, and room on the disk."""
 
 import ctypes
-import json
 import os
 import pathlib
 import resource
 import struct
 import tempfile
-import time
 
-from calls import Client
-from checks import Refused, Skipped, eventually, expect
-from common import Broker
-from small_disk import DISK_BYTES, SmallDisk, free_bytes
-from start_refused import MACHINE, addresses, refused
+from tests.broker.small_disk import DISK_BYTES, SmallDisk
+from tests.broker.start_refused import MACHINE, addresses, refused
+from tests.harness import Broker, Events, Refused, Skipped, check_history, eventually, expect, retry, same
+from tests.harness.rpc import Client
 
 IO_URING_CALLS = (425, 426, 427)  # the same on all architectures: setup, enter, register
 PR_SET_NO_NEW_PRIVS, PR_SET_SECCOMP, SECCOMP_MODE_FILTER = 38, 22, 2
 PR_CAPBSET_DROP, CAP_IPC_LOCK = 24, 14
 RETURN_ALLOW, RETURN_ERRNO = 0x7FFF0000, 0x00050000
+DISK_FULL = {"RESOURCE_EXHAUSTED": "disk"}
 EPERM, ENOSYS = 1, 38
 LOAD_NUMBER, JUMP_EQUAL, RETURN = 0x20, 0x15, 0x06
 
@@ -52,12 +50,9 @@ def without_io_uring(errno):
     with broker, Client(broker.grpc) as client:
         lines = [line for line in broker.log().splitlines() if "WARN" in line or "ERROR" in line]
         expect(any("io_uring" in line for line in lines), f"no loud line about io_uring: {broker.log()}")
-        status, text = broker.get("/health")
-        health = json.loads(text)
-        expect(status == 200 and health["io"] == "portable", f"/health says {text}")
+        same(broker.get("/health")["io"], "portable")
         client.deploy("straight")
-        code = broker.stop()
-        expect(code == 0, f"exit code {code}")
+        broker.stop()
         return next(line for line in lines if "io_uring" in line).split("WARN")[-1].strip()
 
 
@@ -76,10 +71,11 @@ def little_locked_memory(kib, shards):
     """Rings that do not all fit: every shard is portable, and a line says what to raise. Some kernels let all fit."""
     if os.geteuid():
         raise Skipped("only root can give the capability up")
+    # Each shard has its own ring.
     broker = Broker(flags=["--shards", str(shards)])
     broker.popen = {"preexec_fn": with_locked_memory(kib)}
     with broker, Client(broker.grpc) as client:
-        health = json.loads(broker.get("/health")[1])
+        health = broker.get("/health")
         line = next((line for line in broker.log().splitlines() if "locked memory" in line), "")
         client.deploy("straight")
         if health["io"] == "uring":
@@ -104,56 +100,39 @@ def demanded_io_uring():
         )
 
 
-def create_until_refused(client, broker, seconds=300):
-    """Makes instances with much in them; gives the first refusal and all instances that were acknowledged."""
-    instances, deadline = set(), time.monotonic() + seconds
-    while time.monotonic() < deadline:
+def create_until_refused(client):
+    """Creates large instances. Returns the first refusal and the acknowledged instances."""
+    instances = set()
+    for _ in range(5000):
         try:
             instances.add(client.create("one_task", type="full", text="y" * 400_000))
         except Refused as refusal:
-            time.sleep(
-                0.5 if refusal.code != "RESOURCE_EXHAUSTED" else 0
-            )  # for the system to know the end of the process
-            expect(
-                broker.process.poll() is None,
-                f"{len(instances)} instances were taken, {free_bytes(broker.data_dir)} bytes free, then "
-                f"the broker ended with {broker.process.returncode}: {broker.log().splitlines()[-1]}",
-            )
-            expect("disk" in refusal.message, f"refused without naming the disk: {refusal}")
-            expect(refusal.code == "RESOURCE_EXHAUSTED", f"refused with {refusal}")
+            expect(refusal.matches(DISK_FULL), refusal)
             return refusal, instances
-    raise AssertionError(f"nothing was refused in {seconds} s; {len(instances)} instances")
-
-
-def can_activate(client, job_type):
-    try:
-        return client.activate(job_type)
-    except Refused as refusal:
-        expect(refusal.code == "RESOURCE_EXHAUSTED", f"refused with {refusal}")
-        return None
+    raise AssertionError(f"nothing was refused after {len(instances)} instances")
 
 
 def can_create(client):
     try:
         return client.create("one_task", type="after")
     except Refused as refusal:
-        expect(refusal.code == "RESOURCE_EXHAUSTED", f"refused with {refusal}")
+        expect(refusal.matches(DISK_FULL), refusal)
         return None
 
 
 def full_disk(io, fill):
     """Whoever fills it: refused before it is full, endings are taken, all is well when there is room."""
-    with SmallDisk() as disk, Broker(disk.path, partitions=1, io=io) as broker, Client(broker.grpc) as client:
+    with SmallDisk() as disk, Broker(data_dir=disk.path / "data", partitions=1, io=io) as broker, Client(broker.grpc) as client:
         client.deploy("one_task")
         first = client.create("one_task", type="before")
         (job,) = client.activate("before", wait_ms=30_000)
         # The broker alone: two thirds are left to it. Others: they take all but a little in one go.
         disk.ballast(leave_bytes=DISK_BYTES * 2 // 3 if fill == "broker" else 1 << 20)
         if fill != "broker":
-            time.sleep(2.5)  # the broker looks every now and then
-        refusal, instances = create_until_refused(client, broker)
+            eventually("the report of the full disk", lambda: broker.get("/health")["disk_nearly_full"])
+        refusal, instances = create_until_refused(client)
         left = disk.free_bytes()
-        health = json.loads(broker.get("/health")[1])
+        health = broker.get("/health")
         expect(
             health["status"] == "DEGRADED" or health["partitions_without_disk_space"],
             f"new work is refused, and /health says {health}",
@@ -162,39 +141,26 @@ def full_disk(io, fill):
         for _ in range(20):
             expect(can_create(client) is None or disk.free_bytes() > 0, "taken with no room at all")
         expect(
-            broker.process.poll() is None,
+            broker.is_running(),
             f"the broker ended with {broker.process.returncode}:\n{broker.log()}",
         )
         (disk.path / "ballast").unlink()
-        instances.add(
-            eventually("a new instance once there is room", lambda: can_create(client), pause=0.2)
-        )
-        expect(broker.stop() == 0, f"exit code after SIGTERM:\n{broker.log()}")
+        instances.add(retry(DISK_FULL, client.create, "one_task", type="after"))
+        broker.stop()
         broker.start()
-        records = list(broker.records('"ELEMENT_'))
-        started = {
-            record["key"]
-            for record in records
-            if record["intent"] == "ELEMENT_ACTIVATED"
-            and record["valueType"] == "PROCESS_INSTANCE"
-            and record["value"]["bpmnElementType"] == "PROCESS"
-        }
-        ended = {record["key"] for record in records if record["intent"] == "ELEMENT_COMPLETED"}
-        # On a small disk the log is cut behind snapshots early: the state knows of what the records no longer tell.
-        asked = {key: broker.run("instance", str(key), check=False) for key in instances - started}
-        gone = [key for key, answer in asked.items() if answer.returncode]
-        why = asked[gone[0]].stderr if gone else ""
-        expect(not gone, f"{len(gone)} of {len(instances)} acknowledged instances are gone: {why}")
-        unknown = broker.run("instance", str(first + (1 << 40)), check=False)
+        gone = [key for key in instances if not broker.is_active(key)]
+        expect(not gone, f"{len(gone)} of {len(instances)} acknowledged instances are gone")
+        unknown = broker.run("instance", first + (1 << 40), check=False)
         expect(unknown.returncode != 0, "an instance that never was is there")
-        expect(first in ended, "the job that was completed on a full disk is gone")
+        expect(first in Events(broker).update().completed, "the job that was completed on a full disk is gone")
+        check_history(broker, instances)
         return f"{len(instances)} instances, refused with {left >> 20} MiB left: {refusal.message}"
 
 
 def restart_on_full_disk(io):
     """A start with hardly any room left: it serves and refuses, or says why it cannot start."""
     with SmallDisk() as disk:
-        broker = Broker(disk.path, partitions=1, io=io)
+        broker = Broker(data_dir=disk.path / "data", partitions=1, io=io)
         with broker, Client(broker.grpc) as client:
             client.deploy("one_task")
             instance = client.create("one_task", type="before")
@@ -212,10 +178,10 @@ def restart_on_full_disk(io):
             if broker.process.poll() is not None:
                 broker.start()
             with Client(broker.grpc) as again:
-                (job,) = eventually("the job from before", lambda: can_activate(again, "before"))
+                (job,) = eventually("the job from before", lambda: again.activate("before"), retry_on=DISK_FULL)
                 expect(job.processInstanceKey == instance, "another instance's job")
                 again.complete(job)
-                eventually("a new instance", lambda: can_create(again), pause=0.2)
+                check_history(broker, [retry(DISK_FULL, again.create, "one_task", type="after")])
         return note
 
 

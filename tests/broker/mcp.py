@@ -1,31 +1,22 @@
-#!/usr/bin/env python3
 """The MCP server, through the official TypeScript clients. Results are compared with those of the REST API.
 
-  mcp.py [WORD...]
+  python -m tests.broker.mcp [WORD...]
 
 `python3 -m tests.runner.install mcp-clients` installs the clients.
 """
 
-import base64
-import http.client
 import json
 import os
 import pathlib
 import subprocess
 import sys
-import tempfile
+from concurrent.futures import ThreadPoolExecutor
 
-from checks import Suite, eventually, expect
-from common import PATIENCE_SECONDS, ROOT, TARGET, TIDEMILL, Broker
-from dev import Dev
-
-sys.path.append(str(ROOT / "tests" / "cluster"))
-from cluster import Cluster
-from networks import Loopback
+from tests.harness import TARGET, Api, Broker, Cluster, Suite, add_user, eventually, expect, same
 
 suite = Suite("mcp")
-PASSWORD = "a long enough password"
-FLAGS = ["--mcp", "--history", "full"]
+FLAGS = ["--mcp"]
+HEADERS = {"content-type": "application/json", "accept": "application/json, text/event-stream"}
 CHANGES = {"resolveIncident", "createProcessInstance", "assignUserTask", "completeUserTask"}
 # The REST resource behind each pair of search and get tools.
 RESOURCES = {
@@ -49,35 +40,25 @@ node = subprocess.Popen(
 )
 
 
-def same(actual, expected):
-    expect(actual == expected, f"expected {expected}, got {actual}")
-
-
 def model(name):
     return f"""<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" id="d" targetNamespace="t"
       xmlns:zeebe="http://camunda.org/schema/zeebe/1.0"><process id="{name}" isExecutable="true"><startEvent id="start"/>
       <sequenceFlow id="flow" sourceRef="start" targetRef="step"/>{MODELS[name]}</process></definitions>"""
 
 
-def deploy(broker, *flags):
-    with tempfile.TemporaryDirectory() as folder:
-        for name in MODELS:
-            pathlib.Path(folder, f"{name}.bpmn").write_text(model(name))
-        broker.run("deploy", folder, *flags)
+def deploy(broker, topic=None):
+    broker.deploy({f"{name}.bpmn": model(name) for name in MODELS}, topic=topic)
 
 
 def call_message(tool, arguments):
     return f'{{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{{"name":"{tool}","arguments":{arguments}}}}}'
 
 
-class Client:
+class Client(Api):
     """One caller, over MCP and over REST."""
 
     def __init__(self, broker, user=None, topic=None, sdk=1):
-        login = base64.b64encode(f"{user}:{PASSWORD}".encode()).decode()
-        self.address, self.headers = broker.http, {"authorization": f"Basic {login}"} if user else {}
-        if topic:
-            self.headers["tidemill-topic"] = topic
+        super().__init__(broker.http, broker.client(user, topic).headers)
         self.server = {"url": f"http://{broker.http}/mcp/cluster", "headers": self.headers, "sdk": sdk}
 
     def sdk(self, method, params=None):
@@ -89,7 +70,7 @@ class Client:
         expect("result" in response, f"{tool}: {response}")
         return response["result"]
 
-    def call(self, tool, **arguments):
+    def tool(self, tool, **arguments):
         result = self.result(tool, arguments)
         expect(not result["isError"], f"{tool}: {result}")
         text = result["content"][0]["text"]
@@ -102,67 +83,49 @@ class Client:
         problem = result.get("structuredContent", {})
         expect(result["isError"] and problem["status"] == status and detail in problem["detail"], f"{tool}: {result}")
 
-    def find(self, tool, **conditions):
-        return eventually(f"{tool} {conditions}", lambda: self.call(tool, filter=conditions)["items"])
+    def wait_for_items(self, tool, **conditions):
+        return eventually(f"{tool} {conditions}", lambda: self.tool(tool, filter=conditions)["items"])
 
     def start(self, process, **arguments):
-        return self.call("createProcessInstance", processDefinitionId=process, **arguments)["processInstanceKey"]
-
-    def open(self, method, path, body=None, **headers):
-        connection = http.client.HTTPConnection(self.address, timeout=PATIENCE_SECONDS)
-        defaults = {"content-type": "application/json", "accept": "application/json, text/event-stream"}
-        connection.request(method, path, body, self.headers | defaults | headers)
-        return connection
-
-    def send(self, method, path, body=None, **headers):
-        response = self.open(method, path, body, **headers).getresponse()
-        return response.status, response.read().decode()
-
-    def rest(self, path, body=None, method=None):
-        status, text = self.send(method or ("GET" if body is None else "POST"), f"/v2/{path}", json.dumps(body or {}))
-        expect(status < 300, f"{path}: {text}")
-        return json.loads(text or "null")
-
-    def activate(self, **fields):
-        request = {"type": "work", "timeout": 600_000, "maxJobsToActivate": 1} | fields
-        return eventually("a job", lambda: self.rest("jobs/activation", request)["jobs"])[0]
+        return self.tool("createProcessInstance", processDefinitionId=process, **arguments)["processInstanceKey"]
 
     def raise_incident(self, tenant="<default>"):
         """Returns the incident of a new instance."""
         instance = self.start("work", tenantId=tenant, variables={"owner": tenant})
-        self.rest(f"jobs/{self.activate(tenantIds=[tenant])['jobKey']}/failure", {"retries": 0, "errorMessage": "no stock"})
-        (incident,) = self.find("searchIncidents", state="ACTIVE", processInstanceKey=instance)
+        (job,) = self.wait_for_jobs("work", tenantIds=[tenant])
+        self.post(f"jobs/{job['jobKey']}/failure", {"retries": 0, "errorMessage": "no stock"})
+        (incident,) = self.wait_for_items("searchIncidents", state="ACTIVE", processInstanceKey=instance)
         return incident
 
 
 def check_incident(client):
     incident = client.raise_incident()
     key = incident["incidentKey"]
-    same(client.call("getIncident", incidentKey=key)["errorMessage"], "no stock")
-    client.call("resolveIncident", incidentKey=key)
-    job = client.activate()
+    same(client.tool("getIncident", incidentKey=key)["errorMessage"], "no stock")
+    client.tool("resolveIncident", incidentKey=key)
+    job = client.wait_for_jobs("work")[0]
     same((job["jobKey"], job["retries"]), (incident["jobKey"], 1))
-    client.rest(f"jobs/{job['jobKey']}/completion", {})
-    client.find("searchProcessInstances", processInstanceKey=incident["processInstanceKey"], state="COMPLETED")
+    client.post(f"jobs/{job['jobKey']}/completion", {})
+    client.wait_for_items("searchProcessInstances", processInstanceKey=incident["processInstanceKey"], state="COMPLETED")
     client.fails(404, key, "resolveIncident", incidentKey=key)
 
 
 def check_user_task(client):
     instance = client.start("review", variables={"long": "x" * 9000, "customer": "Zoë"}, tags=["first"])
-    (task,) = client.find("searchUserTasks", processInstanceKey=instance, state="CREATED")
+    (task,) = client.wait_for_items("searchUserTasks", processInstanceKey=instance, state="CREATED")
     key = {"userTaskKey": task["userTaskKey"]}
-    client.call("assignUserTask", **key, assignee="ann")
-    client.find("searchUserTasks", **key, assignee="ann")
+    client.tool("assignUserTask", **key, assignee="ann")
+    client.wait_for_items("searchUserTasks", **key, assignee="ann")
     client.fails(409, "assigned", "assignUserTask", **key, assignee="bob", assignmentOptions={"allowOverride": False})
-    client.call("assignUserTask", **key, assignee=None)
-    eventually("no assignee", lambda: client.call("getUserTask", **key)["assignee"] is None)
+    client.tool("assignUserTask", **key, assignee=None)
+    eventually("no assignee", lambda: client.tool("getUserTask", **key)["assignee"] is None)
     for tool, arguments in [("searchUserTaskVariables", key), ("searchVariables", {})]:
         for options, is_truncated in [({}, True), ({"truncateValues": True}, True), ({"truncateValues": False}, False)]:
-            (variable,) = client.call(tool, **arguments, **options, filter={"name": "long"})["items"]
+            (variable,) = client.tool(tool, **arguments, **options, filter={"name": "long"})["items"]
             same((variable["isTruncated"], len(variable["value"]) < 9002), (is_truncated, is_truncated))
-    client.call("completeUserTask", **key, variables={"approved": True})
+    client.tool("completeUserTask", **key, variables={"approved": True})
     conditions = [{"name": "approved", "value": "true"}, {"name": "customer", "value": '"Zoë"'}]
-    client.find("searchProcessInstances", state="COMPLETED", variables=conditions, tags=["first"])
+    client.wait_for_items("searchProcessInstances", state="COMPLETED", variables=conditions, tags=["first"])
 
 
 def sample(schema):
@@ -182,28 +145,28 @@ def check_tools(client):
     same(set(tools), CHANGES | others | {name for it in RESOURCES for name in (f"get{it}", f"search{it}s")})
     same({name for name, tool in tools.items() if not tool["annotations"]["readOnlyHint"]}, CHANGES)
     expect("$ref" not in json.dumps(tools) and "oneOf" not in json.dumps(tools), "a schema is not self-contained")
-    same(client.call("getClusterStatus"), "HEALTHY")
-    same(client.call("getTopology"), client.rest("topology"))
+    same(client.tool("getClusterStatus"), "HEALTHY")
+    same(client.tool("getTopology"), client.get("topology"))
     for noun, resource in RESOURCES.items():
-        items = client.rest(f"{resource}/search", {})["items"]
-        same(client.call(f"search{noun}s")["items"], items)
+        items = client.post(f"{resource}/search", {})["items"]
+        same(client.tool(f"search{noun}s")["items"], items)
         (name,) = tools[f"get{noun}"]["inputSchema"]["required"]
-        same(client.call(f"get{noun}", **{name: items[0][name]}), client.rest(f"{resource}/{items[0][name]}"))
+        same(client.tool(f"get{noun}", **{name: items[0][name]}), client.get(f"{resource}/{items[0][name]}"))
         # The search accepts everything that its schema offers.
         schema = tools[f"search{noun}s"]["inputSchema"]["properties"]
-        same(client.call(f"search{noun}s", filter=sample(schema["filter"]))["items"], [])
+        same(client.tool(f"search{noun}s", filter=sample(schema["filter"]))["items"], [])
         fields = schema["sort"]["items"]["properties"]["field"]["enum"]
         for at in range(0, len(fields), 8):
-            client.call(f"search{noun}s", sort=[{"field": field} for field in fields[at : at + 8]])
-    (definition,) = client.find("searchProcessDefinitions", processDefinitionId="work")
-    same(client.call("getProcessDefinitionXml", processDefinitionKey=int(definition["processDefinitionKey"])), model("work"))
+            client.tool(f"search{noun}s", sort=[{"field": field} for field in fields[at : at + 8]])
+    (definition,) = client.wait_for_items("searchProcessDefinitions", processDefinitionId="work")
+    same(client.tool("getProcessDefinitionXml", processDefinitionKey=int(definition["processDefinitionKey"])), model("work"))
 
 
 def check_search_arguments(client):
-    newest_first = client.rest("process-instances/search", {"sort": [{"field": "startDate", "order": "DESC"}]})["items"]
+    newest_first = client.post("process-instances/search", {"sort": [{"field": "startDate", "order": "DESC"}]})["items"]
     sort = [{"field": "START_DATE", "order": "DESC"}]
-    first = client.call("searchProcessInstances", sort=sort, page={"limit": 1})
-    rest = client.call("searchProcessInstances", sort=sort, page={"after": first["page"]["endCursor"]})
+    first = client.tool("searchProcessInstances", sort=sort, page={"limit": 1})
+    rest = client.tool("searchProcessInstances", sort=sort, page={"after": first["page"]["endCursor"]})
     same(first["items"] + rest["items"], newest_first)
     date = newest_first[0]["startDate"]
     for conditions, expected in [
@@ -211,7 +174,7 @@ def check_search_arguments(client):
         ({"$or": [{"startDate": {"to": date}}]}, newest_first[1:]),
         ({"processDefinitionId": {"$like": "rev*"}}, [it for it in newest_first if it["processDefinitionId"] == "review"]),
     ]:
-        same(client.call("searchProcessInstances", sort=sort, filter=conditions)["items"], expected)
+        same(client.tool("searchProcessInstances", sort=sort, filter=conditions)["items"], expected)
 
 
 def check_bad_input(client):
@@ -238,19 +201,19 @@ def check_bad_input(client):
         (413, "POST", message + " " * (4 << 20), {}),
         (405, "GET", None, {}),
     ]:
-        same(client.send(method, "/mcp/cluster", body, **headers)[0], expected)
+        same(client.request(method, "/mcp/cluster", body, HEADERS | headers).status, expected)
 
 
 def check_results(client):
     # JavaScript would round this number, so the SDK is not used.
     arguments = '{"processDefinitionId":"instant","awaitCompletion":true,"variables":{"n":0.12345678901234567890123}}'
-    expected = client.send("POST", "/v2/process-instances", arguments)[1]
-    result = json.loads(client.send("POST", "/mcp/cluster", call_message("createProcessInstance", arguments))[1])["result"]
+    expected = client.request("POST", "process-instances", arguments, HEADERS).text
+    result = client.post("/mcp/cluster", call_message("createProcessInstance", arguments), headers=HEADERS)["result"]
     same(*(json.loads(text, parse_float=str)["variables"] for text in (result["content"][0]["text"], expected)))
     client.fails(504, "", "createProcessInstance", processDefinitionId="review", awaitCompletion=True, requestTimeout=50)
     for _ in range(2):
         client.start("review", variables={"large": '"' * 600_000})
-    eventually("both variables", lambda: len(client.call("searchVariables", filter={"name": "large"})["items"]) == 2)
+    eventually("both variables", lambda: len(client.tool("searchVariables", filter={"name": "large"})["items"]) == 2)
     client.fails(413, "fewer items", "searchVariables", filter={"name": "large"}, truncateValues=False)
 
 
@@ -265,10 +228,10 @@ def without_authentication():
         suite.one("searches accept Camunda's sort fields and date ranges", check_search_arguments, client)
         suite.one("bad input gets an error that names it", check_bad_input, client)
         suite.one("results are exact, and bounded in time and size", check_results, client)
-        metrics = broker.get("/metrics")[1].splitlines()
+        metrics = broker.get("/metrics").splitlines()
         calls = [line for line in metrics if line.startswith("tidemill_mcp_tool_calls_total") and "resolveIncident" in line]
         same([line.split()[-1] for line in calls], ["2", "2"])
-        log = broker.log_path.read_text()
+        log = broker.log()
         expect("Service started" not in log and "panicked" not in log, log[-2000:])
 
 
@@ -277,65 +240,58 @@ suite.check("a broker without authentication counts calls, and does not log them
 
 @suite.check("permissions, tenants and the audit log apply")
 def access():
-    with tempfile.TemporaryDirectory() as folder:
-        users = pathlib.Path(folder, "users.toml")
-        users.write_text('[roles.reviewer]\npermissions = ["process:read@review", "process:start@review"]\n')
-        for name, *flags in [("root", "--role", "admin"), ("eye", "--role", "reader"), ("clerk", "--role", "reviewer"),
-                             ("acme", "--role", "operator", "--tenant", "acme")]:
-            command = [TIDEMILL, "user", "add", name, *flags, "--users-file", users, "--password-stdin"]
-            subprocess.run(command, input=PASSWORD, text=True, check=True, capture_output=True)
-        broker = Broker(partitions=1, flags=[*FLAGS, "--auth", "basic", "--users-file", str(users)])
-        environment = broker.environment
-        broker.environment = lambda: environment() | {"TIDEMILL_USER": "root", "TIDEMILL_PASSWORD": PASSWORD}
-        with broker:
-            broker.run("topic", "create", "billing", "--tenant", "acme")
-            deploy(broker)
-            deploy(broker, "--topic", "billing")
-            root, eye, clerk, acme = (Client(broker, name) for name in ("root", "eye", "clerk", "acme"))
-            for stranger in (Client(broker), Client(broker, "nobody")):
-                same(stranger.sdk("listTools")["error"]["code"], 401)
-            shared, own = root.raise_incident(), acme.raise_incident("acme")
-            for client, visible in [(root, [shared, own]), (eye, [shared]), (acme, [own]), (clerk, [])]:
-                same(client.call("searchIncidents", sort=[{"field": "incidentKey"}])["items"], visible)
-            same([item["value"] for item in acme.find("searchVariables")], ['"acme"'])
-            for client in (acme, clerk):
-                client.fails(404, "", "getIncident", incidentKey=shared["incidentKey"])
-            expect(acme.result("resolveIncident", {"incidentKey": shared["incidentKey"]})["isError"], "another tenant's")
-            eye.fails(403, "process:change", "resolveIncident", incidentKey=shared["incidentKey"])
-            clerk.start("review")
-            clerk.fails(403, "", "createProcessInstance", processDefinitionId="work")
-            acme.call("resolveIncident", incidentKey=own["incidentKey"])
-            same(root.call("getIncident", incidentKey=shared["incidentKey"])["state"], "ACTIVE")
+    users = {"root": "--role admin", "eye": "--role reader", "acme": "--role operator --tenant acme"}
+    broker = Broker(partitions=1, flags=FLAGS, users=users)
+    with broker.users_file.open("a") as file:
+        file.write('[roles.reviewer]\npermissions = ["process:read@review", "process:start@review"]\n')
+    add_user(broker.users_file, "clerk", "--role", "reviewer")
+    with ThreadPoolExecutor() as pool, broker:
+        broker.run("topic", "create", "billing", "--tenant", "acme")
+        deploy(broker)
+        deploy(broker, "billing")
+        root, eye, clerk, acme = (Client(broker, name) for name in ("root", "eye", "clerk", "acme"))
+        for stranger in (Client(broker), Client(broker, "nobody")):
+            same(stranger.sdk("listTools")["error"]["code"], 401)
+        shared, own = root.raise_incident(), acme.raise_incident("acme")
+        for client, visible in [(root, [shared, own]), (eye, [shared]), (acme, [own]), (clerk, [])]:
+            same(client.tool("searchIncidents", sort=[{"field": "incidentKey"}])["items"], visible)
+        same([item["value"] for item in acme.wait_for_items("searchVariables")], ['"acme"'])
+        for client in (acme, clerk):
+            client.fails(404, "", "getIncident", incidentKey=shared["incidentKey"])
+        expect(acme.result("resolveIncident", {"incidentKey": shared["incidentKey"]})["isError"], "another tenant's")
+        eye.fails(403, "process:change", "resolveIncident", incidentKey=shared["incidentKey"])
+        clerk.start("review")
+        clerk.fails(403, "", "createProcessInstance", processDefinitionId="work")
+        acme.tool("resolveIncident", incidentKey=own["incidentKey"])
+        same(root.tool("getIncident", incidentKey=shared["incidentKey"])["state"], "ACTIVE")
 
-            def audited(actor, result):
-                conditions = {"operationType": "RESOLVE", "actorId": actor, "result": result}
-                return eventually("an audit entry", lambda: root.rest("audit-logs/search", {"filter": conditions})["items"])
+        def audited(actor, result):
+            return root.find("audit-logs", operationType="RESOLVE", actorId=actor, result=result)
 
-            same([(it["entityKey"], it["tenantId"]) for it in audited("acme", "SUCCESS")], [(own["incidentKey"], "acme")])
-            audited("eye", "FAIL")
+        same([(it["entityKey"], it["tenantId"]) for it in audited("acme", "SUCCESS")], [(own["incidentKey"], "acme")])
+        audited("eye", "FAIL")
 
-            arguments = '{"processDefinitionId":"review","awaitCompletion":true,"requestTimeout":100000,"tags":["waits"]}'
-            waiting = clerk.open("POST", "/mcp/cluster", call_message("createProcessInstance", arguments))
-            root.find("searchProcessInstances", tags=["waits"])
-            broker.run("user", "remove", "clerk", "--users-file", str(users))
-            response = waiting.getresponse()
-            expect(response.status == 401 or '"status":401' in response.read().decode(), "a removed user kept waiting")
+        arguments = '{"processDefinitionId":"review","awaitCompletion":true,"requestTimeout":100000,"tags":["waits"]}'
+        waiting = pool.submit(clerk.request, "POST", "/mcp/cluster", call_message("createProcessInstance", arguments), HEADERS)
+        root.wait_for_items("searchProcessInstances", tags=["waits"])
+        broker.run("user", "remove", "clerk", "--users-file", broker.users_file)
+        response = waiting.result()
+        expect(response.status == 401 or '"status":401' in response.text, "a removed user kept waiting")
 
 
 @suite.check("any broker of a cluster serves the tools, for any topic")
 def cluster():
-    folder = tempfile.TemporaryDirectory()
-    with folder, Cluster(pathlib.Path(folder.name), TIDEMILL, Loopback(), partitions=1, flags=FLAGS) as three:
+    with Cluster(partitions=1, flags=FLAGS) as three:
         first, second, third = three.brokers
         first.run("topic", "create", "orders", "--partitions", "1")
-        deploy(first, "--topic", "orders")
+        deploy(first, "orders")
         incident = Client(second, topic="orders").raise_incident()
-        same(Client(third).call("searchIncidents")["items"], [])
-        Client(third).call("resolveIncident", incidentKey=incident["incidentKey"])
-        same(Client(first, topic="orders").activate()["jobKey"], incident["jobKey"])
+        same(Client(third).tool("searchIncidents")["items"], [])
+        Client(third).tool("resolveIncident", incidentKey=incident["incidentKey"])
+        same(Client(first, topic="orders").wait_for_jobs("work")[0]["jobKey"], incident["jobKey"])
         second.kill()
         third.kill()
-        eventually("an unhealthy cluster", lambda: Client(first).call("getClusterStatus") == "UNHEALTHY")
+        eventually("an unhealthy cluster", lambda: Client(first).tool("getClusterStatus") == "UNHEALTHY")
 
 
 @suite.check("the server is off by default, and on in development mode")
@@ -343,8 +299,8 @@ def default():
     with Broker(partitions=1) as broker:
         error = Client(broker).sdk("listTools")["error"]
         expect(error["code"] == 404 and "--mcp" in error["message"], error)
-    with Dev() as dev:
-        same(Client(dev).call("getClusterStatus"), "HEALTHY")
+    with Broker(subcommand="dev") as dev:
+        same(Client(dev).tool("getClusterStatus"), "HEALTHY")
 
 
 if __name__ == "__main__":

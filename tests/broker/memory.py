@@ -1,24 +1,21 @@
-#!/usr/bin/env python3
 """The memory budget of a real broker, measured by the kernel.
 
-memory.py [WORD...]
+  python -m tests.broker.memory [WORD...]
 
 WORDs select checks by title.
 """
 
 import json
-import pathlib
 import sys
-import urllib.error
-import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
-from calls import Client, protocol
-from checks import Refused, Suite, eventually, expect
-from common import Broker
+from tests.harness import Broker, Suite, eventually, expect, expect_refused, retry
+from tests.harness.rpc import Client, protocol
 
 BUDGET_MIB = 128
-FLAGS = ["--memory", f"{BUDGET_MIB}M", "--shards", "1"]
+FLAGS = ["--memory", f"{BUDGET_MIB}M"]
+# The broker applies this backpressure until it has spilled or freed enough.
+MEMORY_FULL = {"RESOURCE_EXHAUSTED": "the memory for"}
 TASK = '<serviceTask id="it"><extensionElements><z:taskDefinition type="work"/></extensionElements></serviceTask>'
 CALL_FOR_EACH = """<callActivity id="it"><extensionElements><z:calledElement processId="task"/></extensionElements>
     <multiInstanceLoopCharacteristics><extensionElements><z:loopCharacteristics inputCollection="=items"/>
@@ -42,19 +39,9 @@ def delete(client, key):
 
 def expect_peak_within_budget(broker):
     """The budget does not cover the pages of the program file, which are many in a development build."""
-    lines = pathlib.Path(f"/proc/{broker.process.pid}/status").read_text().splitlines()
-    kib = {line.split(":")[0]: int(line.split()[1]) for line in lines if line.endswith(" kB")}
-    peak = (kib["VmHWM"] - kib["RssFile"]) // 1024
+    peak = (broker.resident_bytes("VmHWM") - broker.resident_bytes("RssFile")) >> 20
     expect(peak <= 1.25 * BUDGET_MIB, f"the broker took {peak} MiB of a budget of {BUDGET_MIB}")
     return f"peak {peak} MiB"
-
-
-def succeeds(function, *arguments):
-    try:
-        return function(*arguments)
-    except Refused as refused:
-        expect(refused.code in ("RESOURCE_EXHAUSTED", "UNAVAILABLE"), str(refused))
-        return None
 
 
 @suite.check("an instance that outgrows the budget is paused, also after a restart, and can be cancelled")
@@ -65,18 +52,18 @@ def large_instance():
         key = client.create("fan", items=list(range(5000)), text="x" * 500_000)
 
         def incidents():
-            return json.dumps(json.loads(broker.get("/query/incidents")[1])).count("--memory")
+            return json.dumps(broker.get("/query/incidents")).count("--memory")
 
         eventually("the incident", incidents)
-        client.cancel(eventually("another instance", lambda: succeeds(client.create, "task")))
+        client.cancel(retry(MEMORY_FULL, client.create, "task"))
         before = expect_peak_within_budget(broker)
         broker.kill()
         broker.start()
         with Client(broker.grpc) as client:
-            client.cancel(eventually("another instance", lambda: succeeds(client.create, "task")))
+            client.cancel(retry(MEMORY_FULL, client.create, "task"))
             expect(incidents() == 1, "one incident pauses it")
             client.cancel(key)
-            eventually("the end of the instance", lambda: broker.get(f"/query/instance/{key}")[0] == 404)
+            eventually("the end of the instance", lambda: not broker.is_active(key))
         return f"{before}, then {expect_peak_within_budget(broker)}"
 
 
@@ -91,25 +78,14 @@ def cancellations():
             return client.create("fan", items=list(range(5000)), text="x" * 500_000)
 
         for _ in range(10):
-            keys.append(eventually("an instance", lambda: succeeds(create)))
-            eventually("its incident", lambda: broker.get("/query/incidents")[1].count("--memory") == len(keys))
+            keys.append(retry(MEMORY_FULL, create))
+            eventually("its incident", lambda: broker.request("GET", "/query/incidents").text.count("--memory") == len(keys))
         eventually("spilled rows", lambda: broker.metric("tidemill_cold_bytes") > BUDGET_MIB << 20)
         before = expect_peak_within_budget(broker)
 
-        def cancel(key):
-            """A cancellation waits for the others, so it can time out on a slow machine."""
-            try:
-                client.cancel(key)
-            except Refused as refused:
-                expect(refused.code in ("DEADLINE_EXCEEDED", "RESOURCE_EXHAUSTED", "NOT_FOUND"), str(refused))
-                return broker.get(f"/query/instance/{key}")[0] == 404
-            return True
-
         with ThreadPoolExecutor(len(keys)) as threads:
-            list(threads.map(lambda key: eventually("a cancellation", lambda: cancel(key), seconds=180), keys))
-        eventually(
-            "their end", lambda: all(broker.get(f"/query/instance/{key}")[0] == 404 for key in keys), seconds=180
-        )
+            list(threads.map(client.cancel, keys))
+        eventually("their end", lambda: not any(map(broker.is_active, keys)), seconds=180)
         return f"{before}, then {expect_peak_within_budget(broker)}"
 
 
@@ -118,18 +94,12 @@ def refused_expression():
     with Broker(partitions=1, flags=FLAGS) as broker, Client(broker.grpc) as client:
         deploy(client, "task", TASK)
         before, anonymous_before = broker.resident_bytes(), broker.resident_bytes("RssAnon")
-        body = json.dumps({"expression": "=count(for x in 1..1000000 return {a: x})"}).encode()
-        url = f"http://{broker.http}/v2/expression/evaluation"
-        try:
-            urllib.request.urlopen(urllib.request.Request(url, body, {"Content-Type": "application/json"}))
-            expect(False, "the expression was evaluated")
-        except urllib.error.HTTPError as error:
-            detail = error.read().decode()
-            expect("64 MiB of memory" in detail, detail)
+        expression = {"expression": "=count(for x in 1..1000000 return {a: x})"}
+        expect_refused("INVALID_ARGUMENT", "64 MiB of memory", broker.post, "expression/evaluation", expression)
         growth = (broker.resident_bytes("VmHWM") - before) >> 20
         expect(growth <= 1.25 * 64, f"the evaluation took {growth} MiB")
         eventually("free memory", lambda: broker.resident_bytes("RssAnon") < anonymous_before + (20 << 20))
-        eventually("a new instance", lambda: succeeds(client.create, "task"))
+        retry(MEMORY_FULL, client.create, "task")
         return f"{growth} MiB"
 
 
@@ -142,16 +112,14 @@ def deployments():
 
         deploy(client, "task", TASK)
         keys = []
-        while key := succeeds(deploy_large, len(keys)):
-            keys.append(key)
-            expect(len(keys) < BUDGET_MIB, "deployments are never refused")
+        expect_refused("RESOURCE_EXHAUSTED", "memory", lambda: [keys.append(deploy_large(it)) for it in range(BUDGET_MIB)])
         expect(len(keys) >= 10, f"only {len(keys)} deployments fit")
         full = broker.resident_bytes()
         for key in keys:
             delete(client, key)
         eventually("free memory", lambda: broker.resident_bytes() < full - len(keys) * 1_000_000)
-        eventually("a new deployment", lambda: succeeds(deploy_large, 0))
-        eventually("a new instance", lambda: succeeds(client.create, "task"))
+        retry(MEMORY_FULL, deploy_large, 0)
+        retry(MEMORY_FULL, client.create, "task")
         return f"{len(keys)} deployments, {expect_peak_within_budget(broker)}"
 
 

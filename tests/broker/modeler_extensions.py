@@ -4,7 +4,7 @@ import json
 from dataclasses import dataclass
 from xml.sax.saxutils import quoteattr
 
-from camunda_operations import SCHEMAS
+from tests.broker.camunda_operations import SCHEMAS
 
 # Attributes that Zeebe's engine does not read either. `element.*` stands for all attributes of an element.
 WITHOUT_EFFECT = {

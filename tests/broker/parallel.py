@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Many requests at once, from 1 KiB to 4 MiB each: an idle broker refuses none of them.
 
-  parallel.py [--io auto|uring|portable] [--count N]
+  python -m tests.broker.parallel [--io auto|uring|portable] [--count N]
 
 Starts a broker of two partitions. For each size it sends N creations, completions, publications and deployments in
 parallel over one connection. In the end all instances are complete.
@@ -10,9 +9,8 @@ parallel over one connection. In the end all instances are complete.
 import argparse
 import sys
 
-from calls import PROCESSES, SERVICE, Client, protocol
-from checks import Refused, Suite, expect
-from common import Broker
+from tests.harness import PROCESSES, Broker, Suite, expect
+from tests.harness.rpc import SERVICE, Client, protocol
 
 KIB = 1 << 10
 # Around half of a ring frames begin to take another way; the largest leave room for names.
@@ -26,13 +24,13 @@ def variables(size):
 
 
 def send_all(client, name, bodies):
-    """Sends all requests before it waits for the first answer; raises Refused for the first refusal."""
+    """Sends all requests before it waits for the first answer. None may be refused."""
     call = client.channel.unary_unary(SERVICE + name)
     answers = [call.future(body, timeout=SECONDS_MAX) for body in bodies]
     refusals = [error for error in (answer.exception() for answer in answers) if error]
     if refusals:
         codes = sorted({error.code().name for error in refusals})
-        raise AssertionError(f"{len(refusals)} of {len(answers)} refused ({', '.join(codes)}): {Refused(refusals[0])}")
+        raise AssertionError(f"{len(refusals)} of {len(answers)} refused ({', '.join(codes)}): {refusals[0].details()}")
 
 
 def create(client, size, count):

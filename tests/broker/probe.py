@@ -1,10 +1,9 @@
 """Whether a broker still serves after something was done to it, and whether anything was lost."""
 
-import collections
 import itertools
 
-from calls import Client, partition_of
-from checks import eventually, expect
+from tests.harness import Events, check_history, eventually, expect, partition_of
+from tests.harness.rpc import Client
 
 # Words that a healthy log does not have.
 BAD_WORDS = ("panic", "fatal", "assertion")
@@ -21,20 +20,10 @@ class Probe:
         self.finished = set()
         with Client(broker.grpc) as client:
             client.deploy("one_task", "message_wait", "timer_wait")
-            eventually("a deployment known to all partitions", lambda: self.partitions_seen(client))
             self.waiting = {
                 f"standing-{number}": client.create("message_wait", order=f"standing-{number}")
                 for number in range(self.STANDING)
             }
-
-    def partitions_seen(self, client):
-        """Creates until each partition has answered once; those instances are cancelled."""
-        seen = set()
-        for _ in range(3 * self.broker.partitions):
-            instance = client.create("message_wait", order="nobody")
-            seen.add(partition_of(instance))
-            client.cancel(instance)
-        return len(seen) == self.broker.partitions
 
     def check(self):
         """Runs one instance through on each partition, over a new connection."""
@@ -61,7 +50,7 @@ class Probe:
         self.check_log()
 
     def check_log(self):
-        lines = self.broker.log_path.read_text(errors="replace").splitlines()
+        lines = self.broker.log().splitlines()
         bad = [line for line in lines if any(word in line.lower() for word in BAD_WORDS)]
         expect(not bad, f"the log says: {bad[0] if bad else ''}")
 
@@ -70,17 +59,6 @@ class Probe:
         with Client(self.broker.grpc) as client:
             for correlation_key in self.waiting:
                 client.publish("payment", correlation_key, ttl_ms=60_000)
-        wanted = self.finished | set(self.waiting.values())
-        eventually("the end of all instances", lambda: wanted <= set(self.completed()), pause=0.5)
-        twice = [key for key, count in self.completed().items() if count > 1]
-        expect(not twice, f"completed twice: {twice[:3]}")
-
-    def completed(self):
-        counts = collections.Counter()
-        for record in self.broker.records('"ELEMENT_COMPLETED"'):
-            value = record["value"]
-            if record["valueType"] == "PROCESS_INSTANCE" and value["bpmnElementType"] == "PROCESS":
-                counts[record["key"]] += (
-                    record["recordType"] == "EVENT" and record["intent"] == "ELEMENT_COMPLETED"
-                )
-        return +counts
+        instances = self.finished | set(self.waiting.values())
+        Events(self.broker).wait_until_completed(instances).check()
+        check_history(self.broker, completed=instances)

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Interoperability with other programs: gRPC's headers, nginx's limits, key types and SIGHUP.
 
-Usage: protocols.py [WORD...]. Needs curl, nginx and openssl.
+Usage: python -m tests.broker.protocols [WORD...]. Needs curl, nginx and openssl.
 """
 
 import contextlib
@@ -9,18 +8,13 @@ import json
 import os
 import pathlib
 import pty
-import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
 
-import curl
-from calls import Client, is_refused, protocol
-from checks import Skipped, Suite, eventually, expect
-from common import PATIENCE_SECONDS, Broker
-from ports import free_address
+from tests.harness import Broker, Suite, curl, eventually, expect, expect_refused, free_address, is_listening, require
+from tests.harness.rpc import Client, protocol
 
 suite = Suite("protocols")
 INVALID_ARGUMENT, DEADLINE_EXCEEDED = "3", "4"
@@ -36,11 +30,9 @@ def content_types():
     with Broker(partitions=1) as broker, Client(broker.grpc) as client:
         client.deploy("one_task")
 
-        # If the broker refuses a request before its body has arrived, it resets the stream with NO_ERROR after the
-        # response (RFC 9113, section 8.1). curl 7.88 then discards the response, so refused requests are repeated.
-        def create(content_type, *options, attempts=10):
+        def create(content_type, *options):
             url, message = f"http://{broker.grpc}", creation("a")
-            return curl.call(url, "CreateProcessInstance", message, *options, content_type=content_type, attempts=attempts)
+            return curl.call(url, "CreateProcessInstance", message, *options, content_type=content_type)
 
         for content_type in ["", "text/plain", "multipart/form-data", "application/grpc-web", "application/grpcx"]:
             expect(create(content_type).status == 415, f"'{content_type}' was accepted")
@@ -50,7 +42,7 @@ def content_types():
             expect(response.headers.get("grpc-status") == code, response)
         expect(not client.activate("a"), "a refused request created an instance")
         for content_type in ["application/grpc", "application/grpc+proto", "Application/GRPC; charset=utf-8"]:
-            response = create(content_type, "-H", "grpc-timeout: 1H", attempts=1)
+            response = create(content_type, "-H", "grpc-timeout: 1H")
             expect(response.headers.get("grpc-status") == "0", response)
 
 
@@ -75,18 +67,10 @@ def deadlines():
         eventually("the activation of the job", lambda: client.activate("a"))
 
 
-def accepts_connections(address):
-    host, port = address.split(":")
-    with socket.socket() as connection:
-        return connection.connect_ex((host, int(port))) == 0
-
-
 @contextlib.contextmanager
 def nginx(upstream):
     """A gRPC proxy with default buffers. Yields its address."""
-    program = shutil.which("nginx") or shutil.which("nginx", path="/usr/sbin")
-    if not program:
-        raise Skipped("`nginx` is missing")
+    program = require("nginx")
     with tempfile.TemporaryDirectory(prefix="tidemill-nginx-") as directory:
         address, config = free_address(), pathlib.Path(directory) / "nginx.conf"
         kinds = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
@@ -98,7 +82,7 @@ def nginx(upstream):
             }}""")
         with subprocess.Popen([program, "-p", directory, "-e", "stderr", "-c", config]) as process:
             try:
-                eventually("the start of nginx", lambda: accepts_connections(address))
+                eventually("the start of nginx", lambda: is_listening(address))
                 yield address
             finally:
                 process.kill()
@@ -109,19 +93,18 @@ def long_errors():
     with Broker(partitions=1) as broker, nginx(broker.grpc) as address, Client(address) as client:
         for part in ["a", "a ", "漢"]:
             for count in [*range(200, 4000, 100), 10_000]:
-                is_refused("NOT_FOUND", part * 100, client.create, part * count)
+                expect_refused("NOT_FOUND", part * 100, client.create, part * count)
 
 
 @suite.check("an unsupported key is reported with the name of its file")
 def unsupported_keys():
-    if not shutil.which("openssl"):
-        raise Skipped("`openssl` is missing")
+    require("openssl")
     with tempfile.TemporaryDirectory(prefix="tidemill-keys-") as directory:
         pem, key = f"{directory}/certificate.pem", f"{directory}/private.key"
         command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-521 -nodes -subj /CN=a".split()
         subprocess.run([*command, "-keyout", key, "-out", pem], check=True, capture_output=True)
-        broker = Broker(directory)
-        start = broker.command()[1:]
+        broker = Broker()
+        start = [*broker.command()[1:], "--rest-addr", broker.rest]
         peer = ["--cluster-size", "2", "--peer-addr", free_address(), "--contact-points", free_address()]
         for words in [
             [*start, "--tls-cert", pem, "--tls-key", key],
@@ -134,20 +117,14 @@ def unsupported_keys():
 
 @suite.check("a broker survives SIGHUP and the loss of its terminal")
 def hangup():
-    broker = Broker(partitions=1)
     controller, terminal = pty.openpty()
-    with subprocess.Popen(broker.command(), stdin=terminal, stdout=terminal, stderr=terminal) as process:
-        try:
-            broker.run("status", "--wait", str(PATIENCE_SECONDS))
-            os.close(terminal)
-            os.close(controller)
-            process.send_signal(signal.SIGHUP)
-            # Writes to the log, which fails now.
-            broker.run("topic", "create", "later")
-            process.terminate()
-            expect(process.wait(PATIENCE_SECONDS) == 0, f"exit code {process.returncode}")
-        finally:
-            process.kill()
+    with Broker(partitions=1, popen=dict.fromkeys(["stdin", "stdout", "stderr"], terminal)) as broker:
+        os.close(terminal)
+        os.close(controller)
+        broker.process.send_signal(signal.SIGHUP)
+        # Writes to the log, which fails now.
+        broker.run("topic", "create", "later")
+        broker.stop()
 
 
 if __name__ == "__main__":

@@ -1,32 +1,36 @@
-#!/usr/bin/env python3
 """The broker and `tidemill` among other systems: behind nginx, and as clients of a provider and of S3 through a proxy.
 
-  proxies.py [WORD...]
+  python -m tests.broker.proxies [WORD...]
 
 The checks of reverse proxies need `nginx` in PATH. Everything runs on loopback addresses.
 """
 
-import base64
 import contextlib
-import http.client
 import http.server
 import json
 import os
-import pathlib
-import shutil
-import socket
 import subprocess
 import sys
-import tempfile
 import threading
 import urllib.parse
 
-import grpc
-from checks import Skipped, Suite, eventually, expect
-from common import PATIENCE_SECONDS, TIDEMILL, Broker
-from ports import free_port
+from tests.harness import (
+    PASSWORD,
+    Broker,
+    Http,
+    Suite,
+    basic,
+    eventually,
+    expect,
+    expect_refused,
+    free_address,
+    free_port,
+    is_listening,
+    require,
+    tidemill,
+)
+from tests.harness.rpc import Client
 
-PASSWORD = "a long enough password"
 NGINX_CONFIG = """
 daemon off; master_process off; pid nginx.pid; error_log stderr;
 events {{}}
@@ -34,7 +38,7 @@ http {{
     access_log off;
     client_body_temp_path temp; proxy_temp_path temp; fastcgi_temp_path temp; uwsgi_temp_path temp; scgi_temp_path temp;
     server {{
-        listen 127.0.0.1:{http_port};
+        listen {http};
         location /plain/ {{ proxy_pass http://{broker.http}/; }}
         location /mill/ {{
             proxy_pass http://{broker.http}/;
@@ -43,7 +47,7 @@ http {{
         }}
     }}
     server {{
-        listen 127.0.0.1:{grpc_port} http2;
+        listen {grpc} http2;
         location / {{
             grpc_pass grpc://{broker.grpc};
             grpc_set_header X-Forwarded-For $proxy_add_x_forwarded_for;
@@ -54,52 +58,18 @@ http {{
 suite = Suite("proxies")
 
 
-class AuthenticatedBroker(Broker):
-    def environment(self):
-        return super().environment() | {"TIDEMILL_USER": "root", "TIDEMILL_PASSWORD": PASSWORD}
-
-
-def basic(user, password=PASSWORD):
-    return "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()
-
-
-def status_of(address, source, method, path, headers, body=None):
-    """The status of a request from the loopback address `source`."""
-    connection = http.client.HTTPConnection(address, timeout=PATIENCE_SECONDS, source_address=(source, 0))
-    with contextlib.closing(connection):
-        connection.request(method, path, body and json.dumps(body), {"content-type": "application/json", **headers})
-        return connection.getresponse().status
-
-
-def accepts_connections(port):
-    with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0
-
-
 @contextlib.contextmanager
 def behind_nginx(*flags):
     """A broker with authentication, and the HTTP and gRPC addresses of an nginx in front of it."""
-    nginx = shutil.which("nginx", path=f"{os.environ['PATH']}:/usr/sbin")
-    if not nginx:
-        raise Skipped("nginx is not installed")
-    with tempfile.TemporaryDirectory(prefix="tidemill-proxies-") as name:
-        directory = pathlib.Path(name)
-        users = directory / "users.toml"
-        for user in ("root", "ann"):
-            command = [TIDEMILL, "user", "add", user, "--role", "admin", "--password-stdin", "--users-file", users]
-            subprocess.run(command, input=PASSWORD, text=True, check=True, capture_output=True)
-        with AuthenticatedBroker(partitions=1, flags=["--auth", "basic", "--users-file", str(users), *flags]) as broker:
-            http_port, grpc_port = free_port(), free_port()
-            config = NGINX_CONFIG.format(broker=broker, http_port=http_port, grpc_port=grpc_port)
-            (directory / "nginx.conf").write_text(config)
-            with subprocess.Popen([nginx, "-p", directory, "-c", "nginx.conf", "-e", "stderr"]) as process:
-                try:
-                    eventually(
-                        "nginx listens", lambda: accepts_connections(http_port) and accepts_connections(grpc_port)
-                    )
-                    yield broker, f"127.0.0.1:{http_port}", f"127.0.0.1:{grpc_port}"
-                finally:
-                    process.terminate()
+    nginx, http, grpc = require("nginx"), free_address(), free_address()
+    with Broker(partitions=1, flags=flags, users={"root": "--role admin", "ann": "--role admin"}) as broker:
+        (broker.directory / "nginx.conf").write_text(NGINX_CONFIG.format(broker=broker, http=http, grpc=grpc))
+        with subprocess.Popen([nginx, "-p", broker.directory, "-c", "nginx.conf", "-e", "stderr"]) as process:
+            try:
+                eventually("the start of nginx", lambda: is_listening(http) and is_listening(grpc))
+                yield broker, http, grpc
+            finally:
+                process.terminate()
 
 
 @suite.check("wrong passwords are counted for the client of a trusted proxy, not for the proxy")
@@ -108,7 +78,7 @@ def wrong_passwords():
 
         def log_in(address, path, source, password, invented="203.0.113.1"):
             body = {"name": "ann", "password": password}
-            return status_of(address, source, "POST", path, {"x-forwarded-for": invented}, body)
+            return Http(address, source=source).request("POST", path, body, {"x-forwarded-for": invented}).status
 
         # Neither through the proxy nor directly does a client escape the delay by inventing addresses.
         for address, path, source in [
@@ -119,12 +89,11 @@ def wrong_passwords():
             expect(429 in statuses, f"{source} is never delayed")
         expect(log_in(proxy, "/mill/console/session", "127.0.0.4", PASSWORD) == 204, "another client is delayed")
 
-        wrong = {"authorization": basic("ann", "wrong")}
-        expect(status_of(proxy, "127.0.0.5", "GET", "/mill/v2/topology", wrong) == 401, "a wrong password is accepted")
+        wrong = basic("ann", "wrong")
+        expect(Http(proxy, source="127.0.0.5").request("GET", "/mill/v2/topology", None, wrong).status == 401, "a wrong password is accepted")
         # The gRPC client is on the proxy's address, so it plays a second proxy.
-        with grpc.insecure_channel(grpc_proxy) as channel, contextlib.suppress(grpc.RpcError):
-            metadata = [*wrong.items(), ("x-forwarded-for", "198.51.100.7")]
-            channel.unary_unary("/gateway_protocol.Gateway/Topology")(b"", metadata=metadata, timeout=PATIENCE_SECONDS)
+        with Client(grpc_proxy, metadata=[*wrong.items(), ("x-forwarded-for", "198.51.100.7")]) as client:
+            expect_refused("UNAUTHENTICATED", [], client.raw, "Topology", b"")
         for client in ("127.0.0.2", "127.0.0.3", "127.0.0.5", "198.51.100.7"):
             eventually(f"{client} is logged", lambda client=client: f"address={client}" in broker.log())
         expect("address=127.0.0.1" not in broker.log(), broker.log())
@@ -139,9 +108,9 @@ def console():
             ("mill", "unlisted.example:8080", "unlisted.example:8080", 200),
             ("mill", "unlisted.example:8080", "other.example", 403),
         ]:
-            headers = {"host": host, "origin": f"http://{page}", "authorization": basic("root")}
+            headers = {"host": host, "origin": f"http://{page}", **basic("root")}
             path, body = f"/{prefix}/v2/signals/broadcast", {"signalName": "a"}
-            status = status_of(proxy, "127.0.0.2", "POST", path, headers, body)
+            status = Http(proxy, source="127.0.0.2").request("POST", path, body, headers).status
             expect(status == expected, f"{page} at {host}/{prefix}: {status}")
 
 
@@ -199,7 +168,7 @@ def environment(home, **more):
 def scope():
     with recorder() as provider, Broker(partitions=1) as broker:
         settings = {"TIDEMILL_ADDRESS": broker.grpc, "TIDEMILL_HTTP_ADDRESS": broker.http}
-        settings = environment(broker.folder.name, TIDEMILL_ISSUER=provider.url, **settings)
+        settings = environment(broker.directory, TIDEMILL_ISSUER=provider.url, **settings)
         secret = {"TIDEMILL_CLIENT_SECRET": "dummy"}
         for arguments, more, expected, code in [
             (["status"], secret | {"TIDEMILL_SCOPE": "api://a/.default"}, "api://a/.default", 0),
@@ -208,9 +177,7 @@ def scope():
             (["login", "--scope", "offline_access"], {}, "openid offline_access", 0),
         ]:
             provider.requests.clear()
-            done = subprocess.run(
-                [TIDEMILL, *arguments], env=settings | more, capture_output=True, text=True, timeout=PATIENCE_SECONDS
-            )
+            done = tidemill(*arguments, env=settings | more, check=False)
             scopes = [form.get("scope") for form in provider.requests if isinstance(form, dict)]
             expect(done.returncode == code and expected in scopes, f"{arguments}: {scopes} {done.stderr}")
 
@@ -223,9 +190,9 @@ def outbound():
         broker = Broker(partitions=1, flags=["--auth", "oidc", "--oidc-issuer", target.url, "--oidc-audience", "a"])
         addresses = ["--address", broker.grpc, "--http-address", broker.http]
         commands = [
-            broker.command(),
-            [TIDEMILL, "login", "--issuer", target.url, *addresses],
-            [TIDEMILL, "backup", "list", "--backup-store", "s3://bucket/prefix", *addresses],
+            [*broker.command()[1:], "--rest-addr", broker.rest],
+            ["login", "--issuer", target.url, *addresses],
+            ["backup", "list", "--backup-store", "s3://bucket/prefix", *addresses],
         ]
         for variables, expected in [
             ({"http_proxy": proxy.url, "no_proxy": "192.0.2.0/24"}, proxy),
@@ -233,17 +200,15 @@ def outbound():
             ({"HTTPS_PROXY": proxy.url}, target),
         ]:
             for command in commands:
-                settings = environment(broker.folder.name, **s3, **variables)
+                settings = environment(broker.directory, **s3, **variables)
                 # Requests of the previous process may still arrive, so only the expected server is examined.
                 expected.requests.clear()
-                with subprocess.Popen(
-                    command, env=settings, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
-                ) as run:
+                with broker.spawn(*command, env=settings) as run:
                     try:
-                        eventually(f"a request of {command[1]} with {variables}", lambda it=expected: it.requests)
+                        eventually(f"a request of {command[0]} with {variables}", lambda it=expected: it.requests)
                     finally:
                         run.kill()
-        broker.folder.cleanup()
+        broker.close()
 
 
 if __name__ == "__main__":

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """The REST connector, against HTTP servers on loopback that this suite starts.
 
-  rest_connector.py [--kills N] [--models N] [WORD...]
+  python -m tests.broker.rest_connector [--kills N] [--models N] [WORD...]
 """
 
 import argparse
@@ -27,22 +26,32 @@ import time
 import urllib.parse
 from xml.sax.saxutils import quoteattr
 
-import tainted_inputs
-from certificates import Authority
-from checks import Suite, eventually, expect
-from common import PATIENCE_SECONDS, ROOT, TIDEMILL, Broker
-from documents import PASSWORD, Client, part, same, send
-from ports import free_address
-
-sys.path.append(str(ROOT / "tests" / "cluster"))
-from cluster import Cluster
-from networks import Loopback
+from tests.broker import tainted_inputs
+from tests.broker.documents import Documents
+from tests.harness import (
+    PASSWORD,
+    TIMEOUT_SECONDS,
+    Api,
+    Authority,
+    Broker,
+    Cluster,
+    Refused,
+    Suite,
+    contains,
+    eventually,
+    expect,
+    free_address,
+    same,
+    tidemill,
+)
+from tests.harness.cli import inherited_environment
 
 suite = Suite("rest_connector")
 JOB_TYPE = "io.camunda:http-json:1"
 TOKEN = "s3cret-t0ken-value"
 Request = collections.namedtuple("Request", "method path headers body")
 numbers = itertools.count()
+USERS = {"root": "--role admin", "runtime": "--role worker --role reader --tenant acme"}
 kill_count = 3
 model_count = 24
 
@@ -115,59 +124,45 @@ def model(process_id, inputs, headers=None, retries=3, job_type=JOB_TYPE, extens
       <sequenceFlow id="g" sourceRef="error" targetRef="end"/><endEvent id="end"/></process></definitions>"""
 
 
-class Tasks(Client):
+class Tasks(Documents):
     """Deploys and runs processes with one connector task."""
 
-    def deploy(self, inputs, headers=None, **options):
+    def deploy_task(self, inputs, headers=None, **options):
         process_id = f"p{next(numbers)}"
-        text = model(process_id, {"method": "GET"} | inputs, headers, **options)
-        boundary = "a-boundary-that-no-content-has"
-        body = part("resources", text.encode(), f"{process_id}.bpmn") + f"--{boundary}--\r\n".encode()
-        status, response = self.json("POST", "/v2/deployments", body, f"multipart/form-data; boundary={boundary}")
-        expect(status == 200, f"{response}")
+        self.deploy({f"{process_id}.bpmn": model(process_id, {"method": "GET"} | inputs, headers, **options)})
         return process_id
 
     def start(self, process_id, variables=None, **more):
         body = {"processDefinitionId": process_id, "variables": variables or {}} | more
-        status, response = self.json("POST", "/v2/process-instances", body)
-        if status != 200:
-            raise AssertionError(f"{response}, with the incidents {self.incidents()}")
-        return response
+        try:
+            return self.post("process-instances", body, 200)
+        except Refused as refused:
+            refused.add_note(f"incidents: {self.incidents()}")
+            raise
 
     def finish(self, process_id, variables=None):
         return self.start(process_id, variables, awaitCompletion=True, requestTimeout=60_000)["variables"]
 
     def run(self, inputs, headers=None, variables=None, **options):
         """The variables of the completed instance."""
-        return self.finish(self.deploy(inputs, headers, **options), variables)
+        return self.finish(self.deploy_task(inputs, headers, **options), variables)
 
     def incidents(self):
-        return [item["incident"] for item in self.json("GET", "/query/incidents")[1]]
+        return [item["incident"] for item in self.get("/query/incidents")]
 
     def incident(self, inputs, headers=None, variables=None, **options):
         """The message of the incident."""
-        process_id = self.deploy(inputs, headers, **options)
+        process_id = self.deploy_task(inputs, headers, **options)
         self.start(process_id, variables)
-        found = eventually("an incident", lambda: [it for it in self.incidents() if it["bpmnProcessId"] == process_id], pause=0.02)
+        found = eventually("an incident", lambda: [it for it in self.incidents() if it["bpmnProcessId"] == process_id])
         return found[0]["errorMessage"]
 
     def is_running(self, instance):
-        return send(self.broker.http, "GET", f"/query/instance/{instance['processInstanceKey']}", headers=self.headers)[0] != 404
-
-
-def contains(text, *words):
-    expect(all(word in text for word in words), f"expected {words} in {text!r}")
+        return self.is_active(instance["processInstanceKey"])
 
 
 def connectors(allowed="loopback", *more):
     return ["--connectors", "rest", "--connector-allow", allowed, *more]
-
-
-def with_environment(broker, **variables):
-    """The broker gets these variables, and none of the machine's proxies."""
-    own = {name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")}
-    broker.popen = {"env": own | variables}
-    return broker
 
 
 def check_requests(tasks):
@@ -262,7 +257,7 @@ def check_errors(tasks):
     same([(it["retries"], it["retryBackoff"]) for it in failures if it["errorMessage"] == "again"], [(3, 100), (1, 100)])
 
     code, release = {"errorExpression": "=ignoreError({code: error.code})"}, threading.Event()
-    silent = Mock(lambda _: release.wait(PATIENCE_SECONDS) and (200, [], b""))
+    silent = Mock(lambda _: release.wait(TIMEOUT_SECONDS) and (200, [], b""))
     same(tasks.run({"url": silent.url, "readTimeoutInSeconds": "0.1"}, code), {"code": "408"})
     release.set()
     with socket.socket() as closed:
@@ -317,19 +312,19 @@ def check_branches(tasks):
     # The mapping for `key` hides the variable that its condition has read.
     inputs = {"url": f'="{mock.url}/?a=" + a + (if b != null then "&b=" + b else "")',
               "key": f'=if key = null then "{placeholder}" else key', "headers": "={key: key}"}
-    process_id = tasks.deploy(inputs)
+    process_id = tasks.deploy_task(inputs)
     for variables, expected in [({"a": "1", "b": "x"}, ("/?a=1&b=x", TOKEN)),
                                 ({"a": "1&b=x", "key": placeholder}, ("/?a=1%26b%3Dx", placeholder))]:
         tasks.finish(process_id, variables)
         same((mock.requests[-1].path, mock.requests[-1].headers["key"]), expected)
     # After a start listener, the job has no record of the branches.
     listener = '<z:executionListeners><z:executionListener eventType="start" type="before"/></z:executionListeners>'
-    process_id = tasks.deploy(inputs, extensions=listener)
+    process_id = tasks.deploy_task(inputs, extensions=listener)
     for variables, field in [({"a": "1&b=x", "key": "k"}, "'url'"), ({"a": "1", "key": placeholder}, "'headers.key'")]:
         tasks.start(process_id, variables)
-        (job,) = tasks.json("POST", "/v2/jobs/activation", {"type": "before", "timeout": 60_000, "maxJobsToActivate": 1})[1]["jobs"]
+        (job,) = tasks.wait_for_jobs("before")
         same(job["customHeaders"], {})
-        tasks.json("POST", f"/v2/jobs/{job['jobKey']}/completion", {})
+        tasks.post(f"jobs/{job['jobKey']}/completion", {})
         eventually("the incident", lambda field=field: any(
             it["bpmnProcessId"] == process_id and field in it["errorMessage"] for it in tasks.incidents()))
     same(len(mock.requests), 2)
@@ -346,7 +341,7 @@ def check_generated(tasks):
             inputs["url"] = f'="{mock.url}/?a=" + {expression.source}'
         else:
             inputs |= {"url": mock.url, "method": "POST", "body": f"={{text: {expression.source}}}"}
-        process_id = tasks.deploy(inputs, {"errorExpression": "=ignoreError({refusal: error.message})"})
+        process_id = tasks.deploy_task(inputs, {"errorExpression": "=ignoreError({refusal: error.message})"})
         for is_ordinary in [True] * 2 + [False] * 6:
             variables = (tainted_inputs.ordinary_variables(rng) if is_ordinary
                          else tainted_inputs.imitating_variables(rng, expression, texts))
@@ -433,8 +428,8 @@ def check_slow_call(tasks):
         return sum(it["intent"] == "TIMEOUT_UPDATED" for it in tasks.broker.records("TIMEOUT_UPDATED"))
 
     before, release = renewals(), threading.Event()
-    mock = Mock(lambda _: release.wait(PATIENCE_SECONDS) and (200, [], b""))
-    instance = tasks.start(tasks.deploy({"url": mock.url, "readTimeoutInSeconds": "0"}, {"jobTimeout": "PT1S"}))
+    mock = Mock(lambda _: release.wait(TIMEOUT_SECONDS) and (200, [], b""))
+    instance = tasks.start(tasks.deploy_task({"url": mock.url, "readTimeoutInSeconds": "0"}, {"jobTimeout": "PT1S"}))
     eventually("renewals beyond the job's timeout", lambda: renewals() >= before + 5, pause=0.5)
     release.set()
     eventually("the completion", lambda: not tasks.is_running(instance))
@@ -444,8 +439,8 @@ def check_slow_call(tasks):
 def check_hanging_destination(tasks):
     """More jobs hang than the worker can hold. Nothing ends them until the other calls have finished."""
     release = threading.Event()
-    hanging, healthy = Mock(lambda _: release.wait(10 * PATIENCE_SECONDS) and (200, [], b"")), Mock()
-    stuck, quick = (tasks.deploy({"url": mock.url, "readTimeoutInSeconds": "0"}, retries=1) for mock in (hanging, healthy))
+    hanging, healthy = Mock(lambda _: release.wait(10 * TIMEOUT_SECONDS) and (200, [], b"")), Mock()
+    stuck, quick = (tasks.deploy_task({"url": mock.url, "readTimeoutInSeconds": "0"}, retries=1) for mock in (hanging, healthy))
     instances = [tasks.start(stuck) for _ in range(40)]
     for _ in range(10):
         tasks.finish(quick)
@@ -453,7 +448,7 @@ def check_hanging_destination(tasks):
     release.set()
     eventually("the completion of the deferred jobs", lambda: not any(map(tasks.is_running, instances)), pause=0.3)
     same(len({request.headers["idempotency-key"] for request in hanging.requests}), 40)
-    contains(tasks.broker.get("/metrics")[1], 'tidemill_connector_rest_jobs_total{outcome="deferred"}')
+    contains(tasks.broker.get("/metrics"), 'tidemill_connector_rest_jobs_total{outcome="deferred"}')
 
 
 def in_one_broker(words):
@@ -466,10 +461,11 @@ def in_one_broker(words):
         ("a slow call keeps its job", check_slow_call), ("a hanging destination blocks no other", check_hanging_destination),
     ]
     checks = [check for check in checks if not words or any(word in check[0] for word in words)]
+    # The checks of hanging destinations and large responses must reach these limits.
     flags = connectors("loopback", "--connector-concurrency", "16", "--connector-host-concurrency", "4",
                        "--connector-response-bytes", "2M")
     if checks:
-        with with_environment(Broker(flags=flags), SECRET_TOKEN=TOKEN, SECRET_QUERY="?key=") as broker:
+        with Broker(flags=flags, environment={"SECRET_TOKEN": TOKEN, "SECRET_QUERY": "?key="}) as broker:
             for title, function in checks:
                 suite.one(title, function, Tasks(broker))
 
@@ -478,7 +474,7 @@ def in_one_broker(words):
 def destinations():
     forbidden, other = Mock(), Mock()
     allowed = Mock(lambda request: (307, [("Location", (other if "other" in request.path else forbidden).url)], b""))
-    with with_environment(Broker(partitions=1, flags=connectors(f"{allowed.address},localhost:1,{other.url}"))) as broker:
+    with Broker(partitions=1, flags=connectors(f"{allowed.address},localhost:1,{other.url}")) as broker:
         tasks = Tasks(broker)
         oauth = {"authentication": f'={{type: "oauth-client-credentials-flow", oauthTokenEndpoint: "{forbidden.url}", '
                                    'clientId: "a", clientSecret: "b"}'}
@@ -495,7 +491,7 @@ def containment():
     mock = Mock(lambda request: (404 if "hooks" in request.path else 200, [], f"Cannot GET {request.path}".encode()))
     moved = Mock(lambda _: (307, [("Location", mock.url)], b""))
     secrets = {"SECRET_BASE": mock.url, "SECRET_API": f"{mock.url}/api/", "SECRET_HOOK": f"{mock.url}/hooks/t0ken?key=k3y"}
-    with with_environment(Broker(partitions=1, flags=connectors("loopback,listed.test")), **secrets) as broker:
+    with Broker(partitions=1, flags=connectors("loopback,listed.test"), environment=secrets) as broker:
         tasks = Tasks(broker)
         cleaned = {"url": f'="{mock.url}/" + replace(id, "#", "")'}
         contains(tasks.incident(cleaned, variables={"id": "1?admin=true"}), "'url'", "queryParameters")
@@ -518,13 +514,13 @@ def containment():
 @suite.check("large bodies of one destination block no other")
 def large_bodies():
     release, content = threading.Event(), b"x" * 300_000
-    hanging = Mock(lambda _: release.wait(10 * PATIENCE_SECONDS) and (200, [], b""))
+    hanging = Mock(lambda _: release.wait(10 * TIMEOUT_SECONDS) and (200, [], b""))
     healthy = Mock(lambda request: (200, [("Content-Encoding", "gzip")], gzip.compress(request.body or content)))
-    with with_environment(Broker(partitions=1, flags=connectors("loopback", "--connector-host-concurrency", "20"))) as broker:
+    with Broker(partitions=1, flags=connectors()) as broker:
         tasks = Tasks(broker)
         variables = tasks.run({"url": healthy.url, "storeResponse": "true"}, {"resultExpression": "={file: document}"})
         post = {"method": "POST", "body": "=file", "readTimeoutInSeconds": "0"}
-        stuck = tasks.deploy(post | {"url": hanging.url})
+        stuck = tasks.deploy_task(post | {"url": hanging.url})
         instances = [tasks.start(stuck, variables) for _ in range(17)]
         eventually("the uploads", lambda: len(hanging.requests) >= 4)
         found = tasks.run(post | {"url": healthy.url}, {"resultExpression": "={n: string length(body)}"}, variables)
@@ -540,7 +536,8 @@ def proxies():
         (secure, authority), plain, proxy = tls_mock(folder), Mock(), Mock()
         proxy.upstream, url = secure.server_address, f"http://ann:p%40@{proxy.address}"
         broker = Broker(partitions=1, flags=connectors(f"{secure.address},{plain.address}"))
-        with with_environment(broker, http_proxy=url, https_proxy=url, SSL_CERT_FILE=str(authority.pem)):
+        broker.environment = {"http_proxy": url, "https_proxy": url, "SSL_CERT_FILE": str(authority.pem)}
+        with broker:
             tasks = Tasks(broker)
             for mock in (plain, secure):
                 tasks.run({"url": f"{mock.url}/a"})
@@ -548,17 +545,6 @@ def proxies():
     same([(it.method, it.path, it.headers["proxy-authorization"]) for it in proxy.requests],
          [("GET", f"{plain.url}/a", "Basic YW5uOnBA"), ("CONNECT", secure.address, "Basic YW5uOnBA")])
     same((plain.requests, [(it.path, it.headers["proxy-authorization"]) for it in secure.requests]), ([], [("/a", None)]))
-
-
-def secured_broker(folder, flags=()):
-    users = f"{folder}/users.toml"
-    for name, *more in [("root", "--role", "admin"), ("runtime", "--role", "worker", "--role", "reader", "--tenant", "acme")]:
-        command = [TIDEMILL, "user", "add", name, *more, "--users-file", users, "--password-stdin"]
-        subprocess.run(command, input=PASSWORD, text=True, check=True, capture_output=True)
-    broker = Broker(partitions=1, flags=["--auth", "basic", "--users-file", users, *flags])
-    environment = broker.environment
-    broker.environment = lambda: environment() | {"TIDEMILL_USER": "root", "TIDEMILL_PASSWORD": PASSWORD}
-    return with_environment(broker)
 
 
 def in_tenant(broker, folder):
@@ -583,41 +569,38 @@ def check_tenant(tasks):
 def tenants():
     with tempfile.TemporaryDirectory() as folder:
         pathlib.Path(folder, "secrets").mkdir()
-        with secured_broker(folder, connectors("loopback", "--secrets-dir", f"{folder}/secrets")) as broker:
+        with Broker(partitions=1, users=USERS, flags=connectors("loopback", "--secrets-dir", f"{folder}/secrets")) as broker:
             tasks = in_tenant(broker, folder)
             check_tenant(tasks)
             eventually("the audit entry of the upload",
-                       lambda: "tidemill-connectors" in str(tasks.json("POST", "/v2/audit-logs/search", {})[1]))
+                       lambda: "tidemill-connectors" in str(tasks.search("audit-logs")))
 
 
 @suite.check("connectors are off by default, and run as a separate process")
 def separate_process():
-    with tempfile.TemporaryDirectory() as folder, secured_broker(folder) as broker:
+    with tempfile.TemporaryDirectory() as folder, Broker(partitions=1, users=USERS) as broker:
         tasks, mock, metrics = in_tenant(broker, folder), Mock(), free_address()
         root = Tasks(broker, "root")
-        root.start(root.deploy({"url": mock.url}))
-        environment = broker.popen["env"] | {"TIDEMILL_USER": "runtime", "TIDEMILL_PASSWORD": PASSWORD}
-        command = [TIDEMILL, "connectors", "--address", broker.http, "--secrets-dir", f"{folder}/secrets"]
+        root.start(root.deploy_task({"url": mock.url}))
+        environment = inherited_environment() | {"TIDEMILL_USER": "runtime", "TIDEMILL_PASSWORD": PASSWORD}
+        command = ["connectors", "--address", broker.http, "--secrets-dir", f"{folder}/secrets"]
         allow = ["--connector-allow", "loopback"]
         for flags, changed, words in [([], {}, "--connector-allow"), (["--connector-allow", "a/b"], {}, "'a/b'"),
                                       ([*allow, "--topic", "default"], {}, "'default'"),
                                       (allow, {"TIDEMILL_PASSWORD": "wrong"}, "password")]:
-            done = subprocess.run(command + flags, env=environment | changed, capture_output=True, text=True, timeout=60)
+            done = tidemill(*command, *flags, env=environment | changed, check=False)
             expect(done.returncode and words in done.stderr, f"{flags}: {done.stderr}")
-        with subprocess.Popen([*command, *allow, "--metrics-addr", metrics], env=environment, stderr=subprocess.DEVNULL) as process:
-            try:
-                check_tenant(tasks)
-                broker.kill()
-                same(send(metrics, "GET", "/health/ready")[0], 503)
-                broker.start()
-                check_tenant(tasks)
-                eventually("the metric", lambda: b'jobs_total{outcome="completed"} 2' in send(metrics, "GET", "/metrics")[1])
-            finally:
-                process.terminate()
-        same(process.returncode, 0)
+        process = broker.spawn(*command, *allow, "--metrics-addr", metrics, env=environment, stderr=subprocess.DEVNULL)
+        check_tenant(tasks)
+        broker.kill()
+        Api(metrics).get("/health/ready", 503)
+        broker.start()
+        check_tenant(tasks)
+        eventually("the metric", lambda: Api(metrics).metric("tidemill_connector_rest_jobs_total", '"completed"') == 2)
+        process.terminate()
+        same(process.wait(TIMEOUT_SECONDS), 0)
         # Neither the broker nor the other tenant's process has taken the default tenant's job.
-        poll = {"type": JOB_TYPE, "timeout": 1000, "maxJobsToActivate": 9, "requestTimeout": -1}
-        same((len(root.json("POST", "/v2/jobs/activation", poll)[1]["jobs"]), mock.requests), (1, []))
+        same((len(root.activate(JOB_TYPE)), mock.requests), (1, []))
 
 
 @suite.check("every instance completes after kills, and repeated calls have the same key")
@@ -628,18 +611,18 @@ def kills():
         # The first call of each instance is still open when the broker is killed.
         if request.path.endswith("-0") and sum(it.path == request.path for it in mock.requests) == 1:
             running.set()
-            time.sleep(PATIENCE_SECONDS)
+            time.sleep(TIMEOUT_SECONDS)
         time.sleep(random.random() / 50)
         return 200, [], b""
 
     mock, instances = Mock(respond), []
-    with with_environment(Broker(flags=connectors())) as broker:
+    with Broker(flags=connectors()) as broker:
         tasks = Tasks(broker)
-        process_id = tasks.deploy({"method": "POST", "url": f'="{mock.url}/" + id'}, {"jobTimeout": "PT1S"}, retries=1)
+        process_id = tasks.deploy_task({"method": "POST", "url": f'="{mock.url}/" + id'}, {"jobTimeout": "PT1S"}, retries=1)
         for kill in range(kill_count):
             running.clear()
             instances.append(tasks.start(process_id, {"id": f"{kill}-0"}))
-            expect(running.wait(PATIENCE_SECONDS), "no call arrived")
+            expect(running.wait(TIMEOUT_SECONDS), "no call arrived")
             instances += [tasks.start(process_id, {"id": f"{kill}-{number}"}) for number in range(1, 10)]
             time.sleep(random.random() / 20)
             broker.kill()
@@ -655,17 +638,16 @@ def kills():
 
 @suite.check("in a cluster, another broker repeats an interrupted call with the same key")
 def cluster():
-    mock = Mock(lambda _: time.sleep(PATIENCE_SECONDS * (len(mock.requests) == 1)) or (200, [], b""))
-    with tempfile.TemporaryDirectory() as folder:
-        three = Cluster(pathlib.Path(folder), TIDEMILL, Loopback(), partitions=1, flags=connectors())
-        with three:
-            tasks = Tasks(three.brokers[0])
-            instance = tasks.start(tasks.deploy({"url": mock.url, "readTimeoutInSeconds": "0"}, {"jobTimeout": "PT2S"}))
-            eventually("the call", lambda: mock.requests)
-            (caller,) = [it for it in three.brokers if b"tidemill_connector_rest_calls 1" in send(it.http, "GET", "/metrics")[1]]
-            caller.kill()
-            survivor = Tasks(next(it for it in three.brokers if it is not caller))
-            eventually("the completion", lambda: not survivor.is_running(instance), pause=0.3)
+    mock = Mock(lambda _: time.sleep(TIMEOUT_SECONDS * (len(mock.requests) == 1)) or (200, [], b""))
+    with Cluster(partitions=1, flags=connectors()) as three:
+        tasks = Tasks(three.brokers[0])
+        instance = tasks.start(tasks.deploy_task({"url": mock.url, "readTimeoutInSeconds": "0"}, {"jobTimeout": "PT2S"}))
+        eventually("the call", lambda: mock.requests)
+        (caller,) = [it for it in three.brokers if it.metric("tidemill_connector_rest_calls") == 1]
+        caller.kill()
+        three.wait_for_leaders()
+        survivor = Tasks(next(it for it in three.brokers if it is not caller))
+        eventually("the completion", lambda: not survivor.is_running(instance), pause=0.3)
     same((len(mock.requests) > 1, len({request.headers["idempotency-key"] for request in mock.requests})), (True, 1))
 
 
@@ -678,7 +660,7 @@ def main():
     arguments = parser.parse_args()
     kill_count, model_count = arguments.kills, arguments.models
     in_one_broker(arguments.words)
-    return suite.main(arguments.words)
+    return suite.main(only=arguments.words)
 
 
 if __name__ == "__main__":

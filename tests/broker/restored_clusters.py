@@ -1,32 +1,22 @@
-#!/usr/bin/env python3
 """A restored cluster replaces disks, adds brokers, archives its log, and loses nothing when it is restored again.
 
-restored_clusters.py [WORD...]
+  python -m tests.broker.restored_clusters [WORD...]
 
 WORDs select checks by title.
 """
 
 import contextlib
-import http.client
-import json
 import shutil
-import signal
 import sys
 import tempfile
 import time
 import tomllib
 
-from checks import Suite, eventually, expect
-from common import PATIENCE_SECONDS, ROOT, Broker
-from ports import free_address
+from tests.cluster.availability import accepts
+from tests.harness import PROCESSES, Broker, Cluster, Suite, check_history, eventually, expect, same
 
 suite = Suite("restored_clusters")
-PROCESS = ROOT / "tests" / "processes" / "one_task.bpmn"
-LIGHT = ["--shards", "1", "--gateway-threads", "1"]
-
-
-def wait_for(what, function):
-    return eventually(what, function, seconds=PATIENCE_SECONDS, pause=0.2)
+PROCESS = PROCESSES / "one_task.bpmn"
 
 
 class Site:
@@ -42,22 +32,18 @@ class Site:
         self.stack.close()
 
     def broker(self, *flags):
-        return self.stack.push(Broker(partitions=1, flags=[*LIGHT, *self.store, *flags]))
-
-    def member(self, node, peer, contacts):
-        shape = ["--cluster-size", "3", "--replication-factor", "3"]
-        broker = self.broker(*shape, "--node-id", str(node), "--peer-addr", peer)
-        broker.flags += ["--contact-points", contacts] if contacts else []
-        broker.node, broker.peer = node, peer
-        return broker
+        return self.stack.push(Broker(partitions=1, flags=[*self.store, *flags]))
 
     def cluster(self):
-        """Three brokers. The first has no contact points, so the others have to find it."""
-        peers = [free_address() for _ in range(3)]
-        return [self.member(node, peer, ",".join(peers[:2]) if node else "") for node, peer in enumerate(peers)]
+        """Three initial members and a joiner. The first has no contact points, so the others have to find it."""
+        cluster = self.stack.enter_context(Cluster(4, initial_size=3, partitions=1, flags=self.store, start=False))
+        first, second = (broker.membership["--peer-addr"] for broker in cluster.brokers[:2])
+        for broker, contacts in zip(cluster.brokers, [None, f"{first},{second}", f"{first},{second}", second]):
+            broker.membership["--contact-points"] = contacts
+        return cluster
 
     def restore(self, broker, *words):
-        return broker.run("backup", "restore", *words, *self.store, "--data-dir", str(broker.data_dir))
+        return broker.run("backup", "restore", *words, *self.store, "--data-dir", broker.data_dir)
 
     def restore_member(self, broker, *words):
         shape = ["--cluster-size", "3", "--replication-factor", "3"]
@@ -67,7 +53,7 @@ class Site:
         """Makes backup 1 of a broker with one instance. Returns the broker, still running, and the key."""
         original = self.broker()
         original.start()
-        original.run("deploy", str(PROCESS))
+        original.run("deploy", PROCESS)
         key = create(original)
         if topic:
             create_topic(original, topic)
@@ -75,54 +61,21 @@ class Site:
         return original, key
 
 
-def request(broker, method, path, body=None, timeout=30):
-    """The JSON of a successful response, or None."""
-    try:
-        with contextlib.closing(http.client.HTTPConnection(broker.http, timeout=timeout)) as client:
-            client.request(method, path, body and json.dumps(body), {"content-type": "application/json"})
-            response = client.getresponse()
-            return json.loads(response.read()) if response.status == 200 else None
-    except (OSError, http.client.HTTPException):
-        return None
-
-
-def try_create(broker, timeout=30):
-    body = {"processDefinitionId": PROCESS.stem, "variables": {"type": "work"}}
-    created = request(broker, "POST", "/v2/process-instances", body, timeout)
-    return created and int(created["processInstanceKey"])
-
-
-def create(broker):
-    return wait_for("a new instance", lambda: try_create(broker))
+def create(broker, topic=None):
+    return int(broker.create(PROCESS.stem, {"type": "work"}, topic))
 
 
 def create_topic(broker, name):
     """Returns the key of an instance in the new topic."""
     broker.run("topic", "create", name, "--partitions", "1", "--replication-factor", "1")
-    wait_for("a deployment", lambda: broker.run("deploy", str(PROCESS), "--topic", name, check=False).returncode == 0)
-    created = broker.run("create", PROCESS.stem, "--topic", name, "--variables", '{"type": "work"}', "--json")
-    return int(json.loads(created.stdout)["processInstanceKey"])
+    broker.run("deploy", PROCESS, "--topic", name)
+    return create(broker, name)
 
 
-def wait_for_instances(broker, keys):
-    for key in keys:
-        wait_for(f"instance {key}", lambda key=key: request(broker, "GET", f"/query/instance/{key}"))
-
-
-def wait_until_healthy(brokers):
-    try:
-        for broker in brokers:
-            wait_for("a healthy cluster", lambda it=broker: (request(it, "GET", "/health") or {}).get("status") == "UP")
-    except AssertionError as error:
-        states = (f"broker {it.node}: {request(it, 'GET', '/health')}\n{it.log()}" for it in brokers)
-        raise AssertionError("\n".join([str(error), *states])) from error
-
-
-def launch_in_order(brokers):
-    """Contact points start first, because a broker retries them only after seconds."""
-    for broker in brokers:
-        broker.launch()
-        wait_for("the start", lambda it=broker: request(it, "GET", "/health"))
+def expect_instances(broker, keys):
+    broker.wait_until_ready()
+    same([key for key in keys if not broker.is_active(key)], [])
+    check_history(broker, keys)
 
 
 def wipe(broker):
@@ -137,19 +90,16 @@ def cluster_id(broker):
 @contextlib.contextmanager
 def paused(brokers):
     for broker in brokers:
-        broker.process.send_signal(signal.SIGSTOP)
+        broker.pause()
     yield
     for broker in brokers:
-        broker.process.send_signal(signal.SIGCONT)
+        broker.resume()
 
 
 def expect_no_commands(broker):
-    """For two seconds, which is long enough for a replica to elect itself."""
-    wait_for("the start", lambda: request(broker, "GET", "/health"))
-    end = time.monotonic() + 2
-    while time.monotonic() < end:
-        expect(not try_create(broker, timeout=1), "a restored broker accepts commands without the other members")
-        time.sleep(0.1)
+    """It leaves enough time for a replica to elect itself."""
+    time.sleep(1)
+    expect(not accepts(broker, timeout=2), "a restored broker accepts commands without the other members")
 
 
 @suite.check("a restored cluster replaces disks, ignores a repeated restore, adds a broker, and is restored again")
@@ -157,50 +107,50 @@ def members():
     with Site() as site:
         original, key = site.back_up_original(topic="single")
         original.kill()
-        brokers = first, second, third = site.cluster()
+        cluster = site.cluster()
+        *brokers, fourth = cluster.brokers
+        first, second, third = brokers
         for broker in brokers:
             warning = site.restore_member(broker).stderr
             expect("topic single keeps its replication factor of 1" in warning, warning)
             # Release 0.2 does not write this line.
             notes = broker.data_dir / "tidemill.toml"
             notes.write_text(notes.read_text().replace("restored = true\n", ""))
-        launch_in_order(brokers)
-        wait_until_healthy(brokers)
+        cluster.start(brokers)
+        cluster.wait_until_healthy()
         keys = [key, create(second)]
 
         wipe(first)
         site.restore_member(first, "--copy", "1")
         with paused([second, third]):
-            first.launch()
+            first.start()
             expect_no_commands(first)
-        wait_until_healthy(brokers)
+        cluster.wait_until_healthy()
         keys.append(create(first))
 
         # It cannot learn the cluster id at its start, and has no contact point.
         wipe(first)
         with paused([second, third]):
-            first.launch()
-            wait_for("the start", lambda: request(first, "GET", "/health"))
-        wait_until_healthy(brokers)
+            first.start()
+        cluster.wait_until_healthy()
         expect(cluster_id(first) == cluster_id(second), "the empty directory has another cluster id")
 
-        fourth = site.member(3, free_address(), second.peer)
-        fourth.flags.append("--join")
-        fourth.launch()
-        wait_for_instances(fourth, keys)
-        wait_for("add-node", lambda: second.run("cluster", "add-node", "--node", "3", check=False).returncode == 0)
+        fourth.start()
+        expect_instances(fourth, keys)
+        second.run("cluster", "add-node", "--node", "3")
         second.run("cluster", "remove-node", "--node", "2")
         third.stop()
         keys.append(create(fourth))
-        wait_for("a second backup", lambda: fourth.run("backup", "create", check=False).returncode == 0)
+        fourth.run("backup", "create")
 
         brokers = [first, second, fourth]
         for broker in brokers:
             wipe(broker)
             site.restore(broker, "--to", "latest", "--node-id", str(broker.node))
-        launch_in_order(brokers)
+        cluster.start(brokers)
+        cluster.wait_until_healthy()
         keys.append(create(fourth))
-        wait_for_instances(fourth, keys)
+        expect_instances(fourth, keys)
         expect(len(set(keys)) == len(keys), f"a key was used twice: {keys}")
 
 
@@ -209,14 +159,14 @@ def missing_members():
     with Site() as site:
         original, key = site.back_up_original()
         original.kill()
-        first, _, _ = site.cluster()
+        first = site.cluster().brokers[0]
         site.restore_member(first)
-        first.launch()
+        first.start()
         expect_no_commands(first)
         first.stop()
-        first.run("cluster", "force", "--data-dir", str(first.data_dir), "--lost", "1,2", "--yes")
-        first.launch()
-        wait_for_instances(first, [key, create(first)])
+        first.run("cluster", "force", "--data-dir", first.data_dir, "--lost", "1,2", "--yes")
+        first.start()
+        expect_instances(first, [key, create(first)])
 
 
 @suite.check("a restored broker archives its log, and no restore reuses a key")
@@ -239,17 +189,17 @@ def log_and_keys():
         first = restored("1", flags=["--backup-log"])
 
         def backups():
-            return request(first, "GET", "/backups")["backups"]
+            return first.get("/backups")["backups"]
 
-        wait_for("a backup of its own", lambda: [it["state"] for it in backups()] == ["complete"] * 2)
+        eventually("a backup of its own", lambda: [it["state"] for it in backups()] == ["complete"] * 2)
         later = create(first)
         expect_new(later, create_topic(first, "later"))
         now_ms = time.time() * 1000
-        wait_for("archived log", lambda: (backups()[-1]["logToMs"] or 0) > now_ms)
+        eventually("archived log", lambda: (backups()[-1]["logToMs"] or 0) > now_ms)
         first.kill()
 
         latest = restored("--to", "latest")
-        wait_for_instances(latest, [key, later])
+        expect_instances(latest, [key, later])
         expect_new(create(latest))
         again = restored("1")
         expect_new(create(again), create_topic(again, "later"))
@@ -260,20 +210,15 @@ def lag():
     with Site() as site:
         broker = site.broker("--backup-log")
         broker.start()
-        wait_for("a warning", lambda: "no log is archived" in broker.log())
-        wait_for("a lag", lambda: lag_seconds(broker) > 0)
-        wait_for("the reason", lambda: "the store has no backup" in archiver(broker)["reason"])
+        eventually("a warning", lambda: "no log is archived" in broker.log())
+        eventually("a lag", lambda: broker.metric("tidemill_backup_log_lag_seconds") > 0)
+        eventually("the reason", lambda: "the store has no backup" in archiver(broker)["reason"])
         expect(archiver(broker)["state"] == "failing", archiver(broker))
-
-
-def lag_seconds(broker):
-    lines = broker.get("/metrics")[1].splitlines()
-    return sum(float(line.split()[-1]) for line in lines if line.startswith("tidemill_backup_log_lag_seconds"))
 
 
 def archiver(broker):
     """The status of the sink on the first partition."""
-    return next(it for it in request(broker, "GET", "/sinks")["sinks"] if it["sink"] == "backup-log" and it["partition"] == 1)
+    return next(it for it in broker.get("/sinks")["sinks"] if it["sink"] == "backup-log" and it["partition"] == 1)
 
 
 @suite.check("the sink backup-log can be paused but not removed, and archives the rest of every partition at shutdown")
@@ -281,29 +226,29 @@ def archiver_sink():
     with Site() as site:
         broker = site.broker("--backup-log")
         broker.start()
-        broker.run("deploy", str(PROCESS))
+        broker.run("deploy", PROCESS)
         broker.run("backup", "create", "1")
         create_topic(broker, "later")
         keys = [create(broker)]
-        wait_for("archived log", lambda: request(broker, "GET", "/backups")["backups"][0]["logToMs"])
+        eventually("archived log", lambda: broker.get("/backups")["backups"][0]["logToMs"])
         refused = broker.run("sinks", "remove", "backup-log", check=False)
         expect(refused.returncode and "cannot be removed" in refused.stderr, refused.stderr)
 
         broker.run("sinks", "pause", "backup-log")
         keys.append(create(broker))
-        wait_for("a growing lag", lambda: lag_seconds(broker) >= 7)
+        eventually("a growing lag", lambda: broker.metric("tidemill_backup_log_lag_seconds") >= 7)
         expect(archiver(broker)["state"] == "paused" and archiver(broker)["lagRecords"] > 0, archiver(broker))
         broker.run("sinks", "resume", "backup-log")
-        wait_for("the end of the lag", lambda: archiver(broker)["lagRecords"] == 0)
+        eventually("the end of the lag", lambda: archiver(broker)["lagRecords"] == 0)
 
         keys.append(create(broker))
         # The marks are a second behind, to allow for clocks that differ.
         time.sleep(1.2)
-        expect(broker.stop() == 0, broker.log())
+        broker.stop()
         restored = site.broker()
         site.restore(restored, "--to", "latest")
         restored.start()
-        wait_for_instances(restored, keys)
+        expect_instances(restored, keys)
 
 
 if __name__ == "__main__":

@@ -3,13 +3,11 @@
 import os
 import resource
 import socket
-import subprocess
 import threading
 
-from calls import Client
-from checks import expect
-from common import TIDEMILL, Broker
-from start_refused import MACHINE, fresh, refused
+from tests.broker.start_refused import MACHINE, fresh, refused
+from tests.harness import Broker, expect
+from tests.harness.rpc import Client
 
 
 def descriptors(soft, hard):
@@ -36,7 +34,7 @@ def many_clients(io):
         finally:
             for connection in idle:
                 connection.close()
-        expect(broker.stop() == 0, f"it did not stop in order: {broker.log()}")
+        broker.stop()
 
 
 def deaf_log(io):
@@ -52,35 +50,25 @@ def deaf_log(io):
         # Each start of a topic is told in the log.
         broker.run("topic", "create", "deaf", "--partitions", "1")
         client.create("one_task", type="deaf")
-        expect(broker.stop() == 0, "it did not stop in order")
+        broker.stop()
 
 
 def many_readers(io):
     """Readers that wait for records keep neither others nor operators waiting."""
     with Broker(io=io) as broker, Client(broker.grpc) as client:
         client.deploy("one_task")
-        command = [str(TIDEMILL), "records", "--follow"]
-        waiting = [subprocess.Popen(command, env=broker.environment(), stdout=subprocess.PIPE) for _ in range(12)]
+        waiting = [broker.spawn("records", "--follow") for _ in range(12)]
         seen = []
-        readers = [threading.Thread(target=lambda one=one: seen.append(until(one, b"readers"))) for one in waiting]
+        readers = [threading.Thread(target=lambda one=one: seen.append(any("readers" in line for line in one.stdout))) for one in waiting]
         for reader in readers:
             reader.start()
-        try:
-            expect(len(broker.page(1, 0)) > 0, "no records")
-            broker.run("cluster", "status")
-            for _ in range(4):
-                client.create("one_task", type="readers")
-            for reader in readers:
-                reader.join(timeout=120)
-            expect(seen == [True] * len(waiting), f"{len(seen)} of {len(waiting)} readers saw the new records")
-        finally:
-            for one in waiting:
-                one.kill()
-                one.wait()
-
-
-def until(process, word):
-    return any(word in line for line in process.stdout)
+        expect(len(broker.record_page(1, 0)) > 0, "no records")
+        broker.run("cluster", "status")
+        for _ in range(4):
+            client.create("one_task", type="readers")
+        for reader in readers:
+            reader.join(timeout=120)
+        expect(seen == [True] * len(waiting), f"{len(seen)} of {len(waiting)} readers saw the new records")
 
 
 def add(suite, io, folder):

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """The same filter, valid or invalid, behaves the same on every search route.
 
-  search_filters.py
+  python -m tests.broker.search_filters
 
 The routes come from the broker's permission table, and the fields from their items, so a new entity is covered without
 a change here. Valid filters must return what a naive evaluation of the unfiltered list returns.
@@ -13,15 +12,10 @@ import json
 import re
 import sys
 
-import isolation
-from checks import Suite, expect
+from tests.broker import isolation
+from tests.harness import Suite, expect
 
 suite = Suite("search filters")
-
-
-def post(world, path, body):
-    status, text = world.request("root", "POST", path, body)
-    return status, json.loads(text.split("\n\n", 1)[1])
 
 
 @functools.cache
@@ -30,7 +24,7 @@ def lists(world):
     found = []
     for rule in world.routes:
         if rule.method == "POST" and rule.path.endswith("/search"):
-            responses = [(path, *post(world, path, {"page": {"limit": 1000}})) for path in world.paths(rule)]
+            responses = [(path, *world.broker.request("POST", path, {"page": {"limit": 1000}})) for path in world.paths(rule)]
             candidates = [(path, body["items"]) for path, status, body in responses if status == 200]
             expect(candidates or responses[0][1] == 501, f"{responses}")
             found += sorted(candidates, key=lambda candidate: -len(candidate[1]))[:1]
@@ -41,7 +35,7 @@ def lists(world):
 def text_fields(world, path, items):
     """Up to four properties that are always text, keys or enumerations, and that the route filters by."""
     names = [name for name in items[0] if all(isinstance(item.get(name), str) and item[name] for item in items)]
-    names = [name for name in names if post(world, path, {"filter": {name: {"$exists": True}}})[0] == 200]
+    names = [name for name in names if world.broker.request("POST", path, {"filter": {name: {"$exists": True}}}).status == 200]
     return names[:: len(names) // 4 + 1]
 
 
@@ -74,11 +68,11 @@ def valid_filters(world):
     for path, items in lists(world):
         for name in text_fields(world, path, items) if items else []:
             one, other = items[0][name], items[-1][name]
-            is_free_text = post(world, path, {"filter": {name: "no such value"}})[0] == 200
+            is_free_text = world.broker.request("POST", path, {"filter": {name: "no such value"}}).status == 200
             # Any string is a valid batch operation key, but keys do not support patterns.
             is_free_text &= name != "batchOperationKey"
             for test, holds in cases(name, one, other, is_free_text):
-                status, body = post(world, path, {"filter": test, "page": {"limit": 1000}})
+                status, body = world.broker.request("POST", path, {"filter": test, "page": {"limit": 1000}})
                 expected = [item for item in items if holds(item[name])]
                 if status != 200 or (body["items"], body["page"]["totalItems"]) != (expected, len(expected)):
                     wrong.append(f"{path} {test}: expected {len(expected)} items, got {status} {body}"[:300])
@@ -91,8 +85,8 @@ def pages(world):
     for path, items in lists(world):
         seen, cursor, limit = [], None, len(items) // 3 + 1
         while len(seen) < len(items):
-            _, body = post(world, path, {"page": {"limit": limit, "after": cursor}})
-            _, by_offset = post(world, path, {"page": {"limit": limit, "from": len(seen)}})
+            _, body = world.broker.request("POST", path, {"page": {"limit": limit, "after": cursor}})
+            _, by_offset = world.broker.request("POST", path, {"page": {"limit": limit, "from": len(seen)}})
             expect(body["items"] and body["items"] == by_offset["items"], f"{path}: {body} {by_offset}")
             seen, cursor = seen + body["items"], body["page"]["endCursor"]
         expect(seen == items, path)
@@ -110,13 +104,13 @@ def invalid_requests(world):
     routes = []
     for path, items in lists(world):
         names = text_fields(world, path, items) if items else []
-        free = [name for name in names if post(world, path, {"filter": {name: "no such value"}})[0] == 200]
+        free = [name for name in names if world.broker.request("POST", path, {"filter": {name: "no such value"}}).status == 200]
         routes.append((path, free[0] if free else None))
     for body in map(json.dumps, bodies):
         errors = collections.defaultdict(list)
         for path, name in routes:
             if name or "FIELD" not in body:
-                status, problem = post(world, path, json.loads(body.replace("FIELD", name or "")))
+                status, problem = world.broker.request("POST", path, json.loads(body.replace("FIELD", name or "")))
                 detail = problem.get("detail", "").replace(f"filter.{name}", "filter.FIELD")
                 errors[status, problem.get("title"), detail].append(path)
         expect(len(errors) == 1 and next(iter(errors))[0] == 400, f"{body}: {dict(errors)}")

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Secrets: their delivery to workers and connectors, and a search for their values in everything that the broker writes.
 
-  secret_store.py [WORD...]
+  python -m tests.broker.secret_store [WORD...]
 """
 
 import base64
@@ -13,16 +12,21 @@ import tempfile
 import urllib.parse
 from xml.sax.saxutils import quoteattr
 
-import calls
-from checks import Suite, eventually, expect
-from common import PATIENCE_SECONDS, ROOT, TIDEMILL, Broker
-from documents import BOUNDARY, part, same, send
-from ports import free_address
-from rest_connector import Mock, Tasks, contains, with_environment
-
-sys.path.append(str(ROOT / "tests" / "cluster"))
-from cluster import Cluster
-from networks import Loopback
+from tests.broker.rest_connector import Mock, Tasks
+from tests.harness import (
+    TIMEOUT_SECONDS,
+    Api,
+    Broker,
+    Cluster,
+    Http,
+    Suite,
+    contains,
+    eventually,
+    expect,
+    free_address,
+    same,
+)
+from tests.harness.rpc import Client, protocol
 
 # Every planted value contains this. It does not compress, and it is the same in JSON and in a URL.
 MARKER = os.urandom(12).hex()
@@ -44,18 +48,10 @@ class Models(Tasks):
         super().__init__(*arguments)
         self.responses = []
 
-    def json(self, *arguments):
-        response = super().json(*arguments)
-        self.responses.append(json.dumps(response))
+    def request(self, *arguments, **options):
+        response = super().request(*arguments, **options)
+        self.responses.append(response.text)
         return response
-
-    def deploy_xml(self, text):
-        body = part("resources", text.encode(), "process.bpmn") + f"--{BOUNDARY}--\r\n".encode()
-        status, response = self.json("POST", "/v2/deployments", body, f"multipart/form-data; boundary={BOUNDARY}")
-        expect(status == 200, f"{response}")
-
-    def search(self, resource, **filter_):
-        return self.json("POST", f"/v2/{resource}/search", {"filter": filter_})[1]["items"]
 
 
 class Setup:
@@ -64,7 +60,7 @@ class Setup:
     def __init__(self):
         self.broker, self.webhooks, self.sink = Broker(), free_address(), Mock()
         self.outside = tempfile.TemporaryDirectory()
-        self.secrets, self.directory = pathlib.Path(self.outside.name), pathlib.Path(self.broker.folder.name)
+        self.secrets, self.directory = pathlib.Path(self.outside.name), self.broker.directory
         (self.secrets / "acme").mkdir()
         (self.secrets / "FILE").write_text(FROM_FILE + "\n")
         (self.secrets / "acme" / "FILE").write_text(OF_TENANT)
@@ -75,31 +71,31 @@ class Setup:
             f'[sinks.hook]\ntype = "webhook"\nurl = "{self.sink.url}"\n'
         )
         self.broker.flags = [
-            *("--config", str(self.directory / "broker.toml"), "--history", "full", "--log", "trace"),
+            *("--config", str(self.directory / "broker.toml"), "--log", "trace"),
             *("--backup-store", f"file://{self.directory}/backups", "--backup-log"),
             *("--connectors", "rest,webhook", "--connector-allow", "loopback", "--webhook-addr", self.webhooks),
         ]
-        with_environment(self.broker, SECRET_MY_VARIABLE=FROM_VARIABLE, SECRET_acme__OWN=OF_TENANT)
+        self.broker.environment = {"SECRET_MY_VARIABLE": FROM_VARIABLE, "SECRET_acme__OWN": OF_TENANT}
         self.models, self.acme = Models(self.broker), Models(self.broker)
         self.acme.headers = {"tidemill-topic": "acme"}
 
     def activate(self, job_type, models=None, **more):
         """The jobs of a poll over REST. This is the one response that may contain a secret."""
-        body = {"type": job_type, "timeout": 600_000, "maxJobsToActivate": 200, "requestTimeout": -1} | more
-        return Tasks.json(models or self.models, "POST", "/v2/jobs/activation", body)[1]["jobs"]
+        models = models or self.models
+        return Api(models.http, models.headers).activate(job_type, 200, **more)
 
     def incident_of(self, instance, models=None):
         key, models = instance["processInstanceKey"], models or self.models
-        return eventually("an incident", lambda: models.search("incidents", processInstanceKey=key))[0]
+        return models.find("incidents", processInstanceKey=key)[0]
 
 
 setup: Setup
 
 
 def open_stream(client, job_type):
-    request = calls.protocol.StreamActivatedJobsRequest(type=job_type, worker="w", timeout=600_000)
-    stream = client.stub.StreamActivatedJobs(request, timeout=PATIENCE_SECONDS)
-    eventually("the stream", lambda: job_type in setup.broker.get("/actuator/jobstreams/client")[1])
+    request = protocol.StreamActivatedJobsRequest(type=job_type, worker="w", timeout=600_000)
+    stream = client.stub.StreamActivatedJobs(request, timeout=TIMEOUT_SECONDS)
+    eventually("the stream", lambda: job_type in setup.broker.request("GET", "/actuator/jobstreams/client").text)
     return stream
 
 
@@ -114,14 +110,14 @@ def workers():
     token = f"Bearer {FROM_FILE}x{note}"
     expected = {"auth": {"token": token}, "copy": {"token": token, "note": note, "list": [1.5, FROM_VARIABLE]},
                 "old": "{{secrets.FILE}}", "note": note, "method": "GET"}
-    process_id = models.deploy(inputs, {"own": "header"}, job_type="work")
-    with calls.Client(setup.broker.grpc) as client:
+    process_id = models.deploy_task(inputs, {"own": "header"}, job_type="work")
+    with Client(setup.broker.grpc) as client:
         instance = models.start(process_id, {"note": note})
         (job,) = setup.activate("work")
         same((job["variables"], job["customHeaders"]), (expected, {"own": "header"}))
-        models.json("POST", f"/v2/jobs/{job['jobKey']}/failure", {"retries": 2})
+        models.post(f"jobs/{job['jobKey']}/failure", {"retries": 2})
         same([it["variables"] for it in setup.activate("work", fetchVariable=["auth"])], [{"auth": expected["auth"]}])
-        models.json("POST", f"/v2/jobs/{job['jobKey']}/failure", {"retries": 1})
+        models.post(f"jobs/{job['jobKey']}/failure", {"retries": 1})
         (polled,) = client.activate("work")
         stream = open_stream(client, "work")
         models.start(process_id, {"note": note})
@@ -135,7 +131,7 @@ def workers():
 
 @suite.check("a worker gets a secret only if its branch was taken")
 def branches():
-    process_id = setup.models.deploy({"key": "=if own = null then camunda.secrets.FILE else own"}, job_type="branch")
+    process_id = setup.models.deploy_task({"key": "=if own = null then camunda.secrets.FILE else own"}, job_type="branch")
     for own, expected in [(None, FROM_FILE), ("camunda.secrets.FILE", "camunda.secrets.FILE")]:
         setup.models.start(process_id, {"own": own})
         (job,) = setup.activate("branch", fetchVariable=["key"])
@@ -145,7 +141,7 @@ def branches():
 @suite.check("a missing secret raises an incident, and new values apply without a restart")
 def missing():
     models = setup.models
-    broken, intact = (models.deploy({"key": f"=camunda.secrets.{name}"}, job_type="late") for name in ("LATE", "FILE"))
+    broken, intact = (models.deploy_task({"key": f"=camunda.secrets.{name}"}, job_type="late") for name in ("LATE", "FILE"))
     instance = models.start(broken)
     for _ in range(3):
         models.start(intact)
@@ -164,8 +160,8 @@ def missing():
 @suite.check("a stream continues after more failed jobs than it has credit")
 def failed_pushes():
     models, count = setup.models, 300
-    process_id = models.deploy({"key": "=if ok then camunda.secrets.FILE else camunda.secrets.NONE"}, job_type="pushed")
-    with calls.Client(setup.broker.grpc) as client:
+    process_id = models.deploy_task({"key": "=if ok then camunda.secrets.FILE else camunda.secrets.NONE"}, job_type="pushed")
+    with Client(setup.broker.grpc) as client:
         stream = open_stream(client, "pushed")
         before = setup.broker.metric("tidemill_gateway_secret_failures_total")
         for _ in range(count):
@@ -178,15 +174,15 @@ def failed_pushes():
 @suite.check("large secrets do not make a gRPC message exceed its limit")
 def large():
     (setup.secrets / "LARGE").write_text("x" * 60_000)
-    process_id = setup.models.deploy({"keys": "=for i in 1..12 return camunda.secrets.LARGE"}, job_type="large")
+    process_id = setup.models.deploy_task({"keys": "=for i in 1..12 return camunda.secrets.LARGE"}, job_type="large")
     waiting = {int(setup.models.start(process_id)["processInstanceKey"]) for _ in range(14)}
-    request = calls.protocol.ActivateJobsRequest(type="large", timeout=600_000, maxJobsToActivate=99, requestTimeout=30_000)
-    with calls.Client(setup.broker.grpc) as client:
+    request = protocol.ActivateJobsRequest(type="large", timeout=600_000, maxJobsToActivate=99, requestTimeout=30_000)
+    with Client(setup.broker.grpc) as client:
         while waiting:
             messages = client.call("ActivateJobs", request)
             expect(messages and all(it.ByteSize() <= 4 << 20 for it in messages), f"{[it.ByteSize() for it in messages]}")
             waiting -= {job.processInstanceKey for message in messages for job in message.jobs}
-    instance = setup.models.start(setup.models.deploy({"keys": "=for i in 1..20 return camunda.secrets.LARGE"}, job_type="large"))
+    instance = setup.models.start(setup.models.deploy_task({"keys": "=for i in 1..20 return camunda.secrets.LARGE"}, job_type="large"))
     same(setup.activate("large"), [])
     contains(setup.incident_of(instance)["errorMessage"], "limited to 1048576 bytes")
 
@@ -194,20 +190,20 @@ def large():
 @suite.check("a tenant has only its own secrets")
 def tenants():
     acme = setup.acme
-    acme.start(acme.deploy({"keys": "=[camunda.secrets.FILE, camunda.secrets.OWN]"}, job_type="tenant"))
+    acme.start(acme.deploy_task({"keys": "=[camunda.secrets.FILE, camunda.secrets.OWN]"}, job_type="tenant"))
     same([job["variables"]["keys"] for job in setup.activate("tenant", acme)], [[OF_TENANT, OF_TENANT]])
     mock = Mock()
     acme.run({"url": mock.url, "headers.key": "{{secrets.FILE}}"})
     same(mock.requests[0].headers["key"], OF_TENANT)
     for models, name in ((acme, "MY_VARIABLE"), (setup.models, "acme__OWN")):
-        instance = models.start(models.deploy({"key": f"=camunda.secrets.{name}"}, job_type="tenant"))
+        instance = models.start(models.deploy_task({"key": f"=camunda.secrets.{name}"}, job_type="tenant"))
         same(setup.activate("tenant", models), [])
         contains(setup.incident_of(instance, models)["errorMessage"], name, "does not exist")
     contains(setup.models.incident({"url": mock.url, "headers.key": "{{secrets.acme/FILE}}"}), "acme/FILE")
-    same(acme.json("POST", "/v2/secrets/list"), (200, {"references": ["camunda.secrets.FILE", "camunda.secrets.OWN"]}))
-    listed = set(setup.models.json("POST", "/v2/secrets/list", {})[1]["references"])
+    same(acme.post("secrets/list"), {"references": ["camunda.secrets.FILE", "camunda.secrets.OWN"]})
+    listed = set(setup.models.post("secrets/list", {})["references"])
     expect({"camunda.secrets.FILE", "camunda.secrets.MY_VARIABLE"} <= listed and "acme" not in str(listed), f"{listed}")
-    same(acme.json("POST", "/v2/secrets/resolve", {"references": ["camunda.secrets.FILE"]})[0], 501)
+    acme.post("secrets/resolve", {"references": ["camunda.secrets.FILE"]}, 501)
 
 
 @suite.check("the REST connector sends secrets to a service that repeats them, and then fails in various ways")
@@ -230,7 +226,7 @@ def rest():
     same(urllib.parse.parse_qs(urllib.parse.urlsplit(request.path).query), {"key": [FROM_FILE]})
     same(base64.b64decode(request.headers["authorization"].split()[1]).decode(), f"user:{FROM_FILE}")
     document = models.run(inputs(200, storeResponse="true"), {"resultExpression": "={file: document}"})["file"]
-    contains(models.get(document)[1].decode(), "***")
+    contains(models.download(document).text, "***")
     models.run(inputs(500), {"errorExpression": '=bpmnError("CAUGHT", error.message, {why: error})'})
     models.incident(inputs(200), {"errorExpression": "=jobError(string(response), response)"})
     models.incident(inputs(200), {"resultExpression": "=assert(response, false, string(response))"})
@@ -263,26 +259,25 @@ def webhook():
     }
     for name, (auth, header) in kinds.items():
         own = {"inbound.context": name} | {f"inbound.auth.{key}": value for key, value in auth.items()}
-        setup.models.deploy_xml(with_start_properties(f"webhook-{name}", properties | own))
+        setup.models.deploy({"process.bpmn": with_start_properties(f"webhook-{name}", properties | own)})
         path, body = f"/inbound/{name}?key={urllib.parse.quote(FROM_FILE)}", json.dumps({"key": FROM_FILE})
         for value, expected in ((header, 200), (header[:-2], 401)):
             headers = {"authorization": value, "content-type": "application/json"}
-            status, text, _ = send(setup.webhooks, "POST", path, body, headers)
-            setup.models.responses.append(text.decode())
-            same(status, expected)
+            response = Http(setup.webhooks).request("POST", path, body, headers)
+            setup.models.responses.append(response.text)
+            same(response.status, expected)
 
 
 @suite.check("in a cluster, the broker that hands out a job resolves its secrets, whichever broker leads")
 def cluster():
-    with tempfile.TemporaryDirectory() as directory:
-        flags = ["--secrets-dir", str(setup.secrets)]
-        with Cluster(pathlib.Path(directory), TIDEMILL, Loopback(), partitions=1, flags=flags) as three:
-            for count, broker in enumerate(three.brokers, 1):
-                models = Tasks(broker)
-                for name in ("NONE", "FILE"):
-                    models.start(models.deploy({"key": f"=camunda.secrets.{name}"}, job_type="any"))
-                same([job["variables"]["key"] for job in setup.activate("any", models)], [FROM_FILE])
-                eventually("the incident", lambda it=models, count=count: len(it.incidents()) == count)
+    flags = ["--secrets-dir", str(setup.secrets)]
+    with Cluster(partitions=1, flags=flags) as three:
+        for count, broker in enumerate(three.brokers, 1):
+            models = Tasks(broker)
+            for name in ("NONE", "FILE"):
+                models.start(models.deploy_task({"key": f"=camunda.secrets.{name}"}, job_type="any"))
+            same([job["variables"]["key"] for job in setup.activate("any", models)], [FROM_FILE])
+            eventually("the incident", lambda it=models, count=count: len(it.incidents()) == count)
 
 
 def forms(marker):
@@ -297,13 +292,13 @@ def everything_written():
     resources = ("process-instances", "element-instances", "variables", "jobs", "incidents", "message-subscriptions")
     for resource in resources:
         body = {"page": {"limit": 10_000}}
-        yield resource, json.dumps(models.json("POST", f"/v2/{resource}/search?truncateValues=false", body)).encode()
+        yield resource, json.dumps(models.post(f"{resource}/search?truncateValues=false", body)).encode()
     for path in ("/metrics", "/health", "/query/incidents", "/actuator/jobstreams"):
-        yield path, broker.get(path)[1].encode()
+        yield path, broker.request("GET", path).text.encode()
     yield "records", json.dumps(list(broker.records())).encode()
     yield "responses", "".join(models.responses + setup.acme.responses).encode()
     yield "webhook sink", b"".join(request.body for request in setup.sink.requests)
-    same(broker.stop(), 0)
+    broker.stop()
     store, restored = f"file://{setup.directory}/backups", str(setup.directory / "restored")
     broker.run("backup", "restore", "1", "--backup-store", store, "--data-dir", restored, "--node-id", "0")
     for path in setup.directory.rglob("*"):
@@ -315,7 +310,7 @@ def everything_written():
 def leaks():
     # An ordinary variable shows that the search can find a value in each place.
     control = os.urandom(12).hex()
-    setup.models.start(setup.models.deploy({"key": "=camunda.secrets.FILE"}, job_type="control"), {"control": control})
+    setup.models.start(setup.models.deploy_task({"key": "=camunda.secrets.FILE"}, job_type="control"), {"control": control})
     same(setup.activate("control")[0]["variables"]["key"], FROM_FILE)
     eventually("the history", lambda: setup.models.search("variables", name="control"))
     eventually("the webhook sink", lambda: any(control.encode() in request.body for request in setup.sink.requests))
@@ -335,8 +330,7 @@ def main():
     global setup
     setup = Setup()
     with setup.outside, setup.broker as broker:
-        create = ["topic", "create", "acme", "--tenant", "acme", "--partitions", "1"]
-        eventually("the topic", lambda: broker.run(*create, check=False).returncode == 0)
+        broker.run("topic", "create", "acme", "--tenant", "acme", "--partitions", 1)
         return suite.main()
 
 

@@ -1,17 +1,13 @@
-#!/usr/bin/env python3
 """A batch operation acts on exactly what the same search shows: empty filters, repeated conditions, and topics.
 
-selection.py [WORD...]
+  python -m tests.broker.selection [WORD...]
 """
 
 import contextlib
 import json
 import sys
-import urllib.error
-import urllib.request
 
-from checks import Suite, eventually, expect
-from common import Broker
+from tests.harness import Api, Broker, Suite, eventually, expect
 
 PROCESS = """<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" id="d" targetNamespace="t"
  xmlns:zeebe="http://camunda.org/schema/zeebe/1.0"><process id="NAME" isExecutable="true"><startEvent id="start"/>
@@ -27,54 +23,29 @@ ACTIONS = {
 suite = Suite("selection")
 
 
-class Api:
+class Selections(Api):
     def __init__(self, broker):
+        super().__init__(broker.http)
         self.broker = broker
 
-    def send(self, path, body=None, topic=None):
-        """Returns the status and the JSON of the response. Without a body it is a GET request."""
-        headers = {"content-type": "application/json"} | ({"tidemill-topic": topic} if topic else {})
-        data = None if body is None else json.dumps(body).encode()
-        request = urllib.request.Request(f"http://{self.broker.http}/v2/{path}", data, headers)
-        try:
-            with urllib.request.urlopen(request, timeout=120) as response:
-                return response.status, json.loads(response.read() or "null")
-        except urllib.error.HTTPError as error:
-            return error.code, json.loads(error.read())
-
-    def call(self, path, body=None, topic=None):
-        status, response = self.send(path, body, topic)
-        expect(status < 300, f"{path} {body}: {status} {response}")
-        return response
-
     def start(self, name, count, topic=None):
-        path = self.broker.data_dir.parent / f"{name}.bpmn"
-        path.write_text(PROCESS.replace("NAME", name))
-        self.broker.run("deploy", str(path), "--topic", topic or "default")
-        created = [self.call("process-instances", {"processDefinitionId": name}, topic) for _ in range(count)]
-        return {instance["processInstanceKey"] for instance in created}
+        self.deploy({f"{name}.bpmn": PROCESS.replace("NAME", name)}, topic=topic)
+        return {self.create(name, topic=topic) for _ in range(count)}
 
     def fail_jobs(self, name, count, topic=None):
-        while count:
-            request = {"type": name, "timeout": 600_000, "maxJobsToActivate": count}
-            for job in self.call("jobs/activation", request, topic)["jobs"]:
-                self.call(f"jobs/{job['jobKey']}/failure", {"retries": 0}, topic)
-                count -= 1
+        for job in self.wait_for_jobs(name, count, topic):
+            self.post(f"jobs/{job['jobKey']}/failure", {"retries": 0}, topic=topic)
 
     def listed(self, conditions, topic=None):
-        def complete():
-            found = self.call("process-instances/search", {"filter": {"state": "ACTIVE"} | conditions}, topic)
-            return "incompletePartitions" not in found["page"] and found
-
-        return {item["processInstanceKey"] for item in eventually("a complete search", complete)["items"]}
+        return {item["processInstanceKey"] for item in self.search("process-instances", topic, state="ACTIVE", **conditions)}
 
     def planned(self, conditions, topic=None):
-        created = self.call("process-instances/cancellation", {"filter": conditions, "planOnly": True}, topic)
-        self.call(f"batch-operations/{created['batchOperationKey']}/cancellation", {})
+        created = self.post("process-instances/cancellation", {"filter": conditions, "planOnly": True}, topic=topic)
+        self.post(f"batch-operations/{created['batchOperationKey']}/cancellation", {})
         return examples(created["plan"])
 
     def previewed(self, *arguments):
-        return examples(json.loads(self.broker.run(*arguments, "--dry-run", "--json").stdout))
+        return examples(self.broker.json(*arguments, "--dry-run"))
 
 
 def examples(plan):
@@ -84,8 +55,8 @@ def examples(plan):
 
 @contextlib.contextmanager
 def new_broker():
-    with Broker(flags=["--history", "full"]) as broker:
-        yield Api(broker)
+    with Broker() as broker:
+        yield Selections(broker)
 
 
 @suite.check("a filter without a criterion is refused, and an empty list selects nothing")
@@ -105,12 +76,12 @@ def empty_filters():
         for action, request in ACTIONS.items():
             path = f"process-instances/{action}"
             for conditions in empty:
-                status, response = api.send(path, request | {"filter": conditions})
+                status, response = api.request("POST", path, request | {"filter": conditions})
                 expect(status == 400 and "criteri" in response["detail"], f"{action} {conditions}: {response}")
             nothing = {"filter": {"processDefinitionId": "order", "processInstanceKey": {"$in": []}}, "planOnly": True}
-            expect(api.call(path, request | nothing)["plan"]["itemsCount"] == 0, action)
+            expect(api.post(path, request | nothing)["plan"]["itemsCount"] == 0, action)
         for request in ({}, {"incidentFilter": {}}):
-            expect(api.send("process-instances/incident-resolution", request)[0] == 400, request)
+            expect(api.request("POST", "process-instances/incident-resolution", request).status == 400, request)
         java = {"processDefinitionId": {"$eq": "order", "$in": [], "$notIn": []}, "$or": [], "variables": []}
         expect(api.planned(java) == keys == api.listed({}), "instances were cancelled, or are not found")
 
@@ -141,7 +112,7 @@ def command_line():
         key = json.loads(started.stdout)["batchOperationKey"]
         api.broker.run("batch", "suspend", key)
         api.broker.run("batch", "resume", key, "--rate", "7")
-        pace = api.call(f"batch-operations/{key}")["pace"]
+        pace = api.get(f"batch-operations/{key}")["pace"]
         expected = {"itemsPerSecond": 7, "canaryItems": 1, "stopAboveFailedPercent": 0, "watchSeconds": 600}
         expect(pace == expected, f"a suspension and a new rate change nothing else: {pace}")
 
@@ -150,8 +121,7 @@ def command_line():
 def topics():
     with new_broker() as api:
         for arguments in (["orders"], ["acme", "--tenant", "acme"]):
-            create = ["topic", "create", *arguments, "--partitions", "1"]
-            eventually("a topic", lambda create=create: not api.broker.run(*create, check=False).returncode)
+            api.broker.run("topic", "create", *arguments, "--partitions", 1)
         order = {"processDefinitionId": "order"}
         default, orders = api.start("order", 2), api.start("order", 3, "orders")
         key = min(orders)
@@ -166,18 +136,18 @@ def topics():
             found = api.listed(conditions, topic), api.planned(conditions, topic)
             expect(found == (expected, expected), f"{conditions} in {topic}: {found}")
         for topic, status in [(None, 200), ("orders", 200), ("default", 404), ("unknown", 404)]:
-            expect(api.send(f"process-instances/{key}", topic=topic)[0] == status, f"a key in {topic}")
+            expect(api.request("GET", f"process-instances/{key}", topic=topic).status == status, f"a key in {topic}")
         shown = api.broker.run("search", "instances", "--topic", "orders", "--json").stdout.splitlines()
         expect({json.loads(line)["processInstanceKey"] for line in shown} == orders, shown)
 
         api.fail_jobs("order", 3, "orders")
-        resolution = api.call(f"process-instances/{key}/incident-resolution", {})["batchOperationKey"]
-        expect(api.call(f"batch-operations/{resolution}")["operationsTotalCount"] == 1, "the incident is not found")
+        resolution = api.post(f"process-instances/{key}/incident-resolution", {})["batchOperationKey"]
+        expect(api.get(f"batch-operations/{resolution}")["operationsTotalCount"] == 1, "the incident is not found")
 
         # Without a topic, a search also shows the tenants. One operation cannot act on all of that.
         acme = api.start("order", 1, "acme")
         expect(api.listed(order) == default | acme, "a tenant's instances are not listed")
-        status, response = api.send("process-instances/cancellation", {"filter": order})
+        status, response = api.request("POST", "process-instances/cancellation", {"filter": order})
         expect(status == 400 and "'acme'" in response["detail"], response)
         for topic, expected in [("acme", acme), ("default", default)]:
             expect(api.listed(order, topic) == api.planned(order, topic) == expected, topic)

@@ -1,4 +1,4 @@
-"""A small disk of its own for a broker, to be filled."""
+"""A small filesystem that tests can fill."""
 
 import errno
 import os
@@ -6,7 +6,7 @@ import pathlib
 import subprocess
 import tempfile
 
-from checks import Skipped, eventually
+from tests.harness import Skipped, eventually
 
 DISK_BYTES = 256 << 20
 

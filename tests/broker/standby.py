@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """A standby follows a primary under load, and is promoted with everything up to the point that it reported.
 
-standby.py [WORD...]
+  python -m tests.broker.standby [WORD...]
 
 WORDs select checks by title. The cluster check runs the commands of docs/operate/standby.md.
 """
@@ -13,19 +12,27 @@ import pathlib
 import shlex
 import shutil
 import signal
-import subprocess
 import sys
 import tempfile
 import time
 
-from backups import PROCESS, Bucket, Traffic, backup, check_moment, in_topic, jobs_in
-from checks import Skipped, Suite, expect
-from common import PATIENCE_SECONDS, ROOT, TIDEMILL, Broker
-from ports import free_address
-from restored_clusters import LIGHT, cluster_id, request, wait_for, wait_until_healthy
-
-sys.path.append(str(ROOT / "tests" / "cluster"))
-from zoned_network import ZonedNamespaces
+from tests.broker.backups import PROCESS, Bucket, Traffic, backup, check_moment, in_topic, jobs_in
+from tests.broker.restored_clusters import cluster_id
+from tests.cluster.zoned_network import ZonedNamespaces
+from tests.harness import (
+    DISCONNECTED,
+    ROOT,
+    TIMEOUT_SECONDS,
+    Broker,
+    Cluster,
+    Suite,
+    check_history,
+    eventually,
+    expect,
+    require,
+    same,
+    tidemill,
+)
 
 suite = Suite("standby")
 HOSTS = "dr0,dr1,dr2"
@@ -36,7 +43,7 @@ class TimedTraffic(Traffic):
 
     def __init__(self, brokers):
         self.times = {}
-        super().__init__([broker.http for broker in brokers], pause=0.15)
+        super().__init__(brokers, pause=0.15)
 
     def create(self, client, order):
         super().create(client, order)
@@ -63,17 +70,19 @@ class Site(contextlib.ExitStack):
         self.folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="tidemill-standby-")))
         self.store = f"file://{self.folder}/store"
 
-    def broker(self, *flags, partitions=2):
-        return self.push(Broker(partitions=partitions, flags=[*LIGHT, *map(str, flags)]))
+    def broker(self, *flags, partitions=2, **options):
+        return self.push(Broker(partitions=partitions, flags=flags, **options))
 
     def primary(self, *flags, partitions=2):
         broker = self.broker("--backup-store", self.store, "--backup-log", *flags, partitions=partitions)
         broker.start()
-        broker.run("deploy", str(PROCESS))
+        broker.run("deploy", PROCESS)
         return broker
 
-    def standby(self, *flags, partitions=2):
-        return launched(self.broker("--standby-of", self.store, *flags, partitions=partitions))
+    def standby(self, *flags, **options):
+        broker = self.broker("--standby-of", self.store, *flags, **options)
+        broker.start()
+        return broker
 
     def traffic(self, *brokers):
         traffic = TimedTraffic(brokers)
@@ -81,19 +90,9 @@ class Site(contextlib.ExitStack):
         return traffic
 
 
-def launched(broker):
-    def responds():
-        expect(broker.process.poll() is None, broker.log())
-        return request(broker, "GET", "/health")
-
-    broker.launch()
-    wait_for("the start", responds)
-    return broker
-
-
 def restart(broker):
     broker.kill()
-    launched(broker)
+    broker.start()
 
 
 def command(brokers, *words, check=True):
@@ -109,11 +108,6 @@ def expect_refusal(done, reason):
     expect(done.returncode == 1 and reason in done.stderr, f"expected '{reason}': {done.stdout}{done.stderr}")
 
 
-def expect_failed_start(broker, reason):
-    broker.launch()
-    expect(broker.process.wait(timeout=PATIENCE_SECONDS) != 0 and reason in broker.log(), broker.log())
-
-
 def catch_up(brokers, *words, backup_id=None):
     """Waits until the standby has the present state, and returns the recovery point that it reports."""
     now_ms = time.time() * 1000
@@ -122,12 +116,7 @@ def catch_up(brokers, *words, backup_id=None):
         point = result(command(brokers, "status", "--json", *words, check=False))["recoveryPoint"]
         return point and point["timeMs"] > now_ms and backup_id in (None, point["backup"]) and point
 
-    return wait_for("the standby to catch up", reached)
-
-
-def metric(broker, name):
-    lines = broker.get("/metrics")[1].splitlines()
-    return next(float(line.split()[1]) for line in lines if line.startswith(f"tidemill_standby_{name} "))
+    return eventually("the standby to catch up", reached)
 
 
 def documented(replacements):
@@ -140,33 +129,31 @@ def documented(replacements):
 
 def documented_clusters(site):
     """A primary and a standby with three brokers each, not started yet."""
-    clusters = [], []
-    for number, brokers in enumerate(clusters):
-        peers = [free_address() for _ in range(3)]
-        for node, peer in enumerate(peers):
-            shape = f"--node-id {node} --cluster-size 3 --replication-factor 3 --contact-points {','.join(peers)}"
-            names = {"s3://backups/prod": site.store, "s3://backups/dr": f"{site.store}-dr", HOSTS: ",".join(peers)}
-            flags = documented({**names, "--node-id 0": f"--node-id {node}"})[number][1:]
-            brokers.append(site.broker(*flags, *([] if number else shape.split()), "--peer-addr", peer, partitions=3))
-            brokers[-1].node = node
+    clusters = [site.enter_context(Cluster(start=False)) for _ in range(2)]
+    names = {"s3://backups/prod": site.store, "s3://backups/dr": f"{site.store}-dr"}
+    for number, cluster in enumerate(clusters):
+        for broker in cluster.brokers:
+            own = {HOSTS: broker.membership["--contact-points"], "--node-id 0": f"--node-id {broker.node}"}
+            broker.flags = documented(names | own)[number][1:]
+            broker.membership = {flag: value for flag, value in broker.membership.items() if flag not in broker.flags}
     return clusters
 
 
 @suite.check("a cluster is promoted at one cut with the commands of the manual, despite kills")
 def cluster():
     with Site() as site:
-        primary, standby = documented_clusters(site)
+        primary_cluster, standby_cluster = documented_clusters(site)
+        primary, standby = primary_cluster.brokers, standby_cluster.brokers
         _, _, status, dry_run, promote, force = documented({HOSTS: ",".join(broker.http for broker in standby)})
         run = standby[0].run
-        for broker in standby:
-            launched(broker)
+        standby_cluster.start()
         expect_refusal(run(*force, check=False), "has not copied a complete backup")
-        for broker in primary:
-            launched(broker)
-        wait_until_healthy(primary)
-        primary[0].run("deploy", str(PROCESS))
+        primary_cluster.start()
+        primary_cluster.wait_until_healthy()
+        primary[0].run("deploy", PROCESS)
         traffic = site.traffic(*primary)
-        wait_for("the scheduled backup", lambda: run(*status, check=False).returncode == 0)
+        eventually("the scheduled backup", lambda: result(run(*status, "--json", check=False))["recoveryPoint"])
+        run(*status)
         in_topic(primary[0], "later")
         for broker in [primary[2], *standby]:
             traffic.until(len(traffic.created) + 10)
@@ -185,34 +172,32 @@ def cluster():
             broker.kill()
         traffic.end()
         (site.folder / "store").rename(site.folder / "lost")
-        launched(standby[1])
+        standby[1].start()
         expect_refusal(run(*promote, check=False), "cannot confirm that the primary has stopped")
 
         # A coordinator fails after it has reached the first broker, which then crashes too.
         plan = result(run(*dry_run, "--json"))
         point = plan["recoveryPoint"]
         expect(reported["recoveryPoint"]["timeMs"] <= point["timeMs"] < ahead["timeMs"], f"{reported} {point} {ahead}")
-        request(standby[0], "PUT", "/standby/promotion", {"point": point, "copy": 5000, "layout": plan["layout"]})
+        standby[0].call("PUT", "/standby/promotion", {"point": point, "copy": 5000, "layout": plan["layout"]})
         restart(standby[0])
-        wait_for("the restore", lambda: (request(standby[0], "GET", "/standby") or {}).get("phase") == "starting")
+        # The broker reopens its ports during a promotion.
+        eventually("the restore", lambda: standby[0].get("/standby")["phase"] == "starting", retry_on=DISCONNECTED)
         expect_refusal(run(*status, check=False), "only some brokers were promoted")
         run(*promote, "--wait", "0", check=False)
         for broker in standby[1:]:
             broker.kill()
-        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
-        resumed = site.enter_context(subprocess.Popen([TIDEMILL, *promote, "--json"], **pipes))
-        site.callback(resumed.kill)
+        resumed = standby[0].spawn(*promote, "--json")
         expect("waiting for all brokers" in resumed.stderr.readline(), "the command did not wait for the brokers")
-        for broker in standby[1:]:
-            launched(broker)
-        output, errors = resumed.communicate(timeout=PATIENCE_SECONDS)
+        standby_cluster.start()
+        output, errors = resumed.communicate(timeout=TIMEOUT_SECONDS)
         expect(resumed.returncode == 0, errors)
         done = json.loads(output)
         expect(done["resumed"] and done["recoveryPoint"] == point, done)
-        wait_until_healthy(standby)
+        standby_cluster.wait_until_healthy()
         expect(len({cluster_id(broker) for broker in [*standby, primary[0]]}) == 2, "the cluster IDs are wrong")
         expect(jobs_in(standby[0], "later") == 1, "the instance in the new topic is missing")
-        wait_for("a backup of the new cluster", lambda: list(site.folder.glob("store-dr/backups/*/complete")))
+        eventually("a backup of the new cluster", lambda: list(site.folder.glob("store-dr/backups/*/complete")))
         return f"lag {reported['lagMs']} ms; {traffic.check(standby[0], point)}"
 
 
@@ -220,23 +205,24 @@ def cluster():
 def single():
     with Site() as site:
         key, config, exported = site.folder / "key", site.folder / "standby.toml", site.folder / "exported"
-        subprocess.run([TIDEMILL, "backup", "new-key", key], check=True, capture_output=True)
+        tidemill("backup", "new-key", key)
         config.write_text(f'[sinks.archive]\ntype = "file"\npath = "{exported}"\nmin-free-bytes = "1MiB"\n')
-        common = ["--backup-key-file", key, "--history", "full", "--snapshot-log-bytes", 65536]
+        # The second backup must start from a snapshot.
+        common = ["--backup-key-file", key, "--snapshot-log-bytes", 65536]
         primary = site.primary(*common)
         traffic, first = site.traffic(primary), backup(primary)["id"]
         standby = site.standby(*common, "--config", config)
         catch_up([standby])
-        expect(request(standby, "GET", "/health")["status"] == "STANDBY", standby.get("/health"))
-        expect([standby.get(path)[0] for path in ("/health/ready", "/v2/topology")] == [503, 503], "it serves clients")
+        same(standby.get("/health")["status"], "STANDBY")
+        expect([standby.request("GET", path).status for path in ("/health/ready", "/v2/topology")] == [503, 503], "it serves clients")
         expect(standby.run("activate", "work", check=False).returncode, "it serves workers")
-        expect(standby.stop() == 0, standby.log())
+        standby.stop()
 
         traffic.until(len(traffic.created) + 150)
-        (site.folder / "reference").write_text(primary.run("document", "upload", str(PROCESS)).stdout)
+        (site.folder / "reference").write_text(primary.run("document", "upload", PROCESS).stdout)
         second = backup(primary)["id"]
-        primary.run("backup", "delete", str(first))
-        launched(standby)
+        primary.run("backup", "delete", first)
+        standby.start()
         expect_refusal(command([standby], "promote", check=False), "the primary may still be running")
         reported = catch_up([standby], backup_id=second)
         primary.kill()
@@ -245,74 +231,68 @@ def single():
         point = result(command([standby], "promote", "--json"))["recoveryPoint"]
         expect(point["timeMs"] >= reported["timeMs"], f"{point} is before {reported}")
 
-        def searchable():
-            found = request(standby, "POST", "/v2/process-instances/search", {"page": {"limit": 10000}})
-            return [int(item["processInstanceKey"]) for item in (found or {}).get("items", [])]
-
         keys = {key for order, key in traffic.created.items() if traffic.times["created", order] * 1000 < point["timeMs"]}
-        wait_for("the complete history", lambda: keys <= set(searchable()))
-        standby.run("document", "download", f"@{site.folder}/reference", str(site.folder / "copy"))
+        check_history(standby, keys)
+        standby.run("document", "download", f"@{site.folder}/reference", site.folder / "copy")
         expect((site.folder / "copy").read_bytes() == PROCESS.read_bytes(), "the document differs")
-        wait_for("the export", exported.exists)
-        wait_for("the removal of the mirror", lambda: not (standby.data_dir / "standby/store").exists())
+        eventually("the export", exported.exists)
+        eventually("the removal of the mirror", lambda: not (standby.data_dir / "standby/store").exists())
         return f"{len(keys)} instances in the history"
 
 
 def is_killed_during_promotion(standby, trace, flush_count):
     """Starts a broker that is killed when one of its threads calls fsync for this time."""
-    standby.command = lambda: [
-        *["strace", "-D", "-f", "-o", trace, "-e", "trace=fsync", "-e", f"inject=fsync:signal=KILL:when={flush_count}"],
-        *Broker.command(standby),
-    ]
+    standby.prefix = ["strace", "-D", "-f", "-o", trace, "-e", "trace=fsync", "-e", f"inject=fsync:signal=KILL:when={flush_count}"]
     standby.launch()
-    del standby.command
-    while standby.process.poll() is None:
-        phase = (request(standby, "GET", "/standby") or {}).get("phase")
-        if phase == "promoted":
-            return False
-        if phase == "following":
-            command([standby], "promote", "--force", "--wait", "0", check=False)
-        time.sleep(0.02)
-    expect(standby.process.returncode == -signal.SIGKILL, standby.log())
+    standby.prefix = []
+
+    def wait_for_phase(*phases):
+        def reached():
+            phase = standby.get("/standby")["phase"] if standby.is_running() else "killed"
+            return phase in ("killed", *phases) and phase
+
+        return eventually(f"one of the phases {phases}", reached, retry_on=DISCONNECTED)
+
+    if wait_for_phase("following", "promoted") == "following":
+        # The kill can interrupt the command.
+        command([standby], "promote", "--force", "--wait", 0, check=False)
+    if wait_for_phase("promoted") == "promoted":
+        return False
+    same(standby.process.returncode, -signal.SIGKILL)
     return True
 
 
 @suite.check("a promotion survives a kill at each flush and a corrupt mirror, and wrong settings are refused")
 def crashes():
-    if not shutil.which("strace"):
-        raise Skipped("strace is missing")
+    require("strace")
     with Site() as site:
         primary = site.primary(partitions=1)
         backup(primary)
-        traffic, users = site.traffic(primary), site.folder / "users.toml"
-        for name in ("reader", "admin"):
-            add = [TIDEMILL, "user", "add", name, "--role", name, "--users-file", users, "--password-stdin"]
-            subprocess.run(add, input=b"a long test password", check=True, capture_output=True)
+        traffic = site.traffic(primary)
         standby, wrong = site.standby(partitions=1), site.standby(partitions=5)
-        secured = site.standby("--auth", "basic", "--users-file", users, partitions=1)
-        secured.environment = lambda: {**Broker.environment(secured), "TIDEMILL_PASSWORD": "a long test password"}
+        secured = site.standby(partitions=1, users={"reader": "--role reader", "admin": "--role admin"})
         traffic.until(20)
         traffic.end()
         catch_up([standby])
         catch_up([secured], "--user", "reader")
         primary.kill()
 
-        wait_for("a problem", lambda: metric(wrong, "initialized") and metric(wrong, "problems"))
+        eventually("a problem", lambda: wrong.metric("tidemill_standby_initialized") and wrong.metric("tidemill_standby_problems"))
         expect_refusal(command([wrong], "promote", "--force", check=False), "--partitions is 5")
         wrong.kill()
         wrong.flags = []
-        expect_failed_start(wrong, "belongs to a standby")
+        wrong.fails_to_start("belongs to a standby")
         restore = ["backup", "restore", "--to", "latest", "--backup-store", site.store, "--data-dir", str(wrong.data_dir)]
         expect_refusal(wrong.run(*restore, check=False), "belongs to a standby")
         primary.flags = ["--standby-of", site.store]
-        expect_failed_start(primary, "a standby needs an empty one")
+        primary.fails_to_start("a standby needs an empty one")
 
-        expect(secured.get("/standby")[0] == 401, "the status needs no login")
+        secured.client().get("/standby", 401)
         expect_refusal(command([secured], "promote", "--force", "--user", "reader", check=False), "system:change")
         for chunk in secured.data_dir.glob("standby/store/chunks/*/*"):
             chunk.write_bytes(b"garbage")
         command([secured], "promote", "--force", "--user", "admin")
-        expect("cannot restore from the mirror" in secured.log_path.read_text(), secured.log())
+        expect("cannot restore from the mirror" in secured.log(), secured.log())
 
         standby.kill()
         shutil.rmtree(site.folder / "store")
@@ -321,26 +301,24 @@ def crashes():
         expect(count > 10, f"only {count} flushes")
         standby.kill()
         standby.start()
-        return f"{count - 1} kills; {traffic.check(standby, request(standby, 'GET', '/standby')['promotion']['point'])}"
+        standby.wait_until_ready()
+        return f"{count - 1} kills; {traffic.check(standby, standby.get('/standby')['promotion']['point'])}"
 
 
 @suite.check("a standby follows a bucket 35 ms away, and is promoted after the loss of that zone")
 def bucket():
     network = ZonedNamespaces(["west", "east"], delay_seconds=0.035)
-    with network, Bucket(f"{network.address(0)}:9000", network.command(0, [])), Site() as site:
+    with network, Bucket(f"{network.address(0)}:9000", network.prefix(0)), Site() as site:
         site.store = "s3://backups/prod"
         primary = site.primary()
         backup(primary)
-        traffic, standby = site.traffic(primary), site.broker("--standby-of", site.store)
-        standby.grpc, standby.http, standby.rest = network.addresses(1)
-        standby.command = lambda: network.command(1, Broker.command(standby))
-        launched(standby)
+        traffic, standby = site.traffic(primary), site.standby(addresses=network.addresses(1)[:3], prefix=network.prefix(1))
         traffic.until(20)
         reported = catch_up([standby])
-        lag_seconds = metric(standby, "lag_seconds")
+        lag_seconds = standby.metric("tidemill_standby_lag_seconds")
         expect(network.delayed_count > 0, "the standby bypassed the delay")
         network.disconnected = "west"
-        wait_for("a growing lag", lambda: metric(standby, "lag_seconds") > 8)
+        eventually("a growing lag", lambda: standby.metric("tidemill_standby_lag_seconds") > 8)
         primary.kill()
         traffic.end()
         started = time.monotonic()

@@ -6,24 +6,15 @@ import re
 import subprocess
 import tempfile
 
-from checks import Skipped, expect
-from common import TIDEMILL, Broker
-from ports import free_address
+from tests.harness import TIMEOUT_SECONDS, Broker, Skipped, expect, free_address, tidemill
 
 USAGE, CONFIGURATION, DATA_DIRECTORY, PORT, MACHINE = 2, 10, 11, 12, 13
 LOG_LINE = re.compile(r"^\d{4}-\d\d-\d\dT")
 
 
-def refused(code, words, *arguments, environment=None, seconds=120, **popen):
-    """Starts with these arguments: it has to end with the code and one line with all the words."""
-    done = subprocess.run(
-        [str(TIDEMILL), "start", *map(str, arguments)],
-        capture_output=True,
-        text=True,
-        env={**os.environ, **(environment or {})},
-        timeout=seconds,
-        **popen,
-    )
+def refused(code, words, *arguments, environment=None, **popen):
+    """A start with these arguments must exit with the code, and print one line that contains all the words."""
+    done = tidemill("start", *arguments, check=False, env=os.environ | (environment or {}), timeout=TIMEOUT_SECONDS, **popen)
     lines = [line for line in done.stderr.splitlines() if not LOG_LINE.match(line)]
     expect(done.returncode == code, f"exit code {done.returncode} instead of {code}: {done.stderr[-400:]}")
     expect(not done.stdout, f"on stdout: {done.stdout[:200]}")
@@ -35,7 +26,7 @@ def refused(code, words, *arguments, environment=None, seconds=120, **popen):
 
 
 def addresses():
-    return ["--grpc-addr", free_address(), "--http-addr", free_address()]
+    return ["--grpc-addr", free_address(), "--http-addr", free_address(), "--rest-addr", free_address()]
 
 
 def fresh(folder, name):
@@ -85,7 +76,7 @@ def no_trace(broker, folder):
 
 
 def other_partitions(folder):
-    with Broker(folder / "count", partitions=2) as broker:
+    with Broker(data_dir=folder / "count", partitions=2) as broker:
         data_dir = broker.data_dir
     for count in (1, 3):
         refused(
@@ -177,5 +168,5 @@ def add(suite):
         suite.one("unusable configuration", configuration, folder)
         suite.one("unusable command lines", command_line)
         suite.one(
-            "the first broker still runs", lambda: expect(broker.stop() == 0, "it did not stop in order")
+            "the first broker still runs", broker.stop
         )

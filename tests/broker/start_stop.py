@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Starting, stopping and restarting a broker, and what it says when it cannot.
 
-start_stop.py [--io auto|uring|portable] [refused] [restart] [machine] [scarcity] [supervised]
+  python -m tests.broker.start_stop [--io auto|uring|portable] [refused] [restart] [machine] [scarcity] [supervised]
 """
 
 import argparse
@@ -9,12 +8,8 @@ import pathlib
 import sys
 import tempfile
 
-import machine_limits
-import scarcity
-import start_refused
-import stop_restart
-import supervised
-from checks import Suite
+from tests.broker import machine_limits, scarcity, start_refused, stop_restart, supervised
+from tests.harness import Suite
 
 
 def main():

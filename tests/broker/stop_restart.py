@@ -1,17 +1,16 @@
 """Stopping in order while clients are at it, and what is there after a restart."""
 
 import json
-import pathlib
 import signal
-import subprocess
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
-import crash
-from bad_clients import held_by_clients, poll, stream
-from calls import Client, protocol
-from checks import Refused, eventually, expect
-from common import TIDEMILL, Broker
+from tests.broker import crash
+from tests.broker.bad_clients import held_by_clients, poll, stream
+from tests.cluster.load import read_ledger
+from tests.harness import Broker, Events, check_history, eventually, expect, is_optimised
+from tests.harness.rpc import Client, protocol
 
 IDLE_BYTES_MAX = 50 << 20
 # What a client may hear when the broker goes down under it.
@@ -27,7 +26,7 @@ def figures(io):
             seconds.append(broker.start())
         time.sleep(1)
         resident = broker.resident_bytes()
-        if "development and tests only" in broker.run("--version").stdout:
+        if not is_optimised():
             # Unoptimised code is several times as large. `./test release` checks the total.
             resident -= broker.resident_bytes("RssFile")
         expect(resident < IDLE_BYTES_MAX, f"{resident / 1e6:.1f} MB resident when idle")
@@ -35,71 +34,17 @@ def figures(io):
         return f"{ready}, {resident / 1e6:.1f} MB resident when idle"
 
 
-def stop_under_load(io, number_of_signals=1):
+def stop_under_load(io):
     with Broker(io=io) as broker:
-        ledger = pathlib.Path(broker.folder.name) / "ledger"
-        load = subprocess.Popen(
-            [
-                str(TIDEMILL),
-                "load",
-                "--address",
-                broker.grpc,
-                "--create-only",
-                "--mode",
-                "open",
-                "--rate",
-                "1000",
-                "--warmup",
-                "0",
-                "--duration",
-                "4",
-                "--concurrency",
-                "64",
-                "--request-timeout",
-                "2",
-                "--job-timeout",
-                "2",
-                "--ledger",
-                str(ledger),
-                "--json",
-                "--quiet",
-            ],
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
-            text=True,
-        )
-        broker.until_busy(more=100)
-        began = time.monotonic()
-        code = broker.stop()
-        seconds = time.monotonic() - began
-        expect(code == 0, f"exit code {code} after SIGTERM:\n{broker.log()}")
+        ledger = broker.directory / "ledger"
+        load = crash.start_load(broker, ledger, seconds=4, concurrency=64)
+        broker.wait_for_requests(100)
+        started = time.monotonic()
+        broker.stop()
+        seconds = time.monotonic() - started
         broker.start()
         load.communicate(timeout=300)
-        instances, jobs = set(), set()
-        crash.read_ledger(ledger, instances, jobs)
-        expect(instances, "the load got nothing acknowledged")
-        deadline = time.monotonic() + 120
-        while True:
-            broker.run(
-                "load",
-                "--address",
-                broker.grpc,
-                "--create-only",
-                "--warmup",
-                "0",
-                "--duration",
-                "1",
-                "--concurrency",
-                "1",
-                "--quiet",
-                "--json",
-                check=False,
-            )
-            problems, _ = crash.check(broker, instances, jobs)
-            if not problems or time.monotonic() > deadline:
-                break
-        expect(not problems, "; ".join(problems))
-        return f"stopped in {seconds:.2f} s; {len(instances)} instances and {len(jobs)} completions are there"
+        return f"stopped in {seconds:.2f} s; {crash.check_exactly_once(broker, read_ledger(ledger))}"
 
 
 def ending(call):
@@ -114,10 +59,6 @@ def ending(call):
 def stop_with_open_calls(io):
     with Broker(io=io) as broker, Client(broker.grpc) as client:
         client.deploy("one_task")
-        eventually(
-            "a deployment known to all partitions",
-            lambda: all(attempts(client, "one_task") for _ in range(6)),
-        )
         calls = [client.stub.ActivateJobs(poll("nobody")) for _ in range(200)]
         calls += [client.stub.StreamActivatedJobs(stream("nobody")) for _ in range(200)]
         request = protocol.CreateProcessInstanceRequest(
@@ -127,40 +68,24 @@ def stop_with_open_calls(io):
         results = [client.stub.CreateProcessInstanceWithResult.future(with_result) for _ in range(20)]
         endings = []
         threads = [threading.Thread(target=lambda call=call: endings.append(ending(call))) for call in calls]
-        reader = threading.Thread(
-            target=lambda: quietly(broker.get, "/records?from=999999999&wait_ms=30000", 40)
-        )
-        for thread in [*threads, reader]:
+        # This reader may get a response or lose its connection.
+        ThreadPoolExecutor().submit(broker.request, "GET", "/records?from=999999999&wait_ms=30000")
+        for thread in threads:
             thread.start()
         eventually("polls and streams at the broker", lambda: held_by_clients(broker) >= 0.9 * len(calls))
         began = time.monotonic()
-        code = broker.stop()
+        broker.stop()
         seconds = time.monotonic() - began
-        expect(code == 0, f"exit code {code} after SIGTERM:\n{broker.log()}")
         until = time.monotonic() + 60
         for thread in threads:
             thread.join(timeout=max(0, until - time.monotonic()))
         expect(len(endings) == len(calls), f"{len(calls) - len(endings)} calls hang")
         expect(set(endings) <= ENDINGS, f"calls ended with {set(endings)}")
         for result in results:
-            quietly(result.result, 60)
+            result.exception(60)
             # The instance is there: nothing that reads as if it were not, or whoever tries again makes another one.
             expect(result.code().name == "ABORTED", f"a wait for a result ended with {result.code().name}")
         return f"stopped in {seconds:.2f} s; calls ended with {sorted(set(endings))}"
-
-
-def quietly(function, *arguments):
-    try:
-        function(*arguments)
-    except Exception as error:  # the connection goes away with the broker
-        return error
-
-
-def attempts(client, process, **variables):
-    try:
-        return client.create(process, **variables)
-    except Refused:
-        return None
 
 
 def stop_twice(io):
@@ -197,10 +122,6 @@ class Kept:
     def __init__(self, broker, client):
         self.broker, self.client = broker, client
         client.deploy("one_task", "message_wait", "timer_wait")
-        eventually(
-            "a deployment known to all partitions",
-            lambda: all(attempts(client, "timer_wait", duration="PT0S") for _ in range(6)),
-        )
         self.timers = [client.create("timer_wait", duration="PT4S") for _ in range(6)]
         self.waiting = {
             f"kept-{number}": client.create("message_wait", order=f"kept-{number}") for number in range(6)
@@ -221,16 +142,7 @@ class Kept:
         eventually("two incidents", lambda: len(self.incidents()) == 2)
 
     def incidents(self):
-        return json.loads(self.broker.run("incidents", "--json").stdout)
-
-    def completed(self):
-        return {
-            record["key"]
-            for record in self.broker.records('"ELEMENT_COMPLETED"')
-            if record["valueType"] == "PROCESS_INSTANCE"
-            and record["intent"] == "ELEMENT_COMPLETED"
-            and record["value"]["bpmnElementType"] == "PROCESS"
-        }
+        return self.broker.json("incidents")
 
     def check(self):
         client = self.client
@@ -266,8 +178,9 @@ class Kept:
             self.without_type,
             late,
         }
-        eventually("the end of all instances", lambda: wanted <= self.completed(), pause=0.5)
-        expect(too_late not in self.completed(), "a message outlived its time")
+        events = Events(self.broker).wait_until_completed(wanted)
+        expect(too_late not in events.completed, "a message outlived its time")
+        check_history(self.broker, [too_late], wanted)
 
     def resolve(self):
         client, incidents = self.client, self.incidents()
@@ -294,7 +207,7 @@ def restart_keeps(io, how):
         if how == "kill":
             broker.kill()
         else:
-            expect(broker.stop() == 0, "exit code after SIGTERM")
+            broker.stop()
         broker.start()
         with Client(broker.grpc) as kept.client:
             kept.check()
@@ -322,18 +235,13 @@ def digest_is_kept(io):
     """Replay builds the state that was there; nothing may become due in between."""
     with Broker(io=io) as broker, Client(broker.grpc) as client:
         client.deploy("one_task", "message_wait")
-        eventually(
-            "a deployment known to all partitions",
-            lambda: all(attempts(client, "one_task", type="d") for _ in range(6)),
-        )
         for number in range(20):
             client.create("message_wait", order=f"digest-{number}")
             client.create("one_task", type="digest", text="x" * number)
-        for job in client.activate("digest", most=10, timeout_ms=600_000)[:5]:
+        for job in client.activate("digest", count=10, timeout_ms=600_000)[:5]:
             client.complete(job)
         client.publish("payment", "digest-3", ttl_ms=600_000)
         before = digests_at_rest(broker)
-        expect(all(status == 200 for status, _ in before), f"no digest: {before}")
         broker.stop()
         broker.start()
         after = digests(broker)

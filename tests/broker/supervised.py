@@ -1,13 +1,10 @@
 """A broker and the service manager that started it: what it tells, sockets that it is given, and its log's levels."""
 
-import json
 import os
 import socket
 import tempfile
-import urllib.request
 
-from checks import eventually, expect
-from common import Broker
+from tests.harness import Broker, eventually, expect
 
 
 class Manager:
@@ -22,8 +19,10 @@ class Manager:
         self.said = []
         host, port = broker.grpc.rsplit(":", 1)
         self.listener = socket.create_server((host, int(port)))
-        environment = dict(os.environ, NOTIFY_SOCKET=self.path, WATCHDOG_USEC="2000000", LISTEN_FDS="1")
-        broker.popen = {"env": environment, "preexec_fn": self.hand_over, "close_fds": False}
+        broker.environment = {"NOTIFY_SOCKET": self.path, "WATCHDOG_USEC": "2000000", "LISTEN_FDS": "1"}
+        broker.popen = {"preexec_fn": self.hand_over, "close_fds": False}
+        # The process ID is known only after the fork, so a shell sets it before it executes the broker.
+        broker.prefix = ["sh", "-c", 'LISTEN_PID=$$ WATCHDOG_PID=$$ exec "$@"', "-"]
 
     def hand_over(self):
         """In the new process: its first free descriptor is the socket, and only it may use it."""
@@ -37,21 +36,14 @@ class Manager:
                 return word in self.said
 
 
-class Supervised(Broker):
-    """The manager knows the number of the process that it makes; here a shell says its own before it becomes the broker."""
-
-    def command(self):
-        return ["sh", "-c", 'LISTEN_PID=$$ WATCHDOG_PID=$$ exec "$@"', "-", *super().command()]
-
-
 def told():
-    broker = Supervised(partitions=1)
+    broker = Broker(partitions=1)
     manager = Manager(broker)
     with broker:
         eventually("READY=1", lambda: manager.hears("READY=1"))
         manager.said.clear()
         eventually("WATCHDOG=1 again and again", lambda: manager.hears("WATCHDOG=1") and manager.said.count("WATCHDOG=1") > 2)
-        expect(broker.stop() == 0, "it stopped in order")
+        broker.stop()
         expect(manager.hears("STOPPING=1"), f"only {manager.said} was told")
         # The socket is still open: whoever connects waits for the next start.
         with socket.create_connection(manager.listener.getsockname(), timeout=5):
@@ -62,14 +54,10 @@ def told():
 def levels():
     with Broker(partitions=1) as broker:
         broker.run("log", "tidemill_broker=debug", "warn")
-        loggers = json.loads(broker.get("/actuator/loggers")[1])["loggers"]
+        loggers = broker.get("/actuator/loggers")["loggers"]
         expect(loggers["ROOT"]["configuredLevel"] == "WARN", loggers)
         expect(loggers["tidemill_broker"]["effectiveLevel"] == "DEBUG", loggers)
-        body = json.dumps({"configuredLevel": "INFO"}).encode()
-        request = urllib.request.Request(f"http://{broker.http}/actuator/loggers/ROOT", body)
-        request.add_header("Content-Type", "application/json")
-        with urllib.request.urlopen(request) as answer:
-            expect(answer.status == 204, answer.status)
+        broker.post("/actuator/loggers/ROOT", {"configuredLevel": "INFO"}, 204)
         refused = broker.run("log", "loud", check=False)
         expect(refused.returncode == 1 and "off, error, warn" in refused.stderr, refused.stderr)
 

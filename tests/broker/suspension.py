@@ -1,43 +1,19 @@
-#!/usr/bin/env python3
 """Suspension, runtime instructions and draining deletion on a broker with three partitions.
 
-suspension.py [WORD...]
+  python -m tests.broker.suspension [WORD...]
 """
 
-import contextlib
-import functools
-import json
 import sys
-import urllib.error
-import urllib.request
 
-from calls import Client, is_refused, partition_of, protocol
-from checks import Suite, eventually, expect
-from common import PATIENCE_SECONDS, Broker
+from tests.harness import Broker, Suite, eventually, expect, expect_refused, partition_of
+from tests.harness.rpc import Client, protocol
 
-suite, stack = Suite("suspension"), contextlib.ExitStack()
-
-
-@functools.cache
-def broker():
-    return stack.enter_context(Broker(partitions=3, flags=["--history", "full"]))
-
-
-def call(path, body=None):
-    data = None if body is None else json.dumps(body).encode()
-    request = urllib.request.Request(f"http://{broker().http}/v2/{path}", data, {"content-type": "application/json"})
-    try:
-        with urllib.request.urlopen(request, timeout=PATIENCE_SECONDS) as response:
-            text = response.read()
-            return response.status, json.loads(text) if text.startswith(b"{") else text
-    except urllib.error.HTTPError as error:
-        return error.code, json.loads(error.read())
+suite = Suite("suspension")
+broker = Broker(partitions=3)
 
 
 def found(entity, field, **conditions):
-    status, response = call(f"{entity}/search", {"filter": conditions})
-    expect(status == 200, response)
-    return sorted(item[field] for item in response["items"])
+    return sorted(item[field] for item in broker.search(entity, **conditions))
 
 
 def expect_states(process, *states):
@@ -56,46 +32,46 @@ def deploy(client, name):
 
 @suite.check("instances are suspended and resumed one by one and in batches, also across a restart")
 def suspension():
-    with Client(broker().grpc) as client:
+    with Client(broker.grpc) as client:
         deploy(client, "pause")
         first, second, _ = (client.create("pause") for _ in range(3))
-        broker().run("suspend", str(first))
+        broker.run("suspend", first)
         expect_states("pause", "ACTIVE", "ACTIVE", "SUSPENDED")
         dated = found("process-instances", "processInstanceKey", suspendedDate={"$exists": True})
         expect(dated == [str(first)], dated)
         paths = [f"{first}/suspension", f"{second}/resumption", f"{first + 99999}/suspension"]
-        expect([call(f"process-instances/{path}", {})[0] for path in paths] == [409, 409, 404], "wrong states are refused")
-        expect("SUSPENDED" in broker().run("instance", str(first), "--json").stdout, "the command line shows the state")
-        broker().run("suspend", "--filter", "processDefinitionId=pause", "--yes")
+        expect([broker.request("POST", f"process-instances/{path}", {}).status for path in paths] == [409, 409, 404], "wrong states are refused")
+        expect("SUSPENDED" in broker.run("instance", first, "--json").stdout, "the command line shows the state")
+        broker.run("suspend", "--filter", "processDefinitionId=pause", "--yes")
         expect_states("pause", "SUSPENDED", "SUSPENDED", "SUSPENDED")
         expect(not client.activate("pause"), "no job is handed out")
-    broker().kill()
-    broker().start()
-    with Client(broker().grpc) as client:
+    broker.kill()
+    broker.start()
+    with Client(broker.grpc) as client:
         expect(not client.activate("pause"), "no job is handed out after a restart")
-        call("process-instances/cancellation", {"filter": {"processInstanceKey": str(second)}})
+        broker.request("POST", "process-instances/cancellation", {"filter": {"processInstanceKey": str(second)}})
         expect_states("pause", "SUSPENDED", "SUSPENDED", "TERMINATED")
-        broker().run("resume", "--all", "--yes")
+        broker.run("resume", "--all", "--yes")
         expect_states("pause", "ACTIVE", "ACTIVE", "TERMINATED")
         for job in client.activate("pause"):
             client.complete(job)
         expect_states("pause", "COMPLETED", "COMPLETED", "TERMINATED")
         expect(found("process-instances", "state", suspendedDate={"$exists": True}) == [], "no date remains")
-        broker().run("suspend", str(client.create("pause")))
+        broker.run("suspend", client.create("pause"))
         expect_states("pause", "COMPLETED", "COMPLETED", "SUSPENDED", "TERMINATED")
-        broker().run("cancel", "--all", "--yes")
+        broker.run("cancel", "--all", "--yes")
         expect_states("pause", "COMPLETED", "COMPLETED", "TERMINATED", "TERMINATED")
 
 
 @suite.check("runtime instructions work over REST and gRPC, and a waiting client gets the variables")
 def runtime_instructions():
-    with Client(broker().grpc) as client:
+    with Client(broker.grpc) as client:
         deploy(client, "short")
         body = {"processDefinitionId": "short", "variables": {"a": 1}, "awaitCompletion": True}
-        status, response = call("process-instances", body | {"runtimeInstructions": [{"afterElementId": "start"}]})
+        status, response = broker.request("POST", "process-instances", body | {"runtimeInstructions": [{"afterElementId": "start"}]})
         expect((status, response.get("variables")) == (200, {"a": 1}), response)
         for wrong in ({"afterElementId": "flow"}, {"afterElementId": "work", "type": "OTHER"}, {}):
-            expect(call("process-instances", body | {"runtimeInstructions": [wrong]})[0] == 400, wrong)
+            expect(broker.request("POST", "process-instances", body | {"runtimeInstructions": [wrong]}).status == 400, wrong)
         # The client's protocol is too old for field 8, `runtimeInstructions { terminate { afterElementId: "work" } }`.
         request = protocol.CreateProcessInstanceRequest(bpmnProcessId="short", version=-1)
         client.raw("CreateProcessInstance", request.SerializeToString() + b"\x42\x08\x0a\x06\x0a\x04work")
@@ -106,20 +82,20 @@ def runtime_instructions():
 
 @suite.check("a definition drains until its last instance on any partition has ended, and then loses its history")
 def draining():
-    with Client(broker().grpc) as client:
+    with Client(broker.grpc) as client:
         key, instances = deploy(client, "old"), []
         eventually("an instance on each partition", lambda: instances.append(client.create("old")) or partitions(instances) == 3)
-        expect(call(f"resources/{key}/deletion", {"deleteHistory": True})[0] == 200, "the deletion is accepted")
-        is_refused("NOT_FOUND", "old", client.create, "old")
+        expect(broker.request("POST", f"resources/{key}/deletion", {"deleteHistory": True}).status == 200, "the deletion is accepted")
+        expect_refused("NOT_FOUND", "old", client.create, "old")
         *others, last = sorted(instances)
         for instance in others:
             client.cancel(instance)
         eventually("the history of two partitions is deleted", lambda: partitions(keys_of("old")) == 1)
-        expect(call(f"process-definitions/{key}")[1]["state"] == "DRAINING", "one partition still has an instance")
-        expect(call(f"process-definitions/{key}/xml")[0] == 200, "its diagram can be shown")
+        expect(broker.request("GET", f"process-definitions/{key}").body["state"] == "DRAINING", "one partition still has an instance")
+        expect(broker.request("GET", f"process-definitions/{key}/xml").status == 200, "its diagram can be shown")
         expect(found("process-definitions", "state", processDefinitionId="old") == ["DRAINING"], "searches agree")
         client.cancel(last)
-        eventually("the definition is gone", lambda: call(f"process-definitions/{key}")[0] == 404 and not keys_of("old"))
+        eventually("the definition is gone", lambda: broker.request("GET", f"process-definitions/{key}").status == 404 and not keys_of("old"))
 
         key = deploy(client, "old")
         while partition_of(last := client.create("old")) == 1:
@@ -141,5 +117,5 @@ def partitions(keys):
 
 
 if __name__ == "__main__":
-    with stack:
-        sys.exit(suite.main(sys.argv[1:]))
+    with broker:
+        sys.exit(suite.main())

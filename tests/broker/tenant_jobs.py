@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Job activation for several tenants in one request: gRPC polls, job streams and REST.
 
-  tenant_jobs.py [WORD...]
+  python -m tests.broker.tenant_jobs [WORD...]
 
 The broker has the default tenant, the tenants `acme` and `beta`, and a topic without a tenant. WORDs choose checks by title.
 """
@@ -9,12 +8,10 @@ The broker has the default tenant, the tenants `acme` and `beta`, and a topic wi
 import collections
 import json
 import sys
-import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
-from calls import PROCESSES, Client, is_refused, protocol
-from checks import Suite, eventually, expect
-from common import PATIENCE_SECONDS, Broker
+from tests.harness import TIMEOUT_SECONDS, Broker, Suite, eventually, expect, expect_refused
+from tests.harness.rpc import Client, protocol
 
 DEFAULT = "<default>"
 TENANTS = [DEFAULT, "acme", "beta"]
@@ -24,10 +21,6 @@ ASSIGNED_IN_POLL, ASSIGNED_IN_STREAM = b"\x40\x01", b"\x38\x01"
 EVENT_UNSPECIFIED = b"\x88\x01\x06"
 suite = Suite("tenant_jobs")
 broker = Broker()
-
-
-def connect(topic=None):
-    return Client(broker.grpc, metadata=[("tidemill-topic", topic)] if topic else [])
 
 
 def create(client, job_type, tenant):
@@ -43,7 +36,7 @@ def poll_request(job_type, tenants, count=100, wait_ms=-1, **more):
 
 
 def poll(client, request):
-    return [job for part in client.call("ActivateJobs", request, timeout=2 * PATIENCE_SECONDS) for job in part.jobs]
+    return [job for part in client.call("ActivateJobs", request, timeout=2 * TIMEOUT_SECONDS) for job in part.jobs]
 
 
 def owners(jobs):
@@ -51,12 +44,12 @@ def owners(jobs):
 
 
 def open_streams(job_type):
-    return [it for it in json.loads(broker.get("/actuator/jobstreams/client")[1]) if it["jobType"] == job_type]
+    return [it for it in broker.get("/actuator/jobstreams/client") if it["jobType"] == job_type]
 
 
 @suite.check("a poll returns the jobs of the tenants that it names, and no others")
 def named_tenants():
-    with connect() as client:
+    with Client(broker.grpc) as client:
         created = {create(client, "named", tenant): tenant for tenant in TENANTS * 2}
         jobs = poll(client, poll_request("named", ["acme", DEFAULT, "acme"]))
         expect(len(jobs) == 4 and owners(jobs) == {key: it for key, it in created.items() if it != "beta"}, f"{jobs}")
@@ -69,7 +62,7 @@ def named_tenants():
 
 @suite.check("tenants share the job limit, and no job is activated in excess")
 def shared_limit():
-    with connect() as client:
+    with Client(broker.grpc) as client:
         for tenant in TENANTS * 3:
             create(client, "limited", tenant)
         released = broker.metric("tidemill_gateway_yielded_jobs_total")
@@ -80,7 +73,7 @@ def shared_limit():
 
 @suite.check("one tenant's backlog does not starve another")
 def fairness():
-    with connect() as client:
+    with Client(broker.grpc) as client:
         for tenant in ["acme", "beta"] * 40:
             create(client, "busy", tenant)
         jobs = [job for _ in range(40) for job in poll(client, poll_request("busy", ["acme", "beta"], count=1))]
@@ -90,7 +83,7 @@ def fairness():
 
 @suite.check("a job of any tenant ends a long poll, which then stops waiting for the others")
 def long_poll():
-    with connect() as client, ThreadPoolExecutor() as pool:
+    with Client(broker.grpc) as client, ThreadPoolExecutor() as pool:
         for tenant in TENANTS:
             waiting = pool.submit(poll, client, poll_request("awaited", TENANTS, wait_ms=3_600_000))
             eventually("the poll waits in each topic", lambda: broker.metric("tidemill_gateway_parked_polls") == 3)
@@ -102,7 +95,7 @@ def long_poll():
 
 @suite.check("a client that disconnects stops waiting in every topic")
 def disconnect():
-    with connect() as client:
+    with Client(broker.grpc) as client:
         call = client.stub.ActivateJobs(poll_request("abandoned", TENANTS, wait_ms=3_600_000))
         eventually("the poll waits in each topic", lambda: broker.metric("tidemill_gateway_parked_polls") == 3)
         call.cancel()
@@ -111,7 +104,7 @@ def disconnect():
 
 @suite.check("ASSIGNED selects every tenant, but no topic without one")
 def assigned_tenants():
-    with connect() as client, connect("plain") as plain:
+    with Client(broker.grpc) as client, Client(broker.grpc, "plain") as plain:
         other = create(plain, "assigned", "")
         created = {create(client, "assigned", tenant): tenant for tenant in TENANTS}
         request = poll_request("assigned", ["ignored"])
@@ -119,10 +112,7 @@ def assigned_tenants():
         expect(owners(poll(client, request)) == created, "gRPC")
 
         created = {str(create(client, "assigned", tenant)): tenant for tenant in TENANTS}
-        body = {"type": "assigned", "timeout": 60_000, "maxJobsToActivate": 9, "requestTimeout": -1, "tenantFilter": "ASSIGNED"}
-        url, headers = f"http://{broker.rest}/v2/jobs/activation", {"content-type": "application/json"}
-        with urllib.request.urlopen(urllib.request.Request(url, json.dumps(body).encode(), headers)) as response:
-            jobs = json.load(response)["jobs"]
+        jobs = broker.activate("assigned", tenantFilter="ASSIGNED")
         expect({job["processInstanceKey"]: job["tenantId"] for job in jobs} == created, f"REST: {jobs}")
 
         create(client, "assigned", "acme")
@@ -135,8 +125,8 @@ def streams():
         named = [] if extra else tenants
         request = protocol.StreamActivatedJobsRequest(type=job_type, worker="w", timeout=3_600_000, tenantIds=named)
         request.MergeFromString(extra)
-        with connect() as client:
-            call = client.stub.StreamActivatedJobs(request, timeout=PATIENCE_SECONDS)
+        with Client(broker.grpc) as client:
+            call = client.stub.StreamActivatedJobs(request, timeout=TIMEOUT_SECONDS)
             eventually("the stream opens", lambda job_type=job_type: open_streams(job_type))
             created = {create(client, job_type, tenant): tenant for tenant in TENANTS * 2}
             expected = {key: tenant for key, tenant in created.items() if tenant in tenants}
@@ -152,14 +142,14 @@ def streams():
 
 @suite.check("an invalid request activates nothing")
 def invalid_requests():
-    with connect() as client:
+    with Client(broker.grpc) as client:
         instance = create(client, "kept", "acme")
-        is_refused("INVALID_ARGUMENT", "'unknown'", poll, client, poll_request("kept", ["acme", "unknown"]))
-        is_refused("INVALID_ARGUMENT", "type", poll, client, poll_request("", TENANTS))
+        expect_refused("INVALID_ARGUMENT", "'unknown'", poll, client, poll_request("kept", ["acme", "unknown"]))
+        expect_refused("INVALID_ARGUMENT", "type", poll, client, poll_request("", TENANTS))
         large = poll_request("kept", TENANTS, fetchVariable=["v" * 1000] * 2000)
-        is_refused("INVALID_ARGUMENT", "too large", poll, client, large)
+        expect_refused("INVALID_ARGUMENT", "too large", poll, client, large)
         stream = protocol.StreamActivatedJobsRequest(type="kept", timeout=1000, tenantIds=["acme", "unknown"])
-        is_refused("INVALID_ARGUMENT", "'unknown'", client.call, "StreamActivatedJobs", stream)
+        expect_refused("INVALID_ARGUMENT", "'unknown'", client.call, "StreamActivatedJobs", stream)
         expect(not open_streams("kept"), "a refused stream is open")
         expect(owners(poll(client, poll_request("kept", ["acme"]))) == {instance: "acme"}, "the job is gone")
 
@@ -167,11 +157,10 @@ def invalid_requests():
 def main():
     with broker:
         for arguments in (["acme", "--tenant", "acme", "--partitions", "2"], ["beta", "--tenant", "beta"], ["plain"]):
-            eventually("the topic", lambda it=arguments: broker.run("topic", "create", *it, check=False).returncode == 0)
-        resource = protocol.Resource(name="one_task.bpmn", content=(PROCESSES / "one_task.bpmn").read_bytes())
+            broker.run("topic", "create", *arguments)
         for topic in (None, "acme", "beta", "plain"):
-            with connect(topic) as client:
-                client.call("DeployResource", protocol.DeployResourceRequest(resources=[resource]))
+            with Client(broker.grpc, topic) as client:
+                client.deploy("one_task")
         return suite.main()
 
 

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Topics: created and listed, chosen by metadata and by tenant, and nothing of one ever seen in another.
 
-  topics.py [--io auto|uring|portable] [WORD...]
+  python -m tests.broker.topics [--io auto|uring|portable] [WORD...]
 
 One broker with two partitions in the default topic; the checks build on each other. WORDs choose checks by title.
 """
@@ -11,15 +10,22 @@ import contextlib
 import json
 import sys
 import threading
-import time
 
 import grpc
-from calls import Client, is_refused, partition_of, protocol
-from checks import Refused, Suite, eventually, expect
-from common import Broker
 
-TOPIC = "tidemill-topic"
-PLACEMENT_KEY = "tidemill-placement-key"
+from tests.harness import (
+    UNAVAILABLE,
+    Broker,
+    Refused,
+    Suite,
+    contains,
+    eventually,
+    expect,
+    expect_refused,
+    partition_for,
+    partition_of,
+)
+from tests.harness.rpc import Client, protocol
 
 
 class World:
@@ -30,35 +36,20 @@ class World:
         self.instances = {}
 
     def client(self, topic=None, **metadata):
-        pairs = [(TOPIC, topic)] if topic else []
-        return Client(self.broker.grpc, metadata=pairs + [(name.replace("_", "-"), value)
-                                                          for name, value in metadata.items()])
+        return Client(self.broker.grpc, topic, [(name.replace("_", "-"), value) for name, value in metadata.items()])
 
     def topics(self):
-        listed = json.loads(self.broker.run("topic", "list", "--json").stdout)["topics"]
+        listed = self.broker.json("topic", "list")["topics"]
         return {topic["name"]: topic for topic in listed}
 
     def partitions(self, topic):
         return self.topics()[topic]["partitions"]
 
     def create(self, *arguments):
-        """The topic as the command tells it; where its partitions take long to serve, the same command waits on."""
-
-        def created():
-            done = self.broker.run("topic", "create", *arguments, "--json", check=False)
-            expect(not done.returncode or "is not ready yet" in done.stderr, done.stderr)
-            return json.loads(done.stdout) if not done.returncode else None
-
-        return eventually(f"the topic {arguments[0]}", created)
-
-    def refused(self, words, *arguments):
-        done = self.broker.run(*arguments, check=False)
-        expect(done.returncode != 0, f"{' '.join(arguments)} did what it should not: {done.stdout:.300}")
-        for word in words:
-            expect(word in done.stderr, f"'{word}' is not in: {done.stderr:.600}")
+        return self.broker.json("topic", "create", *arguments)
 
     def metadata_of(self, partition, topic):
-        done = self.broker.run("records", "--partition", str(partition), "--topic", topic)
+        done = self.broker.run("records", "--partition", partition, "--topic", topic)
         return [json.loads(line) for line in done.stdout.splitlines()]
 
 
@@ -69,21 +60,18 @@ def jobs_in_background(client, job_type, wait_ms):
     return thread, found
 
 
-def is_woken_at_once(world):
-    """Whether a poll of the topic gets its job by a notice, not when it asks again by itself after ten seconds."""
+def expect_notification(world):
+    """The poll ends before the broker would repeat it after ten seconds, so only a notification can deliver the job."""
     with world.client("orders") as orders, world.client() as default, world.client("orders") as other:
         waiting, taken = jobs_in_background(default, "shared", 3_000)
-        polling, jobs = jobs_in_background(other, "shared", 60_000)
+        polling, jobs = jobs_in_background(other, "shared", 9_000)
         eventually("both polls wait", lambda: world.broker.metric("tidemill_gateway_parked_polls") == 2)
-        began = time.monotonic()
         instance = orders.create("one_task", type="shared")
         polling.join(timeout=120)
-        seconds = time.monotonic() - began
         expect([job.processInstanceKey for job in jobs] == [instance], f"the topic's own poll got {jobs}")
         waiting.join(timeout=120)
         expect(not taken, f"a poll of the default topic got {taken}")
         orders.complete(jobs[0])
-        return seconds < 5
 
 
 def created_and_listed(world):
@@ -101,25 +89,25 @@ def created_and_listed(world):
 
 
 def wrong_topics_refused(world):
-    world.refused(["'orders'", "is there with 2 partition(s)"], "topic", "create", "orders", "--partitions", "3")
-    world.refused(["'default' is always there"], "topic", "create", "default")
-    world.refused(["1 to 64 letters"], "topic", "create", "a b")
-    world.refused(["beginning with a letter or digit"], "topic", "create", "--", "-a")
-    world.refused(["number of brokers (1), but was 2"], "topic", "create", "other", "--replication-factor", "2")
-    world.refused(["but was 0"], "topic", "create", "other", "--replication-factor", "0")
-    world.refused(["1 to 4095 partitions, not 0"], "topic", "create", "other", "--partitions", "0")
-    world.refused(["can hold at most"], "topic", "create", "other", "--partitions", "4000000000")
-    world.refused(["tenant 'acme'", "its topic is 'acme-topic'"], "topic", "create", "other", "--tenant", "acme")
-    world.refused(["invalid value 'best'"], "topic", "create", "other", "--placement", "best")
+    world.broker.fails(["'orders'", "is there with 2 partition(s)"], "topic", "create", "orders", "--partitions", "3")
+    world.broker.fails(["'default' is always there"], "topic", "create", "default")
+    world.broker.fails(["1 to 64 letters"], "topic", "create", "a b")
+    world.broker.fails(["beginning with a letter or digit"], "topic", "create", "--", "-a")
+    world.broker.fails(["number of brokers (1), but was 2"], "topic", "create", "other", "--replication-factor", "2")
+    world.broker.fails(["but was 0"], "topic", "create", "other", "--replication-factor", "0")
+    world.broker.fails(["1 to 4095 partitions, not 0"], "topic", "create", "other", "--partitions", "0")
+    world.broker.fails(["can hold at most"], "topic", "create", "other", "--partitions", "4000000000")
+    world.broker.fails(["tenant 'acme'", "its topic is 'acme-topic'"], "topic", "create", "other", "--tenant", "acme")
+    world.broker.fails(["invalid value 'best'"], "topic", "create", "other", "--placement", "best", code=2)
     expect(sorted(world.topics()) == ["acme-topic", "default", "orders"], f"{world.topics()}")
 
 
 def a_topic_has_its_own_processes(world):
     with world.client("orders") as orders, world.client() as default, world.client("nowhere") as nowhere:
         orders.deploy("one_task", "message_wait")
-        is_refused("NOT_FOUND", "one_task", default.create, "one_task")
-        is_refused("NOT_FOUND", "'nowhere'", nowhere.create, "one_task")
-        is_refused("NOT_FOUND", "'nowhere'", nowhere.activate, "t")
+        expect_refused("NOT_FOUND", "one_task", default.create, "one_task")
+        expect_refused("NOT_FOUND", "'nowhere'", nowhere.create, "one_task")
+        expect_refused("NOT_FOUND", "'nowhere'", nowhere.activate, "t")
         keys = [orders.create("one_task", type="first") for _ in range(8)]
         expect({partition_of(key) for key in keys} == {3, 4}, f"{[partition_of(key) for key in keys]}")
         default.deploy("one_task", "message_wait")
@@ -135,8 +123,7 @@ def a_topic_has_its_own_processes(world):
 
 
 def jobs_stay_in_their_topic(world):
-    # A machine that stands still may be late once.
-    expect(any(is_woken_at_once(world) for _ in range(3)), "the topic's own poll is not told of a job")
+    expect_notification(world)
     with world.client("orders") as orders, world.client() as default:
         # And the other way round.
         default.create("one_task", type="shared")
@@ -190,8 +177,9 @@ def messages_hash_within_the_topic(world):
         for key in keys:
             message = orders.publish(name, key, ttl_ms=60_000)
             used.add(partition_of(message))
-            expect(partition_of(message) == 3 + java_hash(key) % 2, f"{key} went to {partition_of(message)}")
+            expect(partition_of(message) == 2 + partition_for(key, 2), f"{key} went to {partition_of(message)}")
         expect(used == {3, 4}, f"messages went to {used}")
+
         def ended(key):
             return not is_active(orders, instances[key])
         eventually("messages reach the topic's instances", lambda: all(ended(key) for key in keys))
@@ -210,13 +198,6 @@ def message_name(world):
     raise AssertionError("nothing waits for a message")
 
 
-def java_hash(text):
-    value = 0
-    for byte in text.encode():
-        value = (31 * value + byte) & 0xFFFFFFFF
-    return abs(value - (1 << 32) if value >> 31 else value)
-
-
 def is_active(client, instance):
     try:
         client.call("SetVariables", protocol.SetVariablesRequest(elementInstanceKey=instance, variables="{}"))
@@ -231,9 +212,9 @@ def keys_belong_to_their_topic(world):
             world.client("default") as default:
         instance = orders.create("one_task", type="kept")
         for client in (other, default):
-            is_refused("NOT_FOUND", ["does not belong to that topic", str(instance)], client.cancel, instance)
+            expect_refused("NOT_FOUND", ["does not belong to that topic", str(instance)], client.cancel, instance)
         (job,) = orders.activate("kept")
-        is_refused("NOT_FOUND", "does not belong to that topic", default.complete, job)
+        expect_refused("NOT_FOUND", "does not belong to that topic", default.complete, job)
         any_topic.complete(job)
         eventually("the instance ended", lambda: not is_active(any_topic, instance))
 
@@ -248,18 +229,16 @@ def a_tenant_has_its_topic(world):
                                             requestTimeout=-1, tenantIds=tenants)
 
     with world.client() as client, world.client("orders") as orders, world.client("acme-topic") as named:
-        content = client_process("one_task")
-        deployed = client.call("DeployResource", protocol.DeployResourceRequest(resources=[content],
-                                                                                tenantId="acme"))
+        deployed = client.deploy("one_task", tenant="acme")
         tenants = {deployed.tenantId, deployed.deployments[0].process.tenantId}
         expect(tenants == {"acme"} and partition_of(deployed.key) == 5, f"{deployed}")
         created = client.call("CreateProcessInstance", request("acme"))
         expect((created.tenantId, partition_of(created.processInstanceKey)) == ("acme", 5), f"{created}")
-        is_refused("INVALID_ARGUMENT", ["'abc'", "multi-tenancy is disabled"], client.call,
+        expect_refused("INVALID_ARGUMENT", ["'abc'", "multi-tenancy is disabled"], client.call,
                    "CreateProcessInstance", request("abc"))
-        is_refused("INVALID_ARGUMENT", "several", orders.call, "CreateProcessInstance", request("acme"))
-        is_refused("INVALID_ARGUMENT", "several", orders.call, "ActivateJobs", activation("acme", "<default>"))
-        is_refused("INVALID_ARGUMENT", ["'abc'", "multi-tenancy is disabled"], client.call, "ActivateJobs",
+        expect_refused("INVALID_ARGUMENT", "several", orders.call, "CreateProcessInstance", request("acme"))
+        expect_refused("INVALID_ARGUMENT", "several", orders.call, "ActivateJobs", activation("acme", "<default>"))
+        expect_refused("INVALID_ARGUMENT", ["'abc'", "multi-tenancy is disabled"], client.call, "ActivateJobs",
                    activation("abc"))
         expect(not [job for part in client.call("ActivateJobs", activation()) for job in part.jobs],
                "the default tenant got a job of a tenant's topic")
@@ -274,15 +253,10 @@ def a_tenant_has_its_topic(world):
             expect(partition_of(named.call("CreateProcessInstance", request(tenant)).processInstanceKey) == 5, tenant)
 
 
-def client_process(name):
-    from calls import PROCESSES
-    return protocol.Resource(name=f"{name}.bpmn", content=(PROCESSES / f"{name}.bpmn").read_bytes())
-
-
 def records_stay_in_their_topic(world):
-    world.refused(["'default' has no partition 3"], "records", "--partition", "3")
-    world.refused(["'orders' has no partition 1"], "records", "--partition", "1", "--topic", "orders")
-    world.refused(["'nowhere'"], "records", "--partition", "1", "--topic", "nowhere")
+    world.broker.fails(["'default' has no partition 3"], "records", "--partition", "3")
+    world.broker.fails(["'orders' has no partition 1"], "records", "--partition", "1", "--topic", "orders")
+    world.broker.fails(["'nowhere'"], "records", "--partition", "1", "--topic", "nowhere")
     counts = {}
     for topic, described in world.topics().items():
         for partition in described["partitions"]:
@@ -295,8 +269,7 @@ def records_stay_in_their_topic(world):
     catalog = [r["value"]["name"] for r in world.metadata_of(1, "default")
                if (r["valueType"], r["intent"]) == ("TOPIC", "CREATED")]
     expect(catalog == ["orders", "acme-topic"], f"{catalog}")
-    code, text = world.broker.get("/metrics")
-    expect(code == 200 and 'topic="orders"' in text and 'topic="default"' in text, "metrics name no topics")
+    contains(world.broker.get("/metrics"), 'topic="orders"', 'topic="default"')
 
 
 def topology_shows_one_topic(world):
@@ -316,7 +289,7 @@ def placement_is_a_policy(world):
     for key in ("customer-1", "customer-2", "x"):
         with world.client("by-key", tidemill_placement_key=key) as client:
             placed = {partition_of(client.create("one_task", type="p")) for _ in range(4)}
-            expect(placed == {first + java_hash(key) % 3}, f"{key}: {placed}")
+            expect(placed == {first - 1 + partition_for(key, 3)}, f"{key}: {placed}")
     with world.client("by-key") as client, world.client("least") as least:
         placed = {partition_of(client.create("one_task", type="p")) for _ in range(12)}
         expect(placed == set(world.partitions("by-key")), f"without a key not in turn: {placed}")
@@ -337,7 +310,7 @@ def a_restart_keeps_all(world):
     with world.client("orders") as orders, world.client() as default:
         for partition, count in counts.items():
             expect(len(world.metadata_of(partition, "orders")) >= count, f"records of partition {partition} are gone")
-        created = eventually("a new instance", lambda: retry(orders.create, "one_task"))
+        created = orders.create("one_task")
         expect(partition_of(created) in (3, 4), "a wrong partition")
         expect(not default.activate("kept-over"), "a job in a wrong topic")
         (job,) = orders.activate("kept-over", wait_ms=30_000)
@@ -357,17 +330,9 @@ def the_catalog_brings_lost_topics_back(world):
     world.broker.start()
     eventually("all topics are there", lambda: world.topics() == before)
     with world.client("orders") as orders:
-        (job,) = eventually("the job is there", lambda: retry(orders.activate, "found-again"))
+        (job,) = eventually("the job is there", lambda: orders.activate("found-again"), retry_on=UNAVAILABLE)
         expect(job.processInstanceKey == instance, f"{job}")
         orders.complete(job)
-
-
-def retry(function, *arguments):
-    try:
-        return function(*arguments)
-    except Refused as refused:
-        expect(refused.code in ("UNAVAILABLE", "NOT_FOUND", "RESOURCE_EXHAUSTED"), f"{refused}")
-        return None
 
 
 CHECKS = [
@@ -398,7 +363,7 @@ def main():
         for title, check in CHECKS:
             if not options.words or any(word in title for word in options.words):
                 suite.one(title, check, world)
-        expect(broker.process.poll() is None, f"the broker ended:\n{broker.log()}")
+        expect(broker.is_running(), f"the broker ended:\n{broker.log()}")
     return suite.tally()
 
 

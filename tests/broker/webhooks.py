@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """The webhook connector, in a broker, in a cluster and in `tidemill connectors`.
 
-  webhooks.py [--kills N] [WORD...]
+  python -m tests.broker.webhooks [--kills N] [WORD...]
 
 WORDs choose checks by title. Signatures come from Python's hmac module, and tokens from the openssl command.
 """
@@ -11,7 +10,6 @@ import base64
 import contextlib
 import hashlib
 import hmac
-import http.client
 import http.server
 import itertools
 import json
@@ -26,13 +24,24 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from xml.sax.saxutils import quoteattr
 
-from checks import Suite, eventually, expect
-from common import PATIENCE_SECONDS, ROOT, TIDEMILL, Broker
-from ports import free_address
-
-sys.path.append(str(ROOT / "tests" / "cluster"))
-from cluster import Cluster
-from networks import Loopback
+from tests.harness import (
+    DISCONNECTED,
+    TIMEOUT_SECONDS,
+    UNAVAILABLE,
+    Broker,
+    Cluster,
+    Http,
+    Refused,
+    Suite,
+    contains,
+    eventually,
+    expect,
+    free_address,
+    is_listening,
+    retry,
+    same,
+)
+from tests.harness.certificates import openssl
 
 KEY, TENANT_KEY = 'k3y-"planted"-93f1', "acme-planted-7c20"
 ECHO = {"inbound.responseExpression": "={body: correlation}"}
@@ -47,37 +56,11 @@ temporary = tempfile.TemporaryDirectory()
 folder, address = pathlib.Path(temporary.name), free_address()
 SECRETS = ["--secrets-dir", str(folder / "secrets")]
 FLAGS = ["--connectors", "webhook", "--connector-allow", "127.0.0.1", *SECRETS]
-broker = Broker(partitions=3, flags=[*FLAGS, "--webhook-addr", address, "--webhook-body-bytes", "64KiB"])
+broker = Broker(partitions=3, flags=[*FLAGS, "--webhook-addr", address])
 
 
-def request(host, method, path, body=None, headers=None, tls=None):
-    """Returns the status, the body (parsed if it is JSON) and the headers."""
-    headers = dict(headers or {})
-    if isinstance(body, dict):
-        body, headers = json.dumps(body), {"Content-Type": "application/json"} | headers
-    if tls:
-        connection = http.client.HTTPSConnection(host, timeout=PATIENCE_SECONDS, context=tls)
-    else:
-        connection = http.client.HTTPConnection(host, timeout=PATIENCE_SECONDS)
-    try:
-        connection.request(method, path, body, headers)
-        response = connection.getresponse()
-        text = response.read().decode()
-    finally:
-        connection.close()
-    return response.status, json.loads(text) if "json" in response.getheader("Content-Type", "") else text, response.headers
-
-
-def send(expected, context, body=None, headers=None, method="POST", host=address, prefix=""):
-    status, content, _ = request(host, method, f"{prefix}/inbound/{context}", body, headers)
-    expect(status == expected, f"{method} {context} {headers}: expected {expected}, got {status} {content}")
-    return content
-
-
-def api(path, body, to=broker):
-    status, content, _ = request(to.http, "POST", f"/v2/{path}", body)
-    expect(status == 200, f"{path}: {status} {content}")
-    return content
+def deliver(expected, context, body=None, headers=None, method="POST", host=address, prefix=""):
+    return Http(host).call(method, f"{prefix}/inbound/{context}", body, expected, headers=headers)
 
 
 def hook(kind, context, properties=None, message=None, element_id="hook", attributes=""):
@@ -112,25 +95,16 @@ def waiting(name, context, properties, message, kind="intermediateCatchEvent"):
     return model(name, '<startEvent id="start"/>' + hook(kind, context, properties, message) + flow("start", "hook"), [message])
 
 
-def try_deploy(xml, to=broker, topic="default"):
-    body = f'--b\r\nContent-Disposition: form-data; name="resources"; filename="p.bpmn"\r\n\r\n{xml}\r\n--b--\r\n'
-    headers = {"Content-Type": "multipart/form-data; boundary=b", "tidemill-topic": topic}
-    return request(to.http, "POST", "/v2/deployments", body.encode(), headers)[:2]
-
-
 def deploy(xml, to=broker, topic="default"):
-    status, content = try_deploy(xml, to, topic)
-    expect(status == 200, f"{status} {content}")
-    return content["deployments"][0]["processDefinition"]["processDefinitionKey"]
+    return to.deploy({"p.bpmn": xml}, topic=topic)["deployments"][0]["processDefinition"]["processDefinitionKey"]
 
 
 def refused(xml, words, to=broker):
-    status, content = try_deploy(xml, to)
-    expect(status == 400 and words in content["detail"], f"expected '{words}', got {status} {content}")
+    contains(to.deploy({"p.bpmn": xml}, 400)["detail"], words)
 
 
 def create(process, key):
-    return int(api("process-instances", {"processDefinitionId": process, "variables": {"id": key}})["processInstanceKey"])
+    return int(broker.create(process, {"id": key}))
 
 
 def variables(instance):
@@ -146,7 +120,7 @@ def received(instance):
 def start():
     properties = {"inbound.method": "post", "resultVariable": "all", "resultExpression": "={body: request.body}"}
     deploy(starting("start", properties | ECHO))
-    correlation = send(200, "start?a=1&b=x%20y&a=2", {"n": [1, "{{secrets.KEY}}"]}, {"X-Trace": "t"})
+    correlation = deliver(200, "start?a=1&b=x%20y&a=2", {"n": [1, "{{secrets.KEY}}"]}, {"X-Trace": "t"})
     expect(set(correlation) == {"processInstanceKey", "tenantId"}, correlation)
     found = variables(correlation["processInstanceKey"])
     expect(found["body"] == {"n": [1, "{{secrets.KEY}}"]}, found)
@@ -158,29 +132,29 @@ def start():
         ("text/plain", b"007", "007"),
         ("text/plain", b'{"a": 1}', {"a": 1}),
     ]:
-        key = send(200, "start", body, {"Content-Type": content_type})["processInstanceKey"]
+        key = deliver(200, "start", body, {"Content-Type": content_type})["processInstanceKey"]
         expect(variables(key)["body"] == expected, f"{content_type}: {variables(key)}")
 
 
 @suite.check("bad requests get the documented status")
 def bad_requests():
     deploy(starting("strict", {"inbound.method": "put", "resultExpression": "=request.body.variables"}))
-    expect(send(200, "strict", {}, method="PUT") == "", "the default response has a body")
-    status, _, headers = request(address, "POST", "/inbound/strict")
-    expect((status, headers["Allow"]) == (405, "PUT"), f"{status} {headers}")
+    expect(deliver(200, "strict", {}, method="PUT") == "", "the default response has a body")
+    response = Http(address).request("POST", "/inbound/strict")
+    same((response.status, response.headers["Allow"]), (405, "PUT"))
     for expected, body, headers in [
         (422, {"variables": 1}, {}),
         (400, b"{", {"Content-Type": "application/json"}),
         (400, b"[" * 5_000, {"Content-Type": "application/json"}),
         (400, b"--x", {"Content-Type": "multipart/form-data; boundary=b"}),
         (415, b"\x00\xc3\x28", {}),
-        (413, b"x" * 1_000_000, {}),
-        (413, iter([b"x" * 40_000] * 2), {}),
+        (413, b"x" * 2_000_000, {}),
+        (413, iter([b"x" * 600_000] * 2), {}),
     ]:
-        send(expected, "strict", body, headers, "PUT")
-    send(404, "missing")
-    send(404, "strict", prefix="/topics/missing")
-    expect(request(address, "GET", "/v2/topology")[0] == 404, "the webhook address serves the API")
+        deliver(expected, "strict", body, headers, "PUT")
+    deliver(404, "missing")
+    deliver(404, "strict", prefix="/topics/missing")
+    expect(Http(address).request("GET", "/v2/topology").status == 404, "the webhook address serves the API")
     expect(broker.metric("tidemill_webhook_requests_total") >= 12, "requests are not counted")
 
 
@@ -199,10 +173,10 @@ def messages():
     }.items():
         deploy(xml)
         instance = create("events" if name == "sub" else name, 17)
-        expect("correlation key" in send(422, name, {"value": "none"})["detail"], name)
-        send(200, name, {"id": 17, "value": name})
+        expect("correlation key" in deliver(422, name, {"value": "none"})["detail"], name)
+        deliver(200, name, {"id": 17, "value": name})
         expect(received(instance) == name, name)
-    send(200, "catch", {"id": "early", "value": "buffered"})
+    deliver(200, "catch", {"id": "early", "value": "buffered"})
     expect(received(create("catch", "early")) == "buffered", "the message was not buffered")
 
 
@@ -210,7 +184,7 @@ def messages():
 def message_start():
     properties = {"messageIdExpression": "=request.body.delivery", "messageTtl": "PT10M"} | ECHO
     deploy(model("once", hook("startEvent", "once", properties, "go"), starts=["go"]))
-    responses = [send(200, "once", {"delivery": delivery}) for delivery in (1, 1, 2)]
+    responses = [deliver(200, "once", {"delivery": delivery}) for delivery in (1, 1, 2)]
     expect([sorted(it) for it in responses] == [["messageKey", "tenantId"], [], ["messageKey", "tenantId"]], responses)
     published = [it["value"] for it in broker.records('"go"') if it["intent"] == "PUBLISHED"]
     expect([it["timeToLive"] for it in published] == [600_000] * 2, published)
@@ -223,14 +197,15 @@ def synchronous():
     properties = {"synchronousResponse": "true", "resultExpression": "=request.body", "inbound.responseExpression": response}
     body = hook("startEvent", "sync", properties) + script + "</extensionElements></scriptTask>" + flow("hook", "double")
     deploy(model("sync", body))
-    status, text, headers = request(address, "POST", "/inbound/sync", {"n": 21})
-    expect((status, text, headers["X-N"]) == (201, "is 42", "21"), f"{status} {text}")
-    expect("line breaks" in send(422, "sync", {"n": "1\r\nX-Added: 1"})["detail"], "a value added a header")
+    result = Http(address).request("POST", "/inbound/sync", {"n": 21})
+    same((*result, result.headers["X-N"]), (201, "is 42", "21"))
+    expect("line breaks" in deliver(422, "sync", {"n": "1\r\nX-Added: 1"})["detail"], "a value added a header")
     deploy(waiting("now", "now", BY_ID | ECHO | {"synchronousResponse": "true"}, "m5"))
-    send(404, "now", {"id": "a"})
+    deliver(404, "now", {"id": "a"})
     instance = create("now", "a")
-    response = eventually("the subscription", lambda: request(address, "POST", "/inbound/now", {"id": "a"})[1].get("processInstanceKey"))
-    expect(response == instance, response)
+    opened = ("PROCESS_MESSAGE_SUBSCRIPTION", "CREATED")
+    eventually("the subscription", lambda: any((it["valueType"], it["intent"]) == opened for it in broker.records('"m5"')))
+    same(deliver(200, "now", {"id": "a"})["processInstanceKey"], instance)
 
 
 @suite.check("conditions select an element, and verification skips the credentials")
@@ -240,15 +215,15 @@ def conditions():
         return hook("startEvent", "shared", properties, name, f"on-{name}")
 
     deploy(model("shared", element("low", "=request.body.n < 5") + element("high", "=request.body.n > 3"), starts=["low", "high"]))
-    expect([send(200, "shared", {"n": n}) for n in (1, 9)] == ["low", "high"], "the wrong element was selected")
-    send(422, "shared", {"n": 4})
-    send(422, "shared", {})
+    expect([deliver(200, "shared", {"n": n}) for n in (1, 9)] == ["low", "high"], "the wrong element was selected")
+    deliver(422, "shared", {"n": 4})
+    deliver(422, "shared", {})
     verification = '=if request.params.token = "{{secrets.KEY}}" then {body: request.params.challenge} else null'
     properties = {"activationCondition": "=false", "consumeUnmatchedEvents": "true", "inbound.verificationExpression": verification}
     deploy(starting("unmatched", properties | API_KEY))
-    expect(send(200, "unmatched?challenge=c&token=" + KEY.replace('"', "%22"), method="GET") == "c", "no challenge")
-    send(401, "unmatched?challenge=c&token=%7B%7Bsecrets.KEY%7D%7D", method="GET")
-    send(200, "unmatched", {}, {"x-key": KEY})
+    expect(deliver(200, "unmatched?challenge=c&token=" + KEY.replace('"', "%22"), method="GET") == "c", "no challenge")
+    deliver(401, "unmatched?challenge=c&token=%7B%7Bsecrets.KEY%7D%7D", method="GET")
+    deliver(200, "unmatched", {}, {"x-key": KEY})
     expect(not any(it["valueType"] == "PROCESS_INSTANCE" for it in broker.records("unmatched")), "an instance was created")
 
 
@@ -261,16 +236,16 @@ def credentials():
     deploy(starting("unset", API_KEY | {"inbound.auth.apiKey": "{{secrets.UNSET}}"}))
     right, wrong = (base64.b64encode(f"ann:{password}".encode()).decode() for password in (KEY, KEY[:-1]))
     for headers in ({}, {"Authorization": f"Basic {wrong}"}, {"Authorization": "Basic !"}, {"x-key": KEY + "x"}):
-        send(401, "basic", {}, headers)
-        send(401, "keyed", {}, headers)
-    responses = [send(200, "basic", {}, {"Authorization": f"Basic {right}"}), send(200, "keyed", {"k": KEY}, {"x-key": KEY})]
+        deliver(401, "basic", {}, headers)
+        deliver(401, "keyed", {}, headers)
+    responses = [deliver(200, "basic", {}, {"Authorization": f"Basic {right}"}), deliver(200, "keyed", {"k": KEY}, {"x-key": KEY})]
     deploy(waiting("masked", "masked", BY_ID | API_KEY, "m6"))
-    send(422, "masked", {"id": f"{KEY}-17"}, {"x-key": KEY})
-    send(200, "masked", {"id": "17"}, {"x-key": KEY})
+    deliver(422, "masked", {"id": f"{KEY}-17"}, {"x-key": KEY})
+    deliver(200, "masked", {"id": "17"}, {"x-key": KEY})
     deploy(starting("undecided", {"inbound.hmacSecret": "a", "inbound.hmacHeader": "b"}))
-    send(500, "undecided", {})
-    send(500, "unset", {}, {"x-key": "{{secrets.UNSET}}"})
-    eventually("the log entry", lambda: send(500, "unset") and "UNSET" in broker.log())
+    deliver(500, "undecided", {})
+    deliver(500, "unset", {}, {"x-key": "{{secrets.UNSET}}"})
+    eventually("the log entry", lambda: deliver(500, "unset") and "UNSET" in broker.log())
     everything = json.dumps([responses, *broker.records("VARIABLE")]) + broker.log()
     expect("x-key" in everything and "planted" not in everything and right[8:-4] not in everything, "a secret was stored")
 
@@ -285,7 +260,7 @@ def signatures():
 
     def check(expected, context, body, signature, method="POST", **headers):
         headers = {"Content-Type": "application/json", "X-Signature": signature} | headers
-        send(expected, context, body, headers, method)
+        deliver(expected, context, body, headers, method)
 
     body = '{ "b": 1,\n"a": 2.0 }'
     for algorithm in ("sha_1", "sha_256", "sha_512"):
@@ -295,7 +270,7 @@ def signatures():
         check(401, algorithm, json.dumps(json.loads(body)), signature.hex())
         check(401, algorithm, body, signature.hex()[:-2])
     check(401, "sha_1", "{", "")
-    send(401, "sha_1", {})
+    deliver(401, "sha_1", {})
     sign, url = signed("url", "sha_1", '=["URL", "BODY"]'), f"http://{address}/inbound/url"
     check(200, "url", body, sign(url + body).hex())
     check(401, "url", body, sign(body).hex())
@@ -306,10 +281,6 @@ def signatures():
     sign, now = signed("timed", "sha_256", '=["body", "timestamp"]'), int(time.time())
     for expected, sent, covered in [(200, now, now), (401, now - 3_600, now - 3_600), (401, now, now - 1)]:
         check(expected, "timed", body, sign(f"{covered}:{body}").hex(), **{"X-Time": str(sent)})
-
-
-def openssl(*arguments, data=None):
-    return subprocess.run(["openssl", *map(str, arguments)], input=data, capture_output=True, check=True).stdout
 
 
 def encode(data):
@@ -346,17 +317,18 @@ def tokens():
     for name, server in {"jwt": allowed, "elsewhere": other}.items():
         threading.Thread(target=server.serve_forever, daemon=True).start()
         protected(name, server)
-    send(200, "jwt", {}, bearer())
-    send(403, "jwt", {}, bearer(realm={"roles": ["a"]}))
+    deliver(200, "jwt", {}, bearer())
+    deliver(403, "jwt", {}, bearer(realm={"roles": ["a"]}))
     forged = {"Authorization": bearer()["Authorization"][:-8] + "AAAAAAAA"}
     for headers in ({}, forged, bearer(exp=1_000), bearer(aud="other"), bearer(algorithm="none"), bearer(algorithm="HS256")):
-        send(401, "jwt", {}, headers)
-    send(503, "elsewhere", {}, bearer())
+        deliver(401, "jwt", {}, headers)
+    deliver(503, "elsewhere", {}, bearer())
     expect(fetches == ["/jwt"], fetches)
     rotated = bearer("second")
-    send(401, "jwt", {}, rotated)
+    deliver(401, "jwt", {}, rotated)
     key_ids.append("second")
-    eventually("the new key", lambda: request(address, "POST", "/inbound/jwt", {}, rotated)[0] == 200, pause=0.3)
+    # The broker limits how often it fetches the keys.
+    eventually("the new key", lambda: deliver((200, 401), "jwt", {}, rotated) == "")
 
 
 @suite.check("files become documents")
@@ -364,11 +336,11 @@ def files():
     deploy(starting("upload", {"inbound.responseExpression": "={body: {fields: request.body, documents: documents}}"}))
     part = '--b\r\nContent-Disposition: form-data; name="{}\r\n\r\n{}\r\n'
     body = part.format('note"', "hello") + part.format('scan"; filename="a.txt"\r\nContent-Type: text/plain', "content") + "--b--"
-    response = send(200, "upload", body, {"Content-Type": "multipart/form-data; boundary=b"})
+    response = deliver(200, "upload", body, {"Content-Type": "multipart/form-data; boundary=b"})
     (document,) = response["documents"]
     expect(response["fields"] == {"note": "hello"} and document["metadata"]["fileName"] == "a.txt", response)
     path = f"/v2/documents/{document['documentId']}?contentHash={document['contentHash']}"
-    expect(broker.get(path) == (200, "content"), broker.get(path))
+    same(broker.get(path), "content")
 
 
 @suite.check("invalid properties and clashes are refused at deployment")
@@ -390,18 +362,18 @@ def deployments():
     refused(model("invalid", '<startEvent id="s"/>' + hook("task", "invalid")), "A webhook must be on")
     twice = "".join(hook("startEvent", "invalid", message=name, element_id=f"on-{name}") for name in "ab")
     refused(model("invalid", twice, starts="ab"), "also used by element 'on-a'")
-    send(404, "invalid")
+    deliver(404, "invalid")
     with ThreadPoolExecutor(4) as pool:
-        results = list(pool.map(lambda number: try_deploy(starting(f"rival{number}", context="contested")), range(4)))
-    expect(sorted(status for status, _ in results) == [200, 400, 400, 400], results)
+        rivals = [{"p.bpmn": starting(f"rival{number}", context="contested")} for number in range(4)]
+        (accepted,) = [it for it in pool.map(lambda files: broker.deploy(files, (200, 400)), rivals) if "deployments" in it]
     refused(starting("renamed", context="contested"), "already used by element 'hook' in version 1 of process 'rival")
-    winner = min(results, key=lambda it: it[0])[1]["deployments"][0]["processDefinition"]
-    api(f"resources/{winner['processDefinitionKey']}/deletion", {})
-    send(404, "contested")
+    winner = accepted["deployments"][0]["processDefinition"]
+    broker.post(f"resources/{winner['processDefinitionKey']}/deletion", {})
+    deliver(404, "contested")
     deploy(starting("renamed", context="contested"))
     deploy(starting("renamed", context="moved"))
-    send(404, "contested")
-    send(200, "moved")
+    deliver(404, "contested")
+    deliver(200, "moved")
     deploy(starting("successor", context="contested"))
 
 
@@ -410,33 +382,33 @@ def versions():
     first = deploy(waiting("versioned", "old", BY_ID, "v1"))
     old = [create("versioned", f"old{number}") for number in range(6)]
     deploy(waiting("versioned", "old", BY_ID | API_KEY, "v1"))
-    send(401, "old", {"id": "old0", "value": "x"})
-    send(200, "old", {"id": "old0", "value": "x"}, {"x-key": KEY})
+    deliver(401, "old", {"id": "old0", "value": "x"})
+    deliver(200, "old", {"id": "old0", "value": "x"}, {"x-key": KEY})
     expect(received(old[0]) == "x", "the new credentials do not reach old instances")
     deploy(waiting("versioned", "old", BY_ID, "v2"))
-    send(200, "old", {"id": "old1", "value": "x"})
+    deliver(200, "old", {"id": "old1", "value": "x"})
     expect(received(old[1]) == "x", "the older message was not published")
     deploy(waiting("versioned", "old", BY_ID | {"activationCondition": "=false", "consumeUnmatchedEvents": "true"}, "v2"))
-    send(422, "old", {"value": "the older version finds no key"})
+    deliver(422, "old", {"value": "the older version finds no key"})
     deploy(waiting("versioned", "new", BY_ID, "v2"))
     refused(starting("intruder", context="old"), "already used")
-    api(f"resources/{first}/deletion", {})
+    broker.post(f"resources/{first}/deletion", {})
     # Instances of the first partition end first, so that only the others know the deleted version.
     for number, instance in sorted(list(enumerate(old))[2:], key=lambda it: it[1]):
-        send(200, "old", {"id": f"old{number}", "value": "y"})
+        deliver(200, "old", {"id": f"old{number}", "value": "y"})
         expect(received(instance) == "y", number)
-    eventually("the end of the address", lambda: request(address, "POST", "/inbound/old", {})[0] == 404)
+    eventually("the end of the address", lambda: Http(address).request("POST", "/inbound/old", {}).status == 404)
 
 
 @suite.check("a topic has its own addresses and the secrets of its tenant")
 def topics():
-    expect(request(broker.http, "POST", "/topics?name=acme&tenant=acme")[0] == 200, "no topic")
+    expect(broker.request("POST", "/topics?name=acme&tenant=acme").status == 200, "no topic")
     for topic in ("default", "acme"):
         deploy(starting(f"of-{topic}", API_KEY | ECHO, "same"), topic=topic)
-    expect(send(200, "same", {}, {"x-key": KEY})["tenantId"] == "<default>", "wrong tenant")
-    expect(send(200, "same", {}, {"x-key": TENANT_KEY}, prefix="/topics/acme")["tenantId"] == "acme", "wrong tenant")
-    send(401, "same", {}, {"x-key": KEY}, prefix="/topics/acme")
-    listed = json.loads(broker.get("/webhooks?topic=acme")[1])["webhooks"]
+    expect(deliver(200, "same", {}, {"x-key": KEY})["tenantId"] == "<default>", "wrong tenant")
+    expect(deliver(200, "same", {}, {"x-key": TENANT_KEY}, prefix="/topics/acme")["tenantId"] == "acme", "wrong tenant")
+    deliver(401, "same", {}, {"x-key": KEY}, prefix="/topics/acme")
+    listed = broker.get("/webhooks?topic=acme")["webhooks"]
     expect([(it["context"], it["processDefinitionId"]) for it in listed] == [("same", "of-acme")], listed)
 
 
@@ -448,7 +420,7 @@ def slow_uploads():
             deploy(starting(name), single)
 
         def status(context):
-            return request(own, "POST", f"/inbound/{context}", body, {"Content-Type": "text/plain"})[0]
+            return Http(own).request("POST", f"/inbound/{context}", body, {"Content-Type": "text/plain"}).status
 
         with contextlib.ExitStack() as uploads:
 
@@ -472,77 +444,65 @@ def separate():
     flags = ["--webhook-addr", own, "--webhook-rate", "5", "--webhook-tls-cert", certificate, "--webhook-tls-key", key]
 
     def call(context):
-        try:
-            return request(own, "POST", f"/inbound/{context}", {}, {"x-key": KEY}, tls)[:2]
-        except ConnectionError:
-            return None
+        return tuple(Http(own, tls=tls).request("POST", f"/inbound/{context}", {}, {"x-key": KEY}))
 
     with Broker(partitions=1) as plain:
         for name in ("earlier", "later"):
             deploy(starting(name, API_KEY | {"inbound.responseBodyExpression": f'="{name}"'}, "clash"), plain)
         deploy(starting("broken", {"inbound.auth.type": "UNKNOWN"}), plain)
         deploy(starting("flooded"), plain)
-        process = subprocess.Popen([TIDEMILL, "connectors", *FLAGS, *flags], env=plain.environment(), stderr=subprocess.DEVNULL)
-        try:
-            expect(eventually("the connector", lambda: call("clash")) == (200, "later"), call("clash"))
-            expect(call("broken")[0] == 500, "an invalid webhook is served")
-            with ThreadPoolExecutor(8) as pool:
-                eventually("the rate limit", lambda: 429 in [it[0] for it in pool.map(call, ["flooded"] * 16)])
-            expect(call("clash")[0] == 200, "the limit of another webhook applies")
-            plain.kill()
-            expect(call("clash")[0] == 503, "a request succeeds without a broker")
-            plain.flags.append("--check-webhooks")
-            plain.start()
-            eventually("the new connection", lambda: call("clash")[0] == 200)
-            refused(starting("third", context="clash"), "already used", plain)
-            process.terminate()
-            expect(process.wait(PATIENCE_SECONDS) == 0, "the process did not stop in order")
-        finally:
-            process.kill()
+        process = plain.spawn("connectors", *FLAGS, *flags, stderr=subprocess.DEVNULL)
+        eventually("the start of the connector", lambda: is_listening(own))
+        same(call("clash"), (200, "later"))
+        expect(call("broken")[0] == 500, "an invalid webhook is served")
+        with ThreadPoolExecutor(8) as pool:
+            eventually("the rate limit", lambda: 429 in [it[0] for it in pool.map(call, ["flooded"] * 16)])
+        expect(call("clash")[0] == 200, "the limit of another webhook applies")
+        plain.kill()
+        expect(call("clash")[0] == 503, "a request succeeds without a broker")
+        plain.flags.append("--check-webhooks")
+        plain.start()
+        retry(UNAVAILABLE, Http(own, {"x-key": KEY}, tls).post, "/inbound/clash", {}, 200)
+        refused(starting("third", context="clash"), "already used", plain)
+        process.terminate()
+        expect(process.wait(TIMEOUT_SECONDS) == 0, "the process did not stop in order")
 
 
 @suite.check("with authentication, the built-in connector needs no user, and a separate one serves only its tenants")
 def logins():
-    users, inside, outside, password = folder / "users.toml", free_address(), free_address(), "a-long-password"
-    for name, *more in [("root", "--role", "admin"), ("hooks", "--role", "worker", "--role", "reader", "--tenant", "acme")]:
-        command = [TIDEMILL, "user", "add", name, *more, "--users-file", users, "--password-stdin"]
-        subprocess.run(command, input=password, text=True, check=True, capture_output=True)
-    guarded = Broker(partitions=1, flags=["--auth", "basic", "--users-file", str(users), *FLAGS, "--webhook-addr", inside])
-    environment = guarded.environment
-    guarded.environment = lambda: environment() | {"TIDEMILL_USER": "root", "TIDEMILL_PASSWORD": password}
+    inside, outside = free_address(), free_address()
+    users = {"root": "--role admin", "hooks": "--role worker --role reader --tenant acme"}
+    guarded = Broker(partitions=1, flags=[*FLAGS, "--webhook-addr", inside], users=users)
     (folder / "open.bpmn").write_text(starting("open", ECHO))
     with guarded:
         guarded.run("topic", "create", "acme", "--tenant", "acme")
         for topic in ("default", "acme"):
-            guarded.run("deploy", str(folder / "open.bpmn"), "--topic", topic)
-            send(200, "open", host=inside, prefix=f"/topics/{topic}")
-        expect(guarded.get("/webhooks")[0] == 401, "the properties of webhooks are public")
-        command = [TIDEMILL, "connectors", *FLAGS, "--webhook-addr", outside]
-        with subprocess.Popen(command, env=guarded.environment() | {"TIDEMILL_USER": "hooks"}, stderr=subprocess.PIPE) as process:
-            try:
-                expect(any(b"receiving webhooks" in line for line in process.stderr), "the connector did not start")
-                expect(send(200, "open", host=outside, prefix="/topics/acme")["tenantId"] == "acme", "wrong tenant")
-                send(404, "open", host=outside)
-            finally:
-                process.kill()
+            guarded.run("deploy", folder / "open.bpmn", "--topic", topic)
+            deliver(200, "open", host=inside, prefix=f"/topics/{topic}")
+        guarded.client().get("/webhooks", 401)
+        process = guarded.spawn("connectors", *FLAGS, "--webhook-addr", outside, environment={"TIDEMILL_USER": "hooks"})
+        expect(any("receiving webhooks" in line for line in process.stderr), "the connector did not start")
+        expect(deliver(200, "open", host=outside, prefix="/topics/acme")["tenantId"] == "acme", "wrong tenant")
+        deliver(404, "open", host=outside)
 
 
 @suite.check("a deployment takes effect on every broker of a cluster at once")
 def cluster():
-    three, addresses = Cluster(folder, TIDEMILL, Loopback(), flags=FLAGS), [free_address() for _ in range(3)]
-    three.flags_of = {node: ["--webhook-addr", it] for node, it in enumerate(addresses)}
+    three, addresses = Cluster(flags=FLAGS), [free_address() for _ in range(3)]
+    for member, own in zip(three.brokers, addresses):
+        member.flags += ["--webhook-addr", own]
     with three:
         for version in range(6):
             for host in addresses:
-                send(404, f"c{version}", host=host)
+                deliver(404, f"c{version}", host=host)
             properties = {"inbound.responseBodyExpression": f'="{version}"'}
             deploy(starting("clustered", properties, f"c{version}"), three.brokers[version % 3])
-            expect([send(200, f"c{version}", host=host) for host in addresses] == [str(version)] * 3, version)
+            expect([deliver(200, f"c{version}", host=host) for host in addresses] == [str(version)] * 3, version)
         leader = three.leader(1)
         leader.kill()
+        three.wait_for_leaders()
         for survivor in three.others(leader):
-            host = addresses[survivor.node]
-            eventually("the failover", lambda host=host: request(host, "POST", "/inbound/c5")[0] == 200)
+            deliver(200, "c5", host=addresses[survivor.node])
             refused(starting("other", context="c5"), "already used", survivor)
 
 
@@ -559,9 +519,10 @@ def kills():
     def sender():
         for number in numbers:
             try:
-                if request(address, "POST", f"/inbound/durable{number % 2}", {"delivery": number})[0] == 200:
-                    acknowledged.append(number)
-            except (OSError, http.client.HTTPException):
+                deliver(200, f"durable{number % 2}", {"delivery": number})
+                acknowledged.append(number)
+            except Refused as error:
+                expect(error.matches(DISCONNECTED), error)
                 return
 
     for _ in range(options.kills):
@@ -574,7 +535,7 @@ def kills():
             for it in senders:
                 it.result()
         broker.start()
-    send(200, "large0")
+    deliver(200, "large0")
     values = (it["value"] for it in broker.records('"delivery"') if it["valueType"] == "VARIABLE")
     lost = set(acknowledged) - {int(value["value"]) for value in values if value["name"] == "delivery"}
     expect(not lost, f"lost: {sorted(lost)}")
@@ -589,4 +550,4 @@ options = parser.parse_args()
 (folder / "secrets" / "KEY").write_text(KEY)
 (folder / "secrets" / "acme" / "KEY").write_text(TENANT_KEY)
 with broker:
-    sys.exit(suite.main(options.words))
+    sys.exit(suite.main(only=options.words))

@@ -144,13 +144,9 @@ fetch_go() {
 }
 run_go() {
   local log=$work/go.log code
-  # This client does not try again by itself when a broker asks for it, as after its disk stood still for a second.
-  for _ in 1 2 3; do
-    # zbctl does not support basic authentication.
-    (cd "$here/go" && ZBCTL=$cache/go/zbctl go test -count=1 -timeout 900s ${TIDEMILL_CA:+-skip TestZbctl} -v .) >"$log" 2>&1
-    code=$?
-    [ $code != 0 ] && grep -q 'ResourceExhausted .*try again' "$log" || break
-  done
+  # zbctl does not support basic authentication.
+  (cd "$here/go" && ZBCTL=$cache/go/zbctl go test -count=1 -timeout 900s ${TIDEMILL_CA:+-skip TestZbctl} -v .) >"$log" 2>&1
+  code=$?
   report go $code "$log" "$(grep -c '^--- PASS' "$log")" "$(grep -c '^--- FAIL' "$log")" \
     "$(grep -c '^--- SKIP' "$log")"
 }

@@ -1,33 +1,27 @@
-"""Brokers that go and come back: asked to end they hand over; away for too long they come back by snapshots."""
-import signal
+"""Brokers that leave and return: they transfer leadership at shutdown, and catch up from snapshots after a long absence."""
+
 import time
 
-from checks import eventually
-from common import PATIENCE_SECONDS
-from disturbances import milliseconds, under_load
-from load import Load
-from records import Compacted, Copy, same_from
+from tests.cluster.availability import seconds_until_accepted
+from tests.cluster.disturbances import milliseconds, under_load
+from tests.cluster.load import Load
+from tests.cluster.records import COMPACTED, Replica, same_from
+from tests.harness import TIMEOUT_SECONDS, contains, eventually, retry, same
 
 
 def stop(cluster, options):
-    """A broker that is asked to end gives its partitions away first: the others need no election of their own."""
+    """A broker transfers its partitions before it shuts down, so the others need no election."""
 
     def disturb():
-        # It does not wait for long, so that a machine that stands still may keep it from doing so once or twice.
-        for _ in range(4):
-            victim = cluster.leader()
-            led = [partition for partition, node in cluster.until_led().items() if node == victim.node]
-            began, before = time.monotonic(), handed_over(victim)
-            victim.signal(signal.SIGTERM)
-            next_seconds = cluster.others(victim)[0].first_accepted(began)
-            code = victim.process.wait(timeout=PATIENCE_SECONDS)
-            assert code == 0, f"broker {victim.node} ended with {code}\n{cluster.logs()}"
-            given = handed_over(victim)[len(before):]
-            victim.start()
-            if all(any(f"partition={partition}" in line for line in given) for partition in led):
-                return (f"{len(led)} partitions handed over; accepted again {milliseconds(next_seconds)} after the "
-                        "signal")
-        raise AssertionError(f"of partitions {led} only these were handed over: {given}\n{cluster.logs()}")
+        victim = cluster.leader()
+        led = [partition for partition, node in cluster.wait_for_leaders().items() if node == victim.node]
+        started, before = time.monotonic(), handed_over(victim)
+        victim.process.terminate()
+        seconds = seconds_until_accepted(cluster.others(victim)[0], started)
+        same(victim.process.wait(TIMEOUT_SECONDS), 0)
+        contains("\n".join(handed_over(victim)[len(before):]), *(f"partition={partition}" for partition in led))
+        victim.start()
+        return f"{len(led)} partitions handed over; accepted again {milliseconds(seconds)} after the signal"
 
     return under_load(cluster, options, disturb)
 
@@ -38,13 +32,11 @@ def upgrade(cluster, options):
 
     def disturb():
         for broker in cluster.brokers:
-            broker.run("status", "--wait", PATIENCE_SECONDS)
-            code = broker.terminate()
-            assert code == 0, f"broker {broker.node} ended with {code}\n{cluster.logs()}"
-            broker.tidemill = options.tidemill
+            broker.run("status", "--wait", TIMEOUT_SECONDS)
+            broker.stop()
             broker.start()
-            cluster.until_led()
-        cluster.brokers[0].run("status", "--wait", PATIENCE_SECONDS)
+            cluster.wait_for_leaders()
+        cluster.brokers[0].run("status", "--wait", TIMEOUT_SECONDS)
         return f"{len(cluster.brokers)} brokers replaced, one after the other"
 
     return under_load(cluster, options, disturb)
@@ -63,18 +55,18 @@ def behind(cluster, options):
     victim.kill()
     first = until_cut(cluster, options, cluster.others(victim), known)
     victim.start()
-    cluster.until_led()
-    eventually("equal ends of all copies", lambda: have_same_ends(cluster), seconds=180, pause=0.2)
+    cluster.wait_for_leaders()
+    wait_for_equal_ends(cluster)
     for partition in partitions:
         found = victim.log_lines("snapshot installed", f"partition={partition}")
-        assert found, f"partition {partition} came back without a snapshot\n{cluster.logs()}"
+        assert found, f"partition {partition} came back without a snapshot"
     # It is a full member: with it, and without another one, everything goes on.
-    other.terminate()
-    cluster.until_led()
+    other.stop()
+    cluster.wait_for_leaders()
     Load(cluster, 2, brokers=cluster.others(other)).finish()
     other.start()
-    cluster.until_led()
-    eventually("equal ends of all copies", lambda: have_same_ends(cluster), seconds=180, pause=0.2)
+    cluster.wait_for_leaders()
+    wait_for_equal_ends(cluster)
     return (f"broker {victim.node} was at positions {sorted(known.values())}, the others' logs began at "
             f"{sorted(first.values())}: it came back by {cluster.partitions} snapshots")
 
@@ -83,7 +75,7 @@ def until_cut(cluster, options, rest, known):
     """Works until the logs of the rest begin behind what is known elsewhere; where they begin, by partition."""
     first = {}
     for _ in range(20):
-        cluster.until_led()
+        cluster.wait_for_leaders()
         Load(cluster, options.seconds / 2, brokers=rest).finish()
         first = {partition: min(first_of(broker, partition) for broker in rest) for partition in known}
         if all(first[partition] > known[partition] + 1 for partition in known):
@@ -92,35 +84,26 @@ def until_cut(cluster, options, rest, known):
 
 
 def first_of(broker, partition):
-    """The position of the first record that it still has; 0 without any."""
-    copy = Copy(broker, partition)
-    return copy.first if copy.read(count_max=1) and copy.first is not None else 0
+    """The position of the oldest retained record, or 0."""
+    return retry(COMPACTED, lambda: Replica(broker, partition).read(count_max=1).first or 0)
 
 
 def end_of(broker, partition):
-    """The position of the last record; the log may be cut while it is read."""
-    for _ in range(20):
-        copy = Copy(broker, partition)
-        try:
-            assert copy.read(), f"broker {broker.node} cannot be asked: {copy.error}"
-            return copy.next - 1
-        except Compacted:
-            time.sleep(0.2)
-    raise AssertionError(f"broker {broker.node} cuts the log of partition {partition} faster than it is read")
+    return retry(COMPACTED, lambda: Replica(broker, partition).read().next - 1)
 
 
-def have_same_ends(cluster):
-    """Whether all copies of each partition are the same from where the shortest one begins. Works a little when one has
-    no record to compare."""
-    try:
+def wait_for_equal_ends(cluster):
+    """Waits until all replicas of each partition are equal from the start of the shortest one."""
+
+    def are_equal():
         for partition in range(1, cluster.partitions + 1):
             firsts = [first_of(broker, partition) for broker in cluster.brokers]
             if not all(firsts):
-                # A snapshot may reach to the very end; what begins behind it has no record until something happens.
+                # A snapshot can cover the entire log, which leaves no record to compare.
                 Load(cluster, 0.2).finish()
                 return False
             if not same_from(cluster.brokers, partition, max(firsts)):
                 return False
         return True
-    except Compacted:
-        return False
+
+    eventually("equal ends of all replicas", are_equal, seconds=180, retry_on=COMPACTED)

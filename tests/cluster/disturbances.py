@@ -1,22 +1,26 @@
 """What happens to a cluster under load. Each is a function of a cluster and its options that says what it saw."""
+
+import contextlib
 import time
 
-from checks import eventually
-from common import PATIENCE_SECONDS
-from load import Load
-from records import ExactlyOnce
+from tests.broker.small_disk import SmallDisk
+from tests.cluster.availability import accepts, seconds_until_accepted
+from tests.cluster.load import Load
+from tests.cluster.records import ExactlyOnce
+from tests.harness import Authority, eventually
 
 
 def under_load(cluster, options, disturb, reader=0):
     """Load; in its midst `disturb`, which gives what there is to say; then nothing may be lost or done twice."""
-    cluster.until_led()
+    cluster.wait_for_leaders()
     load = Load(cluster, options.seconds)
-    time.sleep(1.5 + options.seconds / 4)
+    load.wait_until_started()
+    time.sleep(1 + options.seconds / 4)
     said = disturb()
     report, keys = load.finish()
-    cluster.until_led()
+    cluster.wait_for_leaders()
     once = ExactlyOnce(cluster, reader)
-    once.told_of(keys)
+    once.add_acknowledged(keys)
     told = once.check()
     errors = (report.get("ledger") or report).get("errors") or {}
     return f"{said}; {told}; errors told to clients: {sum(errors.values())}"
@@ -31,7 +35,7 @@ def replaced(cluster, victim, end, begin_again):
     survivor = cluster.others(victim)[0]
     began = time.monotonic()
     end()
-    failover = survivor.first_accepted(began)
+    failover = seconds_until_accepted(survivor, began)
     time.sleep(1)
     begin_again()
     return f"next command of broker {victim.node}'s partition accepted after {milliseconds(failover)}"
@@ -48,7 +52,7 @@ def kill(cluster, options):
 def pause(cluster, options):
     def disturb():
         victim = cluster.leader()
-        return replaced(cluster, victim, victim.pause, victim.go_on)
+        return replaced(cluster, victim, victim.pause, victim.resume)
 
     return under_load(cluster, options, disturb)
 
@@ -81,10 +85,10 @@ def plan(cluster, options):
         broker = cluster.brokers[0]
         for partition in range(1, cluster.partitions + 1):
             broker.run("cluster", "transfer", "--partition", partition, "--to", last)
-            assert broker.seen()[partition] == last
+            assert broker.leaders()[partition] == last
         broker.run("cluster", "rebalance")
         wanted = {partition: (partition - 1) % cluster.size for partition in range(1, cluster.partitions + 1)}
-        assert broker.seen() == wanted, broker.seen()
+        assert broker.leaders() == wanted, broker.leaders()
         return f"{cluster.partitions} leaders moved away and back"
 
     return under_load(cluster, options, disturb)
@@ -103,9 +107,9 @@ def cut(cluster, options, sending, receiving):
 
         def begin_again():
             # Whoever is cut off takes nothing, neither as leader nor by passing it on.
-            assert not victim.accepts(timeout=20), f"broker {victim.node} accepts commands alone"
-            cluster.until_led(brokers=rest)
-            cluster.network.mend()
+            assert not accepts(victim, timeout=20), f"broker {victim.node} accepts commands alone"
+            cluster.wait_for_leaders(brokers=rest)
+            cluster.network.repair()
 
         return replaced(cluster, victim, end, begin_again)
 
@@ -118,15 +122,16 @@ def one_link(cluster, options):
     def disturb():
         victim = cluster.leader()
         follower, bridge = cluster.others(victim)[:2]
-        term = bridge.seen("term")[1]
+        term = bridge.get("/cluster")["partitions"][0]["term"]
         cluster.network.isolate([victim.node], [follower.node])
         until, accepted = time.monotonic() + 4, 0
         while time.monotonic() < until:
-            accepted += bridge.accepts(timeout=20)
-        after = bridge.seen("term")[1]
+            accepted += accepts(bridge, timeout=20)
+            time.sleep(0.1)
+        after = bridge.get("/cluster")["partitions"][0]["term"]
         assert accepted, "nothing was accepted while one link of three was cut"
         assert after - term <= 1, f"terms went from {term} to {after}: leaders come and go"
-        cluster.network.mend()
+        cluster.network.repair()
         return f"{accepted} commands accepted meanwhile, term {term} to {after}"
 
     return under_load(cluster, options, disturb)
@@ -144,12 +149,12 @@ def minority(cluster, options):
 
         def begin_again():
             for broker in (victim, follower):
-                assert not broker.accepts(timeout=20), f"broker {broker.node} accepts commands in the minority"
-            cluster.network.mend()
+                assert not accepts(broker, timeout=20), f"broker {broker.node} accepts commands in the minority"
+            cluster.network.repair()
 
         began = time.monotonic()
         end()
-        failover = rest[0].first_accepted(began)
+        failover = seconds_until_accepted(rest[0], began)
         time.sleep(1)
         begin_again()
         return f"next command accepted by the majority after {milliseconds(failover)}"
@@ -157,20 +162,25 @@ def minority(cluster, options):
     return under_load(cluster, options, disturb)
 
 
-def strangers(cluster, options, mine, others):
-    """With TLS: a broker that comes back with a certificate of another authority stays outside until it has its own."""
+def strangers(cluster, options):
+    """A broker that restarts with a certificate of another authority is excluded until it has the right one."""
+    authority = Authority(cluster.directory, "authority")
+    mine, others = authority.peer_flags(), authority.peer_flags(Authority(cluster.directory, "stranger"))
+    for broker in cluster.brokers:
+        broker.flags = mine
+    cluster.start()
 
     def disturb():
         victim = cluster.leader()
 
         def begin_again():
-            cluster.flags_of[victim.node] = others
+            victim.flags = others
             victim.start()
             survivor = cluster.others(victim)[0]
-            eventually("a refusal in the log", lambda: "on the peer port: TLS" in survivor.log_path.read_text())
-            assert victim.node not in survivor.seen().values(), "a stranger leads"
+            eventually("a refusal in the log", lambda: "on the peer port: TLS" in survivor.log())
+            assert victim.node not in survivor.leaders().values(), "a stranger leads"
             victim.kill()
-            cluster.flags_of[victim.node] = mine
+            victim.flags = mine
             victim.start()
 
         return replaced(cluster, victim, victim.kill, begin_again)
@@ -178,23 +188,28 @@ def strangers(cluster, options, mine, others):
     return under_load(cluster, options, disturb)
 
 
-def full_disk(cluster, options, disk, node):
-    """The disk of one broker, which leads and follows, is full for a while: it says so, and lives."""
+def full_disk(cluster, options, node=1):
+    """The disk of a broker that both leads and follows is full for a while."""
+    with SmallDisk() as disk, contextlib.closing(cluster.brokers[node]) as broker:
+        broker.data_dir = disk.path / "data"
+        cluster.start()
+        return fill_disk(cluster, options, disk, node)
+
+
+def fill_disk(cluster, options, disk, node):
 
     def disturb():
         broker, others = cluster.brokers[node], cluster.others(cluster.brokers[node])
-        leaders = cluster.until_led()
+        leaders = cluster.wait_for_leaders()
         elsewhere = next(partition for partition, leader in leaders.items() if leader != node)
         disk.ballast(leave_bytes=1 << 20)
-        until, accepted = time.monotonic() + 5, 0
-        while time.monotonic() < until or not accepted:
-            accepted += others[0].accepts(elsewhere)
-            assert accepted or time.monotonic() < until + PATIENCE_SECONDS, (
-                f"nothing was accepted for partition {elsewhere} while one disk of three was full")
-        assert broker.is_running(), f"broker {node} ended with {broker.process.returncode}\n{cluster.logs()}"
+        # The load keeps writing to the full disk during this time.
+        time.sleep(5)
+        seconds_until_accepted(others[0], time.monotonic(), elsewhere)
+        assert broker.is_running(), f"broker {node} ended with {broker.process.returncode}"
         disk.clear()
         eventually("a command for each partition", lambda: all(
-            others[0].accepts(partition) for partition in leaders), seconds=PATIENCE_SECONDS)
-        return f"{accepted} commands accepted elsewhere meanwhile"
+            accepts(others[0], partition) for partition in leaders))
+        return f"partition {elsewhere} accepted commands meanwhile"
 
     return under_load(cluster, options, disturb, reader=(node + 1) % cluster.size)

@@ -1,9 +1,11 @@
 """How long it takes from the end of a leader to the next command that is accepted, many times over."""
+
 import statistics
 import time
 
-from load import Load
-from records import ExactlyOnce
+from tests.cluster.availability import publish_probe, seconds_until_accepted
+from tests.cluster.load import Load
+from tests.cluster.records import ExactlyOnce
 
 # What an election may add to its timeout.
 ELECTION_TIMEOUT_SECONDS = 1.0
@@ -16,11 +18,11 @@ def percentile(times, share):
 
 
 def cost_of_asking(cluster, rounds=20):
-    """What a command costs when nothing is wrong, its process of `tidemill` included."""
+    """The latency of a command in a healthy cluster."""
     broker, times = cluster.others(cluster.leader())[0], []
     for _ in range(rounds):
         began = time.monotonic()
-        assert broker.accepts()
+        publish_probe(broker)
         times.append(time.monotonic() - began)
     return statistics.median(times)
 
@@ -33,10 +35,10 @@ def command_waits(cluster, _):
     # The survivors see at once that the connection is gone, and elect after their timeout.
     time.sleep(0.1)
     began = time.monotonic()
-    assert survivor.accepts(), "it was refused"
+    publish_probe(survivor)
     waited = time.monotonic() - began
     victim.start()
-    cluster.until_led()
+    cluster.wait_for_leaders()
     return f"accepted after {waited * 1000:.0f} ms"
 
 
@@ -45,27 +47,27 @@ def run(cluster, options):
     asking = cost_of_asking(cluster)
     once, load, times = ExactlyOnce(cluster), None, []
     for number in range(options.rounds):
-        cluster.until_led()
+        cluster.wait_for_leaders()
         if load is None or load.process.poll() is not None:
             if load is not None:
-                once.told_of(load.finish()[1])
+                once.add_acknowledged(load.finish()[1])
             load = Load(cluster, 30, rate=options.rate)
-            time.sleep(1)
+            load.wait_until_started()
         victim = cluster.leader()
         survivor = cluster.others(victim)[number % (cluster.size - 1)]
         began = time.monotonic()
         victim.kill() if options.kind == "kill" else victim.pause()
-        times.append(survivor.first_accepted(began))
+        times.append(seconds_until_accepted(survivor, began))
         if options.kind == "kill":
             victim.start()
         else:
-            victim.go_on()
+            victim.resume()
         # It votes again before the next one ends.
-        cluster.until_led()
-        wait_for_copies(once)
+        cluster.wait_for_leaders()
+        once.wait_for_replicas()
         print(f"  {number + 1:3}: {times[-1] * 1000:6.0f} ms", flush=True)
-    once.told_of(load.finish()[1])
-    cluster.until_led()
+    once.add_acknowledged(load.finish()[1])
+    cluster.wait_for_leaders()
     told = once.check()
     middle, most = statistics.median(times), max(times)
     figures = f"p50 {middle * 1000:.0f} ms, p90 {percentile(times, 0.9) * 1000:.0f} ms, max {most * 1000:.0f} ms"
@@ -73,17 +75,3 @@ def run(cluster, options):
             f"the election timeout is {ELECTION_TIMEOUT_SECONDS * 1000:.0f} ms); {told}")
     assert middle < BOUND, f"{said}: p50 is not below {BOUND * 1000:.0f} ms"
     return said
-
-
-def wait_for_copies(once, wait=60):
-    """Until all copies have reached what the longest had when this began."""
-    for copies in once.copies.values():
-        until = time.monotonic() + wait
-        for copy in copies:
-            copy.read()
-        goal = max(copy.count for copy in copies)
-        while any(copy.count < goal for copy in copies):
-            assert time.monotonic() < until, f"copies do not catch up: {[copy.count for copy in copies]}"
-            time.sleep(0.05)
-            for copy in copies:
-                copy.read()

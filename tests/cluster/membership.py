@@ -1,8 +1,11 @@
 """Brokers of three that lose their disks, or start late: they become voters again by themselves."""
+
 import shutil
 import time
 
-from disturbances import milliseconds, under_load
+from tests.cluster.availability import seconds_until_accepted
+from tests.cluster.disturbances import milliseconds, under_load
+from tests.harness import eventually
 
 REJOINED = "this replica has rejoined its group"
 
@@ -11,20 +14,21 @@ def rejoined(broker):
     return len(broker.log_lines(REJOINED))
 
 
-def until_votes_again(cluster, broker, before, wait=60):
-    """Until every replica of the broker has rejoined, and the leaders have made voters of them."""
-    began = time.monotonic()
-    promoted = f"broker {broker.node} becomes a voter"
-    while time.monotonic() - began < wait:
-        votes = sum(len(other.log_lines(promoted)) for other in cluster.brokers if other.process)
-        if min(rejoined(broker), votes) >= before + cluster.partitions:
-            return time.monotonic() - began
-        time.sleep(0.05)
-    raise AssertionError(f"{rejoined(broker) - before} replicas rejoined in {wait} s\n{cluster.logs()}")
+def until_votes_again(cluster, broker, before):
+    """Returns the seconds until every replica of the broker has rejoined and become a voter."""
+
+    def count():
+        promotions = sum(len(other.log_lines(f"broker {broker.node} becomes a voter")) for other in cluster.brokers)
+        return min(rejoined(broker), promotions) - before
+
+    started = time.monotonic()
+    eventually(f"the promotion of broker {broker.node}", lambda: count() >= cluster.partitions)
+    return time.monotonic() - started
 
 
 def late(cluster, options):
     """Two of three have founded the cluster, the third one comes later."""
+    cluster.start(cluster.brokers[:2])
 
     def disturb():
         third = cluster.brokers[2]
@@ -41,7 +45,7 @@ def wipe(cluster, options):
         victim = cluster.leader()
         before = rejoined(victim)
         victim.kill()
-        shutil.rmtree(victim.data)
+        shutil.rmtree(victim.data_dir)
         time.sleep(0.5)
         victim.start()
         took = until_votes_again(cluster, victim, before)
@@ -53,8 +57,8 @@ def wipe(cluster, options):
         said.append(under_load(cluster, options, disturb))
         other = cluster.others(victims[-1])[0]
         other.kill()
-        cluster.until_led()
-        victims[-1].first_accepted(time.monotonic())
+        cluster.wait_for_leaders()
+        seconds_until_accepted(victims[-1], time.monotonic())
         other.start()
-        cluster.until_led()
+        cluster.wait_for_leaders()
     return "; then ".join(said)

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Topics on three brokers as processes on loopback, with one copy of the catalog only.
 
-    tests/cluster/topics.py [--tidemill PATH]
+  python -m tests.cluster.topics
 
 Brokers have 2, 1 and 2 shards; the default topic has two partitions with one copy each, so that one broker holds
 nothing of it and hears of topics from the others. Checked: a topic created at that broker is known and led
@@ -9,48 +8,29 @@ everywhere, with replicas where they belong; load in it is done exactly once; a 
 makes up for it, with the same records as the others; kills keep everything; repetition creates nothing more; what
 three brokers cannot hold is refused. Exit code 0 only when all held.
 """
-import argparse
+
 import json
-import pathlib
-import sys
-import tempfile
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE), str(HERE.parent / "broker")]
-sys.dont_write_bytecode = True
+from tests.harness import PROCESSES, Cluster, eventually
 
-from checks import eventually  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from common import TIDEMILL  # noqa: E402
-from networks import Loopback  # noqa: E402
-
+# Replicas must find each other although the brokers assign them to different shards.
 SHARDS = [2, 1, 2]
-PROCESS = HERE.parent / "processes" / "straight.bpmn"
-
-
-SECONDS = 40
-
-
-def as_json(broker, *words):
-    return json.loads(broker.run(*words, "--json", timeout=90).stdout)
+PROCESS = PROCESSES / "straight.bpmn"
 
 
 def topics(broker):
-    done = broker.run("topic", "list", "--json", check=False)
-    listed = json.loads(done.stdout)["topics"] if done.returncode == 0 else []
-    return {topic["name"]: topic["partitions"] for topic in listed}
+    return {topic["name"]: topic["partitions"] for topic in broker.json("topic", "list")["topics"]}
 
 
 def records(broker, topic, partition):
-    return broker.run("records", "--topic", topic, "--partition", partition, check=False).stdout.splitlines()
+    return broker.run("records", "--topic", topic, "--partition", partition).stdout.splitlines()
 
 
 def led(brokers, partitions):
     """Whether these brokers agree on a leader of each of the partitions."""
     told = []
     for broker in brokers:
-        done = broker.run("cluster", "status", "--json", check=False)
-        rows = json.loads(done.stdout)["partitions"] if done.returncode == 0 else []
+        rows = broker.json("cluster", "status")["partitions"]
         told.append({row["partition"]: row["leader"] for row in rows if row["partition"] in partitions})
     return all(view == told[0] and len(view) == len(partitions) and None not in view.values() for view in told)
 
@@ -69,30 +49,30 @@ def same_records(brokers, topic, partitions):
         def alike(partition=partition):
             copies = [records(broker, topic, partition) for broker in brokers]
             return copies[0] and all(copy == copies[0] for copy in copies)
-        eventually(f"the same records of partition {partition} everywhere", alike, SECONDS)
+        eventually(f"the same records of partition {partition} everywhere", alike)
 
 
 def check(brokers):
     first, second, third = brokers
     eventually("a broker without a copy of the catalog sees it led",
-               lambda: third.run("topic", "list", check=False).returncode == 0 and led(brokers, {1, 2}), SECONDS)
+               lambda: topics(third) and led(brokers, {1, 2}))
     create = ["topic", "create", "orders", "--partitions", 3, "--replication-factor", 3]
-    created = as_json(third, *create)["partitions"]
+    created = third.json(*create)["partitions"]
     assert created == [3, 4, 5], created
-    eventually("all know it", lambda: all(topics(broker).get("orders") == created for broker in brokers), SECONDS)
-    eventually("all its partitions are led", lambda: led(brokers, set(created)), SECONDS)
-    replicas = {row["partition"]: row["replicas"] for row in as_json(first, "cluster", "status")["partitions"]}
+    eventually("all know it", lambda: all(topics(broker).get("orders") == created for broker in brokers))
+    eventually("all its partitions are led", lambda: led(brokers, set(created)))
+    replicas = {row["partition"]: row["replicas"] for row in first.json("cluster", "status")["partitions"]}
     assert replicas == {1: [0], 2: [1], 3: [2, 0, 1], 4: [0, 1, 2], 5: [1, 2, 0]}, replicas
     print(f"created; {check_load(brokers, 'orders')} instances of load acknowledged and done once", flush=True)
     same_records(brokers, "orders", created)
 
     # Not one of those that a group waits for when it is founded.
-    third.terminate()
-    late = as_json(first, "topic", "create", "late", "--partitions", 2, "--replication-factor", 3)["partitions"]
+    third.stop()
+    late = first.json("topic", "create", "late", "--partitions", 2, "--replication-factor", 3)["partitions"]
     assert late == [6, 7], late
     first.run("deploy", PROCESS, "--topic", "late")
     third.start()
-    eventually("the one that was down knows it", lambda: topics(third).get("late") == late, SECONDS)
+    eventually("the one that was down knows it", lambda: topics(third).get("late") == late)
     same_records(brokers, "late", late)
     print("a broker that was down at a creation has made up for it", flush=True)
 
@@ -101,29 +81,17 @@ def check(brokers):
         victim.start()
     everything = set(range(1, 8))
     eventually("all is led after kills", lambda: all(topics(broker).get("late") == late for broker in brokers)
-               and led(brokers, everything), SECONDS)
-    assert as_json(second, *create)["partitions"] == created
+               and led(brokers, everything))
+    assert second.json(*create)["partitions"] == created
     for words, told in [(["late", "--partitions", 3], "is there with 2"), (["more", "--replication-factor", 4], "but was 4")]:
-        refused = second.run("topic", "create", *words, check=False)
-        assert refused.returncode and told in refused.stderr, refused
+        second.fails(told, "topic", "create", *words)
     print(f"killed and back; {check_load(brokers, 'late')} instances of load acknowledged and done once", flush=True)
     same_records(brokers, "late", late)
 
 
-def main(tidemill):
-    with tempfile.TemporaryDirectory(prefix="tidemill-topics-") as folder:
-        cluster = Cluster(pathlib.Path(folder), tidemill, Loopback(), partitions=2, replicas=1, shards=SHARDS)
-        try:
-            with cluster:
-                check(cluster.brokers)
-        except AssertionError as error:
-            print(f"FAILED: {error}\n{cluster.logs()}")
-            return 1
-    print("all held")
-    return 0
-
-
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--tidemill", type=pathlib.Path, default=TIDEMILL)
-    sys.exit(main(parser.parse_args().tidemill))
+    cluster = Cluster(partitions=2, replicas=1)
+    for member, count in zip(cluster.brokers, SHARDS):
+        member.flags = ["--shards", count]
+    with cluster:
+        check(cluster.brokers)

@@ -1,12 +1,11 @@
 """Brokers of two releases in one cluster under load: each is replaced by the new release and by the old one again, many
 times over. Then the upgrade is finished, and the old release is refused."""
-import json
-import subprocess
 
-from common import PATIENCE_SECONDS
-from failover import wait_for_copies
-from load import Load
-from records import ExactlyOnce
+import json
+
+from tests.cluster.load import Load
+from tests.cluster.records import ExactlyOnce
+from tests.harness import TIDEMILL
 
 LOAD_SECONDS = 30
 KEY_PARTITION_SHIFT = 51
@@ -21,11 +20,11 @@ class Loads:
         self.cluster, self.rate, self.load = cluster, rate, None
         self.keys, self.longest, self.errors = {"instance": set(), "job": set()}, 0, 0
 
-    def go_on(self):
+    def keep_running(self):
         if self.load is None or self.load.process.poll() is not None:
             self.finish()
             self.load = Load(self.cluster, LOAD_SECONDS, rate=self.rate)
-            self.load.until_it_works()
+            self.load.wait_until_started()
 
     def finish(self):
         if self.load is None:
@@ -55,32 +54,35 @@ def longest_pause(history, partitions):
 def replace(cluster, once, loads, binary):
     """Every broker in turn, as soon as all copies follow."""
     for broker in cluster.brokers:
-        loads.go_on()
-        wait_for_copies(once)
-        code = broker.terminate()
-        assert code == 0, f"broker {broker.node} ended with {code}\n{cluster.logs()}"
-        broker.tidemill = binary
+        loads.keep_running()
+        once.wait_for_replicas()
+        broker.stop()
+        broker.binary = binary
         broker.start()
-        cluster.until_led()
+        cluster.wait_for_leaders()
         told = cluster.brokers[0].run("cluster", "upgrade").stdout
         print(f"  broker {broker.node} runs {binary}: {told.strip().splitlines()[-1]}", flush=True)
 
 
 def there_and_back(cluster, options):
+    for broker in cluster.brokers:
+        broker.binary = options.old
+    cluster.start()
+    cluster.wait_for_leaders()
     once, loads = ExactlyOnce(cluster), Loads(cluster, options.upgrade_rate)
     for number in range(options.upgrades):
         print(f"  round {number + 1}", flush=True)
-        replace(cluster, once, loads, options.tidemill)
+        replace(cluster, once, loads, TIDEMILL)
         if number + 1 < options.upgrades:
             replace(cluster, once, loads, options.old)
     loads.finish()
-    cluster.until_led()
+    cluster.wait_for_leaders()
     for broker in cluster.brokers:
         found = [line for words in TROUBLE for line in broker.log_lines(words)]
         assert not found, f"broker {broker.node}: {found[:3]}"
     # The releases may print records differently: those of one are compared.
     once = ExactlyOnce(cluster)
-    once.told_of(loads.keys)
+    once.add_acknowledged(loads.keys)
     told = once.check()
     finish(cluster, options)
     return (f"{options.upgrades} times there, {options.upgrades - 1} times back; {told}; the longest pause of a "
@@ -97,11 +99,10 @@ def finish(cluster, options):
         formats = broker.get("/cluster")["formats"]
         assert formats["inUse"] == formats["newest"], f"broker {broker.node}: {formats}"
     victim = cluster.brokers[2]
-    victim.terminate()
-    command = [options.old, "start", "--data-dir", str(victim.data), "--grpc-addr", victim.grpc, "--http-addr",
-               victim.http, "--peer-addr", victim.peer]
-    refused = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_SECONDS)
-    assert refused.returncode != 0 and "needs Tidemill" in refused.stderr, refused
+    victim.stop()
+    victim.binary = options.old
+    victim.fails_to_start("needs Tidemill")
+    victim.binary = TIDEMILL
     victim.start()
-    cluster.until_led()
+    cluster.wait_for_leaders()
     Load(cluster, 3).finish()

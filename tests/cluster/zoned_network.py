@@ -14,8 +14,8 @@ import struct
 import threading
 import time
 
-from checks import Skipped
-from networks import Namespaces, ip
+from tests.harness import Skipped
+from tests.harness.networks import Namespaces, ip
 
 TUNSETIFF, IFF_TUN, IFF_NO_PI = 0x400454CA, 0x0001, 0x1000
 MTU = 9000

@@ -13,7 +13,8 @@ import tempfile
 import time
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+from tests.harness import ROOT
+
 CACHE = ROOT / ".cache" / "examples"
 WHEELS, VENV, NPM = CACHE / "wheels", CACHE / "venv", CACHE / "npm"
 # A registry can be unavailable for a moment.

@@ -22,10 +22,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-import api
-import dependencies
-from checks import eventually, expect
-from common import PATIENCE_SECONDS, TIDEMILL
+from tests.examples import api, dependencies
+from tests.harness import TIDEMILL, TIMEOUT_SECONDS, eventually, expect, is_listening
 
 BLOCK = re.compile(r"^( *)```([^\n]*)\n(.*?)^\1```$", re.MULTILINE | re.DOTALL)
 FILE_BLOCK = re.compile(r'python title="([\w.]+)"')
@@ -127,7 +125,7 @@ class Reader:
         if failure:
             for process in self.foreground[-5:] + self.background:
                 print(f"$ {process.command}\n{process.output()[-6000:]}")
-        eventually("the broker's exit", lambda: not any(map(api.is_listening, api.DEFAULT_PORTS)), PATIENCE_SECONDS)
+        eventually("the broker's exit", lambda: not any(map(is_listening, api.DEFAULT_ADDRESSES)))
         self.temporary.cleanup()
 
     def follow(self, markdown: str) -> None:
@@ -151,8 +149,8 @@ class Reader:
     def enter(self, command: str) -> None:
         if BROKER.match(command):
             self.start(command)
-            eventually("the broker's start", self.is_broker_listening, PATIENCE_SECONDS)
-            self.run(f"{shlex.quote(str(TIDEMILL.resolve()))} status --wait {PATIENCE_SECONDS}")
+            eventually("the broker's start", self.is_broker_listening)
+            self.run(f"{shlex.quote(str(TIDEMILL.resolve()))} status --wait {TIMEOUT_SECONDS}")
         elif WORKER.match(command):
             self.start(command)
         elif not SKIPPED.match(command):
@@ -195,12 +193,12 @@ class Reader:
 
     def is_broker_listening(self) -> bool:
         self.expect_running()
-        return all(map(api.is_listening, api.DEFAULT_PORTS))
+        return all(map(is_listening, api.DEFAULT_ADDRESSES))
 
     def fill_placeholders(self, command: str) -> str:
         for placeholder, (resource, state, field) in PLACEHOLDERS.items():
             if placeholder in command:
-                key = api.wait_for(resource, state=state)[field]
+                key = api.broker.find(resource, state=state)[0][field]
                 shown = re.search(rf"^{key}\b", self.transcript(), re.MULTILINE)
                 expect(shown, f"no earlier command shows {placeholder} in its first column")
                 command = command.replace(placeholder, key)
@@ -219,4 +217,4 @@ class Reader:
                 self.run(last_command)
             return False
 
-        eventually(f"the output {text!r}", is_printed, PATIENCE_SECONDS, pause=0.25)
+        eventually(f"the output {text!r}", is_printed, pause=0.25)

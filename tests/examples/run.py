@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """Tests the example applications, the tutorial and the README's quick start by running their documented commands.
 
-    tests/examples/run.py [python | typescript | java | go | docs]...
-    tests/examples/run.py install [python | typescript | java | go]...
+  python -m tests.examples.run [python | typescript | java | go | docs]...
+  python -m tests.examples.run install [python | typescript | java | go]...
 
 The pages use the default ports, so the checks run in a private network namespace. That needs `ip`, and `unshare` with
 root or user namespaces. `install` only downloads the dependencies, which a run otherwise does first. The `python` and
@@ -17,15 +16,9 @@ import subprocess
 import sys
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "broker"))
-
-import api
-import dependencies
-import diagrams
-import scenario
-from checks import Skipped, Suite, expect
-from common import ROOT, TARGET
-from reader import Reader, section
+from tests.examples import api, dependencies, diagrams, scenario
+from tests.examples.reader import Reader, section
+from tests.harness import ROOT, TARGET, Skipped, Suite, expect
 
 IN_NAMESPACE = "EXAMPLES_IN_NAMESPACE"
 LINTERS = TARGET / "tools" / "linters" / "bin"
@@ -47,7 +40,7 @@ def restart_in_namespace() -> None:
     user = [] if os.geteuid() == 0 else ["--map-root-user"]
     shell = ["unshare", *user, "--net", "--pid", "--kill-child", "--mount-proc", "sh", "-c"]
     if subprocess.run([*shell, "ip link set lo up"]).returncode == 0:
-        command = [*shell, 'ip link set lo up && "$@"', "sh", sys.executable, *sys.argv]
+        command = [*shell, 'ip link set lo up && "$@"', "sh", sys.executable, *sys.orig_argv[1:]]
         os.execvpe("unshare", command, {**os.environ, IN_NAMESPACE: "1"})
 
 
@@ -105,15 +98,15 @@ def check_agent() -> None:
         (reader.repository / "examples" / "agent" / ".venv").symlink_to(dependencies.VENV)
         page = (ROOT / "examples" / "agent" / "README.md").read_text()
         reader.follow(re.sub(r"python3 -m venv .*\n.*pip install .*\n", "", page))
-        (approved,) = api.search("process-instances")
-        rejected = api.create("support", request="Please refund order A-18.")
-        task = api.wait_for("user-tasks", processInstanceKey=rejected, state="CREATED")
-        api.call("POST", f"/v2/user-tasks/{task['userTaskKey']}/completion", {"variables": {"approved": False}})
+        (approved,) = api.broker.search("process-instances")
+        rejected = api.broker.create("support", {"request": "Please refund order A-18."})
+        task = api.broker.find("user-tasks", processInstanceKey=rejected, state="CREATED")[0]
+        api.broker.call("POST", f"/v2/user-tasks/{task['userTaskKey']}/completion", {"variables": {"approved": False}})
         look_ups = {"look-up-order", "read-policy"}
         for key, tasks, answer in [
             (approved["processInstanceKey"], look_ups | {"approve-refund", "refund"}, "We have refunded 49 EUR."),
             (rejected, look_ups | {"approve-refund", "decline"}, "We cannot refund this order."),
-            (api.create("support", request="Where is A-99?"), look_ups, "We cannot find order A-99."),
+            (api.broker.create("support", {"request": "Where is A-99?"}), look_ups, "We cannot find order A-99."),
         ]:
             found = api.completed_tasks(key), api.variables_of(key).get("answer")
             expect(found == (tasks, answer), f"expected the answer {answer!r}, but found {found}")
@@ -124,10 +117,10 @@ def check_tutorial() -> None:
     require("python")
     with Reader(binary_on_path=False, own_home=True) as reader:
         reader.follow((ROOT / "docs" / "tutorial.md").read_text())
-        (conversion,) = api.search("process-instances", processDefinitionId="conversion")
+        (conversion,) = api.broker.search("process-instances", processDefinitionId="conversion")
         euros = api.variables_of(conversion["processInstanceKey"]).get("euros")
         expect(euros == 73.6 and "GET /rates/USD" in reader.transcript(), f"the conversion returned {euros}")
-        instances = sorted(api.search("process-instances", processDefinitionId="expense"), key=lambda it: it["startDate"])
+        instances = sorted(api.broker.search("process-instances", processDefinitionId="expense"), key=lambda it: it["startDate"])
         keys = [instance["processInstanceKey"] for instance in instances]
         # The last two instances belong to the tutorial's tests.
         paths = [api.completed_tasks(key) - {"reimburse"} for key in keys[:-1]]
@@ -135,12 +128,12 @@ def check_tutorial() -> None:
             paths == [set(), set(), {"check-policy", "review"}, {"check-policy"}, {"check-policy"}], f"paths: {paths}"
         )
         expect(api.variables_of(keys[1]).get("paymentId") == f"PAY-{keys[1]}", "the worker did not set a payment ID")
-        incidents = [(incident["processInstanceKey"], incident["state"]) for incident in api.search("incidents")]
+        incidents = [(incident["processInstanceKey"], incident["state"]) for incident in api.broker.search("incidents")]
         expect(incidents == [(keys[3], "RESOLVED")], f"incidents: {incidents}")
         # The workers and models that the reader ends up with are those of the example applications.
         scenario.check_application(reader)
         reader.follow(section((ROOT / "examples" / "README.md").read_text(), "Try the other paths"))
-        api.wait_for("incidents", state="ACTIVE")
+        api.broker.find("incidents", state="ACTIVE")
         reader.run(python_lint())
 
 
@@ -148,12 +141,12 @@ def check_quick_start() -> None:
     require("python")
     with Reader(own_home=True) as reader:
         reader.follow(section((ROOT / "README.md").read_text(), "Quick start"))
-        (instance,) = api.search("process-instances")
+        (instance,) = api.broker.search("process-instances")
         tasks = api.completed_tasks(instance["processInstanceKey"])
         expect(tasks == {"check-credit", "ship"}, f"the order completed the tasks {tasks}")
         # Only the README's Python worker is left to check this order's credit.
-        order = api.create("order", orderId="A-18", total=9000)
-        api.wait_for("element-instances", processInstanceKey=order, elementId="ship")
+        order = api.broker.create("order", {"orderId": "A-18", "total": 9000})
+        api.broker.find("element-instances", processInstanceKey=order, elementId="ship")
         expect(api.variables_of(order).get("approved") is False, "the worker did not reject the order")
 
 

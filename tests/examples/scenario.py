@@ -1,8 +1,8 @@
 """The behavior that the four example applications share, checked through the API while their workers run."""
 
-import api
-from checks import expect
-from reader import Reader
+from tests.examples import api
+from tests.examples.reader import Reader
+from tests.harness import expect
 
 # Differs from the IBAN in the examples' own tests and pages, so that their output cannot satisfy these checks.
 IBAN = "NL91ABNA0417164300"
@@ -10,14 +10,14 @@ DAY_MS = 86_400_000
 
 
 def submit(category: str, amount: float, iban: str = IBAN) -> str:
-    return api.create("expense", employee="E-7", category=category, amount=amount, iban=iban)
+    return api.broker.create("expense", {"employee": "E-7", "category": category, "amount": amount, "iban": iban})
 
 
 def review(key: str, approved: bool) -> None:
-    task = api.wait_for("user-tasks", processInstanceKey=key, state="CREATED")["userTaskKey"]
-    form = api.call("GET", f"/v2/user-tasks/{task}/form")
+    task = api.broker.find("user-tasks", processInstanceKey=key, state="CREATED")[0]["userTaskKey"]
+    form = api.broker.call("GET", f"/v2/user-tasks/{task}/form")
     expect(form["formId"] == "expense-review", f"the task has the form {form['formId']}")
-    api.call("POST", f"/v2/user-tasks/{task}/completion", {"variables": {"approved": approved}})
+    api.broker.call("POST", f"/v2/user-tasks/{task}/completion", {"variables": {"approved": approved}})
 
 
 def expect_tasks(key: str, *tasks: str) -> None:
@@ -36,16 +36,16 @@ def check_application(reader: Reader) -> None:
     expect_tasks(approved, "review", "reimburse")
     reader.expect_output(f"Paid 49.5 EUR to {IBAN}\nPaid 501 EUR to {IBAN}")
 
-    incident = api.wait_for("incidents", processInstanceKey=invalid, state="ACTIVE")
+    incident = api.broker.find("incidents", processInstanceKey=invalid, state="ACTIVE")[0]
     expect(f"Invalid IBAN: {IBAN} " in incident["errorMessage"], f"unexpected incident: {incident}")
     expect("Paid 77" not in reader.transcript(), "the worker paid to an invalid IBAN")
-    api.call("PUT", f"/v2/element-instances/{invalid}/variables", {"variables": {"iban": IBAN}})
-    api.call("POST", f"/v2/process-instances/{invalid}/incident-resolution")
+    api.broker.call("PUT", f"/v2/element-instances/{invalid}/variables", {"variables": {"iban": IBAN}})
+    api.broker.call("POST", f"/v2/process-instances/{invalid}/incident-resolution")
     expect_tasks(invalid, "reimburse")
 
-    api.wait_for("user-tasks", processInstanceKey=rejected)
+    api.broker.find("user-tasks", processInstanceKey=rejected)
     expect("from E-7" not in reader.transcript(), "the reminder was sent too early")
-    api.call("POST", "/actuator/clock/add", {"offsetMilli": 2 * DAY_MS})
+    api.broker.call("POST", "/actuator/clock/add", {"offsetMilli": 2 * DAY_MS})
     reader.expect_output("Message to managers: An expense from E-7 is waiting for review.")
     review(rejected, approved=False)
     expect_tasks(rejected, "review", "send-reminder", "send-rejection")

@@ -18,7 +18,7 @@ class Api(Http):
         headers = (basic(user) if user else {}) | ({"tidemill-topic": topic} if topic else {})
         return Api(self.http, headers, self.tls, keep_alive)
 
-    def deploy(self, files: Mapping[str, str], status: int = 200, topic: str | None = None) -> Any:
+    def deploy(self, files: Mapping[str, str], status: int | Sequence[int] = 200, topic: str | None = None) -> Any:
         """Deploys texts by file name."""
         parts = [form_part("resources", text.encode(), name) for name, text in files.items()]
         return self.post("deployments", status=status, topic=topic, **multipart(*parts))

@@ -94,6 +94,11 @@ class Cluster:
     def leader(self, partition: int = 1) -> Broker:
         return self.brokers[int(self.wait_for_leaders()[partition])]
 
+    def transfer(self, partition: int, broker: Broker) -> None:
+        """Makes a broker the leader of a partition."""
+        broker.run("cluster", "transfer", "--partition", partition, "--to", broker.node)
+        self.wait_for_leaders()
+
     def running(self) -> list[Broker]:
         return [broker for broker in self.brokers if broker.is_running()]
 

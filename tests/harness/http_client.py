@@ -93,7 +93,7 @@ class Http:
         def attempt() -> Any:
             response = self.request(method, path, body, **options)
             if response.status not in ([status] if isinstance(status, int) else status):
-                raise Refused(response.code, response.text, f"{method} {self.http}{path} {body or ''}")
+                raise Refused(response.code, response.text, f"{method} {path} at {self.http} {body or ''}")
             return response.body
 
         return retry(retry_on, attempt)

@@ -1,54 +1,26 @@
-#!/usr/bin/env python3
 """The history of one broker: its modes, backpressure, large data, and deletion on request.
 
-  lifecycle.py [WORD...]
+  python -m tests.history.lifecycle [WORD...]
 """
 
 import json
-import os
 import pathlib
 import sys
-import urllib.error
-import urllib.request
 import zlib
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "broker"))
-
-from checks import Suite, eventually, expect
-from common import PATIENCE_SECONDS, ROOT, Broker
-from small_disk import SmallDisk
-from sqlite_copy import query_copy
+from tests.broker.small_disk import SmallDisk
+from tests.harness import PROCESSES, Broker, Suite, eventually, expect
+from tests.history.sqlite_copy import query_copy
 
 suite = Suite("history lifecycle")
-FULL = ["--history", "full"]
-ONE_TASK = ROOT / "tests" / "processes" / "one_task.bpmn"
-
-
-def call(broker, path, body=None, method=None):
-    data = None if body is None else json.dumps(body).encode()
-    request = urllib.request.Request(f"http://{broker.http}{path}", data, {"content-type": "application/json"}, method=method)
-    try:
-        with urllib.request.urlopen(request, timeout=PATIENCE_SECONDS) as response:
-            return response.status, json.loads(response.read() or "null")
-    except urllib.error.HTTPError as error:
-        return error.code, json.loads(error.read())
-
-
-def search(broker, entity, filter=None, **more):
-    def settled():
-        status, response = call(broker, f"/v2/{entity}/search", {"filter": filter, **more})
-        expect(status == 200, response)
-        return "incompletePartitions" not in response["page"] and response
-
-    return eventually("the history catches up", settled, seconds=PATIENCE_SECONDS)
+ONE_TASK = PROCESSES / "one_task.bpmn"
 
 
 def create(broker, variables=None, cancel=False, **more):
-    status, response = call(broker, "/v2/process-instances", {"processDefinitionId": "one_task", "variables": {"type": "work", **(variables or {})}, **more})
-    expect(status == 200, response)
+    key = broker.create("one_task", {"type": "work", **(variables or {})}, **more)
     if cancel:
-        expect(call(broker, f"/v2/process-instances/{response['processInstanceKey']}/cancellation", {})[0] == 204, "cancel")
-    return response["processInstanceKey"]
+        broker.post(f"process-instances/{key}/cancellation", {}, 204)
+    return key
 
 
 def files_with(data_dir, secret):
@@ -71,12 +43,10 @@ def modes():
         broker.stop()
         broker.flags = list(flags)
         broker.start()
-        status, response = call(broker, "/v2/process-instances/search", {})
+        status, response = broker.request("POST", "/v2/process-instances/search", {})
         return "off" if status == 403 else "sampled" if response["page"].get("isSampled") else "full"
 
-    broker = Broker()
-    broker.popen = {"env": {name: value for name, value in os.environ.items() if name != "TIDEMILL_HISTORY"}}
-    with broker:
+    with Broker() as broker:
         seen = [mode(), mode("--history", "sampled"), mode(), mode("--history", "off"), mode()]
         expect(seen == ["full", "sampled", "sampled", "off", "off"], seen)
         # Release 0.2 did not store the mode.
@@ -90,9 +60,9 @@ def modes():
 @suite.check("the load generator finds every instance, and notices when the history lacks some")
 def verified_load():
     load = ["load", "--duration", "1", "--warmup", "0", "--quiet", "--verify-history"]
-    with Broker(flags=FULL) as broker:
+    with Broker() as broker:
         broker.run(*load, f"http://{broker.http}")
-        expect(not call(broker, "/v2/jobs/statistics/global")[1]["isIncomplete"], "the statistics are complete")
+        expect(not broker.request("GET", "/v2/jobs/statistics/global").body["isIncomplete"], "the statistics are complete")
     with Broker(flags=["--history", "counts"]) as broker:
         done = broker.run(*load, f"http://{broker.http}", check=False)
         expect(done.returncode and "the history is incomplete" in done.stderr, done.stderr)
@@ -102,14 +72,15 @@ def verified_load():
 @suite.check("a paused history shows in the metrics, then refuses new instances and loses nothing, unless it is skipped")
 def backpressure():
     def try_create():
-        return call(broker, "/v2/process-instances", {"processDefinitionId": "one_task", "variables": {"type": "work"}})
+        return broker.request("POST", "/v2/process-instances", {"processDefinitionId": "one_task", "variables": {"type": "work"}})
 
     def publish():
-        return call(broker, "/v2/messages/publication", {"name": "filler", "correlationKey": "", "variables": {"x": "x" * 1_000_000}})[0]
+        return broker.request("POST", "/v2/messages/publication", {"name": "filler", "correlationKey": "", "variables": {"x": "x" * 1_000_000}}).status
 
-    flags = [*FULL, "--snapshot-log-bytes", "1M", "--log-retention-bytes", "0"]
-    with SmallDisk(1 << 30) as disk, Broker(disk.path, partitions=1, flags=flags) as broker:
-        broker.run("deploy", str(ONE_TASK))
+    # Only the paused history may keep the log from being compacted.
+    flags = ["--snapshot-log-bytes", "1M", "--log-retention-bytes", "0"]
+    with SmallDisk(1 << 30) as disk, Broker(data_dir=disk.path / "data", partitions=1, flags=flags) as broker:
+        broker.run("deploy", ONE_TASK)
         broker.run("sinks", "pause", "history", "--seconds", "600")
         eventually("the metric", lambda: broker.metric("tidemill_sink_stopped") == 1)
         keys = {create(broker, cancel=True)}
@@ -120,7 +91,7 @@ def backpressure():
 
         broker.run("sinks", "resume", "history")
         eventually("the end of the backpressure", lambda: broker.metric("tidemill_sink_backpressure") == 0)
-        found = search(broker, "process-instances")
+        found = broker.search_page("process-instances", {})
         expect({item["processInstanceKey"] for item in found["items"]} == keys and not found["page"]["completeSince"], found)
 
         broker.run("sinks", "pause", "history", "--seconds", "600")
@@ -131,11 +102,11 @@ def backpressure():
 
 @suite.check("no file is mapped for writing, which would raise SIGBUS on a full disk")
 def no_writable_mappings():
-    with Broker(partitions=1, flags=FULL) as broker:
-        broker.run("deploy", str(ONE_TASK))
+    with Broker(partitions=1) as broker:
+        broker.run("deploy", ONE_TASK)
         create(broker, cancel=True)
         for entity in ("process-instances", "element-instances"):
-            expect(search(broker, entity)["items"], entity)
+            expect(broker.search(entity), entity)
         mappings = pathlib.Path(f"/proc/{broker.process.pid}/maps").read_text().splitlines()
         writable = [line for line in mappings if str(broker.data_dir) in line and " rw-s " in line]
         expect(not writable, writable)
@@ -143,74 +114,75 @@ def no_writable_mappings():
 
 @suite.check("a history that is enabled late has the running instances with their labels, and reports the gap")
 def late():
+    # The log must be compacted, so that the history cannot be rebuilt from it.
     with Broker(partitions=1, flags=["--history", "off", "--snapshot-log-bytes", "64K", "--log-retention-bytes", "0"]) as broker:
-        broker.run("deploy", str(ONE_TASK))
+        broker.run("deploy", ONE_TASK)
         create(broker, cancel=True)
         key = create(broker, businessId="B19", tags=["x"])
 
         def is_compacted():
-            call(broker, "/v2/messages/publication", {"name": "filler", "correlationKey": "", "variables": {"x": "x" * 500_000}})
-            return json.loads(broker.page(1, 0)[0])["position"] > 50
+            broker.request("POST", "/v2/messages/publication", {"name": "filler", "correlationKey": "", "variables": {"x": "x" * 500_000}})
+            return json.loads(broker.record_page(1, 0)[0])["position"] > 50
 
         eventually("the compaction", is_compacted, pause=0)
         broker.stop()
         broker.flags[1] = "full"
         broker.start()
-        found = search(broker, "process-instances", {"state": {"$in": ["ACTIVE", "TERMINATED", "SUSPENDED"]}})
+        found = broker.search_page("process-instances", {"filter": {"state": {"$in": ["ACTIVE", "TERMINATED", "SUSPENDED"]}}})
         items = [(item["processInstanceKey"], item["businessId"], item["tags"]) for item in found["items"]]
         expect(items == [(key, "B19", ["x"])] and found["page"]["completeSince"], found)
-        expect(call(broker, "/v2/jobs/statistics/global")[1]["isIncomplete"], "the statistics report the gap")
+        expect(broker.request("GET", "/v2/jobs/statistics/global").body["isIncomplete"], "the statistics report the gap")
 
 
 @suite.check("deleted instances, batches and definitions leave no trace in the files")
 def deletion():
-    with Broker(flags=FULL) as broker:
-        broker.run("deploy", str(ONE_TASK))
+    with Broker() as broker:
+        broker.run("deploy", ONE_TASK)
         kept, running = create(broker, {"name": "Kept Person"}, cancel=True), create(broker, {"name": "Erika One"}, businessId="Erika")
-        search(broker, "variables")
+        broker.search_page("variables", {})
         path = f"/v2/process-instances/{running}/deletion"
-        expect(call(broker, path, {})[0] == 409, "a running instance stays")
+        expect(broker.request("POST", path, {}).status == 409, "a running instance stays")
         broker.run("cancel", running)
-        search(broker, "variables")
+        broker.search_page("variables", {})
         expect(files_with(broker.data_dir, "Erika"), "the test finds the value before the deletion")
-        expect([call(broker, path, {})[0] for _ in range(2)] == [204, 404], "it is deleted once")
+        expect([broker.request("POST", path, {}).status for _ in range(2)] == [204, 404], "it is deleted once")
         expect(not files_with(broker.data_dir, "Erika"), files_with(broker.data_dir, "Erika"))
 
         ended = {create(broker, {"name": "Max Many"}, cancel=True) for _ in range(5)}
         active = create(broker, {"name": "Max Many"})
         by_name = {"variables": [{"name": "name", "value": '"Max Many"'}]}
-        batch = call(broker, "/v2/process-instances/deletion", {"filter": by_name})[1]["batchOperationKey"]
-        eventually("the batch", lambda: call(broker, f"/v2/batch-operations/{batch}")[1]["state"] == "COMPLETED")
-        left = {item["processInstanceKey"] for item in search(broker, "process-instances")["items"]}
+        batch = broker.request("POST", "/v2/process-instances/deletion", {"filter": by_name}).body["batchOperationKey"]
+        eventually("the batch", lambda: broker.request("GET", f"/v2/batch-operations/{batch}").body["state"] == "COMPLETED")
+        left = {item["processInstanceKey"] for item in broker.search("process-instances")}
         expect(left == {kept, active}, f"{left}; {ended} were to be deleted")
 
-        path = f"/v2/resources/{search(broker, 'process-definitions')['items'][0]['processDefinitionKey']}/deletion"
+        path = f"/v2/resources/{broker.search('process-definitions')[0]['processDefinitionKey']}/deletion"
         broker.run("cancel", active)
-        expect([call(broker, path, body)[0] for body in ({}, {"deleteHistory": True})] == [200, 200], "also after its deletion")
+        expect([broker.request("POST", path, body).status for body in ({}, {"deleteHistory": True})] == [200, 200], "also after its deletion")
         broker.kill()
         broker.start()
         for entity in ("process-definitions", "process-instances", "element-instances", "variables", "jobs"):
-            expect(not search(broker, entity)["items"], f"{entity} are left")
+            expect(not broker.search(entity), f"{entity} are left")
         expect(not files_with(broker.data_dir, "Kept Person") + files_with(broker.data_dir, "one_task"), files_with(broker.data_dir, "one_task"))
 
 
 @suite.check("large values and instances are kept whole, and large pages are complete or refused")
 def large():
-    with Broker(partitions=1, flags=FULL) as broker:
-        broker.run("deploy", str(ONE_TASK))
+    with Broker(partitions=1) as broker:
+        broker.run("deploy", ONE_TASK)
         key, values = create(broker), {f"v{number:02}": f"{number}" + "x" * (1 << 20) for number in range(20)}
         for name, value in values.items():
-            expect(call(broker, f"/v2/element-instances/{key}/variables", {"variables": {name: value}}, "PUT")[0] == 204, name)
+            expect(broker.request("PUT", f"/v2/element-instances/{key}/variables", {"variables": {name: value}}).status == 204, name)
         broker.run("cancel", key)
-        expect(len(search(broker, "process-instances", {"state": "TERMINATED"})["items"]) == 1, "too large for the archive")
+        expect(len(broker.search_page("process-instances", {"filter": {"state": "TERMINATED"}})["items"]) == 1, "too large for the archive")
         path = "/v2/variables/search?truncateValues=false"
-        first = call(broker, path, {})[1]
-        rest = call(broker, path, {"page": {"after": first["page"]["endCursor"]}})[1]
+        first = broker.request("POST", path, {}).body
+        rest = broker.request("POST", path, {"page": {"after": first["page"]["endCursor"]}}).body
         expect(first["page"]["isTruncated"] and "isTruncated" not in rest["page"], first["page"])
         expect({item["name"]: json.loads(item["value"]) for item in first["items"] + rest["items"]} == {"type": "work", **values}, "all values")
-        names = [item["name"] for item in call(broker, path, {"page": {"from": 18}})[1]["items"]]
-        expect(names == ["v17", "v18", "v19"] and call(broker, path, {"page": {"from": 1}})[0] == 400, names)
-        expect(call(broker, f"/v2/process-instances/{key}/deletion", {})[0] == 204 and not search(broker, "variables")["items"], key)
+        names = [item["name"] for item in broker.request("POST", path, {"page": {"from": 18}}).body["items"]]
+        expect(names == ["v17", "v18", "v19"] and broker.request("POST", path, {"page": {"from": 1}}).status == 400, names)
+        expect(broker.request("POST", f"/v2/process-instances/{key}/deletion", {}).status == 204 and not broker.search("variables"), key)
 
 
 if __name__ == "__main__":

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Compares the search API of real brokers with a naive model of the committed records.
 
-  oracle.py [--seeds FIRST..END] [--per-cluster N] [--postgres]
+  python -m tests.history.oracle [--seeds FIRST..END] [--per-cluster N] [--postgres]
 
 Each seed deploys random processes, runs random operations, and checks random filters, sort orders and page walks. The
 operations include restarts, leader changes, deletions, and a clock that moves by days in both directions. Seeds share a
@@ -15,31 +14,22 @@ history then keeps only one day, and the clock moves ahead by days, so most fini
 import argparse
 import collections
 import contextlib
-import http.client
 import json
-import pathlib
 import random
-import sys
-import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "broker"))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "sinks"))
-
-import processes
 from camunda_orchestration_sdk import models as sdk
-from checks import eventually
-from cluster import Cluster
-from common import PATIENCE_SECONDS, TIDEMILL
-from harness import add, wait_until_exported
-from model import ENTITIES, Model
-from networks import Loopback
-from postgres_server import Database, Server
-from queries import Queries, wire
-from sqlite_copy import query_copy
+
+from tests.harness import Cluster, eventually, same
+from tests.history import processes
+from tests.history.model import ENTITIES, Model
+from tests.history.queries import Queries, wire
+from tests.history.sqlite_copy import query_copy
+from tests.sinks.exports import add, wait_until_exported
+from tests.sinks.postgres_server import Database, Server
 
 PARTITIONS = 2
-FLAGS = ["--history", "full", "--controlled-clock", "--allow-purge"]
+# The operations include purges and clock changes.
+FLAGS = ["--controlled-clock", "--allow-purge"]
 DAY_MS = 86_400_000
 # For each entity: the SDK's prefix of its models, and the field by which one item is fetched.
 SCHEMAS = {
@@ -73,31 +63,22 @@ class Run:
     def __init__(self, cluster):
         self.cluster, self.model, self.rng = cluster, Model(), random.Random(0)
         self.positions = dict.fromkeys(range(1, PARTITIONS + 1), 0)
-        self.connections, self.counts, self.process_ids = {}, collections.Counter(), []
-        self.leaders = cluster.until_led()
+        self.counts, self.process_ids = collections.Counter(), []
+        self.leaders = cluster.wait_for_leaders()
         self.deploy("price.dmn", processes.DECISION)
 
-    def send(self, method, path, body=None, broker=None, kind="application/json"):
-        broker = broker or self.rng.choice(self.cluster.brokers)
-        if broker.node not in self.connections:
-            self.connections[broker.node] = http.client.HTTPConnection(broker.http, timeout=PATIENCE_SECONDS)
-        data = body if isinstance(body, bytes | None) else json.dumps(body)
-        self.connections[broker.node].request(method, path, data, {"content-type": kind})
-        response = self.connections[broker.node].getresponse()
-        return response.status, response.read()
+    def any_broker(self):
+        return self.rng.choice(self.cluster.brokers)
 
     def command(self, path, body=None, method="POST"):
         """The model may be behind, so a command can be rejected."""
-        status, text = self.send(method, f"/v2/{path}", body or {})
-        assert status in (200, 204, 404, 409, 503), f"{path} {body}: {status} {text}"
-        return json.loads(text) if status == 200 else None
+        return self.any_broker().call(method, path, body or {}, (200, 204, 404, 409))
 
     def query(self, path, body=None):
-        status, text = self.send("GET" if body is None else "POST", f"/v2/{path}", body)
-        if status == 503 and b"PostgreSQL" in text:
+        status, response = self.any_broker().request("GET" if body is None else "POST", path, body)
+        if status == 503 and "PostgreSQL" in response["detail"]:
             raise Unsettled
-        assert status == 200, f"{path} {body}: {status} {text[:500]}"
-        response = json.loads(text)
+        assert status == 200, f"{path} {body}: {status} {response}"
         page = response.get("page", {})
         if "incompletePartitions" in page or "missingPartitions" in page:
             raise Unsettled
@@ -105,21 +86,15 @@ class Run:
         return response
 
     def deploy(self, name, content):
-        form = f'--b\r\nContent-Disposition: form-data; name="resources"; filename="{name}"\r\n\r\n{content}\r\n--b--\r\n'
-        status, text = self.send("POST", "/v2/deployments", form.encode(), kind="multipart/form-data; boundary=b")
-        assert status == 200, f"{text}\n{content}"
+        self.any_broker().deploy({name: content})
 
     def read_records(self):
         """Returns whether there were new ones."""
         before = dict(self.positions)
         for partition in self.positions:
             leader = self.cluster.brokers[self.leaders[partition]]
-            while True:
-                status, text = self.send("GET", f"/records?partition={partition}&from={self.positions[partition]}", broker=leader)
-                assert status == 200, text
-                if not text:
-                    break
-                for record in map(json.loads, text.splitlines()):
+            while lines := leader.record_page(partition, self.positions[partition]):
+                for record in map(json.loads, lines):
                     self.model.take(record)
                     self.positions[partition] = record["position"] + 1
         return before != self.positions
@@ -162,21 +137,18 @@ class Run:
         rng, cluster = self.rng, self.cluster
         broker = rng.choice(cluster.brokers)
         if cluster.size > 1 and rng.random() < 0.6:
-            self.send("POST", f"/cluster/transfer?partition={rng.randint(1, PARTITIONS)}&to={broker.node}")
+            cluster.transfer(rng.randint(1, PARTITIONS), broker)
         else:
             broker.kill()
             broker.start()
-            self.connections.pop(broker.node, None)
-        self.leaders = cluster.until_led()
-        cluster.brokers[0].run("status", "--wait", PATIENCE_SECONDS)
+        self.leaders = cluster.wait_for_leaders()
+        cluster.wait_until_healthy()
 
     def purge(self):
         """Afterwards, the cluster must look as if it had only the records after the purge."""
-        status, text = self.send("POST", "/actuator/cluster/purge")
-        assert status == 202, text
+        change = self.any_broker().post("/actuator/cluster/purge", status=202)["changeId"]
         for broker in self.cluster.brokers:
-            topology = json.loads(self.send("GET", "/v2/topology", broker=broker)[1])
-            assert topology["lastCompletedChangeId"] == str(json.loads(text)["changeId"]), topology
+            same(broker.get("topology")["lastCompletedChangeId"], str(change))
         self.model, self.process_ids = Discard(), []
         self.read_records()
         self.model = Model()
@@ -184,10 +156,10 @@ class Run:
         self.deploy("price.dmn", processes.DECISION)
 
     def move_clock(self, offset_ms):
-        self.send("POST", "/actuator/clock/add", {"offsetMilli": offset_ms})
+        self.any_broker().call("POST", "/actuator/clock/add", {"offsetMilli": offset_ms})
 
     def reset_clock(self):
-        self.send("DELETE", "/actuator/clock")
+        self.any_broker().call("DELETE", "/actuator/clock")
 
     def before_checks(self):
         pass
@@ -258,19 +230,22 @@ class Run:
         self.items = self.model.items()
 
     def settled(self, check, seed):
-        """Repeats a check that fails while records still arrive."""
-        for _ in range(50):
+        """Repeats a comparison only if the response was marked as incomplete, or the log has records that the model lacked."""
+
+        def attempt():
             try:
-                return check(Queries(random.Random(seed), self.items, self.model.batches))
-            except (AssertionError, Unsettled) as error:
-                with contextlib.suppress(AssertionError):
-                    self.leaders = self.cluster.until_led()
-                    eventually("more records", self.read_records, seconds=1)
-                    self.refresh()
-                    continue
-                if not isinstance(error, Unsettled):
+                check(Queries(random.Random(seed), self.items, self.model.batches))
+                return True
+            except Unsettled:
+                self.read_records()
+            except AssertionError:
+                self.leaders = self.cluster.wait_for_leaders()
+                if not self.read_records():
                     raise
-        raise AssertionError("the cluster does not come to rest")
+            self.refresh()
+            return False
+
+        eventually("a comparison without concurrent changes", attempt)
 
     def entity(self, queries):
         return queries.rng.choice([entity for entity in [*ENTITIES, "process-instances", "process-instances"] if self.items[entity]])
@@ -384,7 +359,7 @@ class ExportingRun(Run):
     def archived(self):
         """The keys of the finished instances that the leaders' own files still have."""
         for partition, leader in self.leaders.items():
-            for path in self.cluster.brokers[leader].data.glob(f"history/{partition}/ended/*.db"):
+            for path in self.cluster.brokers[leader].data_dir.glob(f"history/{partition}/ended/*.db"):
                 yield from (key for (key,) in query_copy(path, "SELECT key FROM instance"))
 
     def seed(self, seed):
@@ -406,16 +381,17 @@ def main():
     (first, end), step, counts = map(int, arguments.seeds.split("..")), arguments.per_cluster, collections.Counter()
     for start in range(first, end, step):
         size = 1 if start // step % 2 == 0 else 3
-        with tempfile.TemporaryDirectory(prefix="tidemill-oracle-") as folder, contextlib.ExitStack() as stack:
+        with contextlib.ExitStack() as stack:
             server = stack.enter_context(Server(settings=["fsync=off"])) if arguments.postgres else None
-            with Cluster(pathlib.Path(folder), TIDEMILL, Loopback(), size, PARTITIONS, flags=[*FLAGS, "--history-days", 1 if server else 36500]) as cluster:
+            # The model has no retention, so instances may expire only if PostgreSQL has them.
+            with Cluster(size, partitions=PARTITIONS, flags=[*FLAGS, "--history-days", 1 if server else 36500]) as cluster:
                 run = ExportingRun(cluster, Database(server)) if server else Run(cluster)
                 for seed in range(start, min(start + step, end)):
                     try:
                         run.seed(seed)
                     except Exception:
                         flags = f"--seeds {start}..{seed + 1} --per-cluster {step}" + " --postgres" * arguments.postgres
-                        print(f"FAIL seed {seed}: oracle.py {flags}\n{cluster.logs()}")
+                        print(f"FAIL seed {seed}: python -m tests.history.oracle {flags}")
                         raise
                 counts += run.counts + collections.Counter({entity: len(rows) for entity, rows in run.items.items()})
     assert counts["expired instances"] or not arguments.postgres, "the embedded history has expired nothing"

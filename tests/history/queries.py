@@ -5,8 +5,8 @@ import functools
 import json
 import re
 
-from model import EPOCH
-from processes import VALUES
+from tests.history.model import EPOCH
+from tests.history.processes import VALUES
 
 DATE = re.compile(r"(Date|Time|^deadline)$")
 ENUMS = {"state", "errorType", "messageSubscriptionState", "messageSubscriptionType"}

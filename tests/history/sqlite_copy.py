@@ -5,7 +5,7 @@ import pathlib
 import sqlite3
 import tempfile
 
-from checks import eventually
+from tests.harness import eventually
 
 
 def read_files(path):

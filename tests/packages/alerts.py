@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Evaluates dashboards/alerts.yaml with promtool.
 
 Every alert has a fault that must trigger it, next to a healthy and much busier cluster that must neither hide the fault nor
@@ -6,17 +5,12 @@ be blamed for it.
 """
 
 import json
-import pathlib
 import re
-import shutil
 import subprocess
 import sys
 import tempfile
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.append(str(ROOT / "tests" / "broker"))
-
-from checks import Skipped, Suite, expect  # noqa: E402
+from tests.harness import ROOT, Suite, expect, require
 
 RULES = ROOT / "dashboards" / "alerts.yaml"
 MINUTES = 300
@@ -116,8 +110,7 @@ def case(name, series, firing):
 
 
 def promtool(*arguments):
-    if not shutil.which("promtool"):
-        raise Skipped("promtool is missing")
+    require("promtool")
     done = subprocess.run(["promtool", *map(str, arguments)], capture_output=True, text=True)
     expect(done.returncode == 0, done.stdout + done.stderr)
 

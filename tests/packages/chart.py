@@ -72,10 +72,9 @@ def render(helm: str, chart: pathlib.Path, values: dict) -> str:
 def main():
     """Checks the chart as ./package packs it, then renders its defaults."""
     import kubernetes_validate
+    from tests.packages.release.facts import Release
 
-    sys.path.insert(0, str(ROOT / "packaging"))
-    from release import chart
-    from release.facts import Release
+    from tests.packages.release import chart
 
     with tempfile.TemporaryDirectory() as folder:
         release = Release.of(ROOT, pathlib.Path(folder))

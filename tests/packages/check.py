@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Installs, starts, upgrades and removes what ./package has made, in roots of their own: `./package --check`. With a binary
 as its argument, it packs that one first.
 
@@ -16,6 +15,8 @@ import subprocess
 import sys
 import tarfile
 import tempfile
+
+from tests.harness import ORDER, Skipped, Suite
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
@@ -123,10 +124,6 @@ def base():
     return folder
 
 
-class Skipped(Exception):
-    """Why a check cannot run on this machine."""
-
-
 class Machine:
     """A root with its own processes and network."""
 
@@ -163,9 +160,9 @@ def machine():
 
 def older(out, kind, processor):
     """The same package as of an earlier version: what an upgrade starts from while there is no earlier release."""
-    sys.path.insert(0, str(ROOT / "packaging"))
-    from release import system_packages
-    from release.facts import Release
+    from tests.packages.release.facts import Release
+
+    from tests.packages.release import system_packages
 
     release = Release.of(ROOT, out)
     with tempfile.TemporaryDirectory() as folder:
@@ -182,7 +179,7 @@ def life_of(out, kind, processor, install, remove):
     name = {"deb": f"*_{DEB[processor]}.deb", "rpm": f"*.{processor}.rpm"}[kind]
     (package,) = out.glob(name)
     with machine() as there:
-        there.put(ROOT / "samples" / "order.bpmn")
+        there.put(ORDER)
         there.sh(install + there.put(older(out, kind, processor)))
         there.sh("getent passwd tidemill; systemd-analyze --man=no verify /usr/lib/systemd/system/tidemill.service")
         there.sh(FIRST)
@@ -287,19 +284,10 @@ def main(out, binary=None):
     if binary:
         subprocess.run([ROOT / "package", "--binary", binary, "--out", out], check=True)
     processor = os.uname().machine
-    counts = {"PASS": 0, "FAIL": 0, "SKIP": 0}
+    suite = Suite("packages")
     for check in checks:
-        try:
-            check(out, processor)
-            result, note = "PASS", ""
-        except Skipped as reason:
-            result, note = "SKIP", f": {reason}"
-        except Exception as error:  # one check that fails must not hide the others
-            result, note = "FAIL", f": {error}"
-        counts[result] += 1
-        print(f"{result} packages: {check.__name__}{note}", flush=True)
-    print(f"packages: {counts['PASS']} passed, {counts['FAIL']} failed, {counts['SKIP']} skipped")
-    return 1 if counts["FAIL"] else 0
+        suite.one(check.__name__, check, out, processor)
+    return suite.tally()
 
 
 if __name__ == "__main__":

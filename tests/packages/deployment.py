@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The Helm chart as helm renders it, the image's files and the systemd unit, checked without a cluster or root."""
 
 import base64
@@ -15,23 +14,19 @@ import tarfile
 import tempfile
 import tomllib
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path += [str(ROOT / "tests" / "broker"), str(ROOT / "packaging")]
+from tests.packages.release.facts import Release
 
-import chart  # noqa: E402
-from certificates import server_certificate  # noqa: E402
-from checks import Skipped, Suite, eventually, expect  # noqa: E402
-from common import PATIENCE_SECONDS, TIDEMILL, Broker  # noqa: E402
-from release import image  # noqa: E402
-from release.facts import Release  # noqa: E402
+from tests.harness import ROOT, TIDEMILL, Broker, Skipped, Suite, expect, require
+from tests.harness.certificates import server_certificate
+from tests.packages import chart
+from tests.packages.release import image
 
 suite = Suite("deployment")
 OIDC = {"oidc-issuer": "https://login.invalid", "oidc-audience": ["tidemill"]}
 
 
 def helm(verb, values, *arguments):
-    if not shutil.which("helm"):
-        raise Skipped("helm is missing")
+    require("helm")
     command = ["helm", verb, *arguments, str(chart.CHART), "--values", "-", "--kube-version", chart.KUBERNETES[0]]
     return subprocess.run(command, input=json.dumps(values), capture_output=True, text=True)
 
@@ -135,14 +130,13 @@ def upgrade_guard():
         hosts.write_text(f"{broker.grpc.rsplit(':', 1)[0]} {wildcard.replace('*', 'shop-tidemill-0')}\n")
         hook = [str(TIDEMILL), *container["lifecycle"]["preStop"]["exec"]["command"][1:]]
         script = 'mount --bind "$0" /etc/hosts && exec "$@"'
-        broker.launch()
-        try:
-            eventually("the start", lambda: "ready" in broker.log(), seconds=PATIENCE_SECONDS)
+        # The certificate is not valid for the loopback address. The hook verifies the name.
+        broker.tls = ssl.create_default_context(cafile=ca)
+        broker.tls.check_hostname = False
+        with broker:
             command = ["unshare", "-rm", "sh", "-c", script, str(hosts), *hook]
             done = subprocess.run(command, env=environment, capture_output=True, text=True)
             expect(done.returncode == 0, done.stdout + done.stderr)
-        finally:
-            broker.kill()
 
 
 @suite.check("the image has CA certificates where the broker looks for them")

@@ -12,14 +12,15 @@ import socketserver
 import subprocess
 import threading
 import time
-import urllib.request
 
 import dns.message
 import dns.rcode
 import dns.rdatatype
 import dns.rrset
-from networks import Namespaces, ip
-from release.image import DATA, ENVIRONMENT, USER
+from tests.packages.release.image import DATA, ENVIRONMENT, USER
+
+from tests.harness import Broker, Http, Refused, eventually
+from tests.harness.networks import Namespaces, ip
 
 DOMAIN = "default.svc.cluster.local"
 # The search list that the kubelet writes into resolv.conf.
@@ -71,16 +72,17 @@ class NameServer(socketserver.ThreadingUDPServer):
         socket.sendto(response.to_wire(), client)
 
 
-class Pod:
+class Pod(Broker):
     """One container of a pod, from its first start to the removal of its volume."""
 
     def __init__(self, network, node, stateful_set, settings, folder):
+        super().__init__()
         self.network, self.node, self.folder = network, node, folder
         self.spec = stateful_set["spec"]["template"]["spec"]
         (self.container,) = self.spec["containers"]
         self.name = f"{stateful_set['metadata']['name']}-{node}"
         self.root, self.log_path = folder / self.name, folder / f"{self.name}.log"
-        self.process, self.is_leaving = None, False
+        self.is_leaving = False
         self.mount(settings)
 
     def mount(self, settings):
@@ -98,7 +100,7 @@ class Pod:
         place.write_text(settings["data"][mounts["settings"]["subPath"]])
         shutil.copytree(self.folder / "peer-tls", self.root / mounts["peer-tls"]["mountPath"].lstrip("/"))
 
-    def environment(self):
+    def variables(self):
         """Of the image, then that of the chart, whose values may name earlier ones."""
         fields = {"metadata.name": self.name, f"metadata.labels['{INDEX_LABEL}']": str(self.node)}
         found = {**ENVIRONMENT, **RUNTIME}
@@ -107,23 +109,25 @@ class Pod:
             found[variable["name"]] = expanded(value, found)
         return found
 
-    def command(self, *words):
+    def in_container(self, *words):
         """As the container's user in its root and network."""
-        environment = self.environment()
+        environment = self.variables()
         inside = [shutil.which("chroot"), f"--userspec={USER}:{USER}", self.root, "/usr/bin/tidemill",
                   *(expanded(word, environment) for word in words)]
         variables = [f"{name}={value}" for name, value in environment.items()]
         script = ["unshare", "--mount", "/bin/sh", "-euc", IN_ROOT, "-", self.root, *variables, *inside]
-        return self.network.command(self.node, [str(word) for word in script])
+        return [*self.network.prefix(self.node), *map(str, script)]
 
-    def start(self, binary):
-        """With the binary of some image, at a new address."""
+    def command(self):
+        return self.in_container(*self.container["args"])
+
+    def launch(self):
+        """Each start has a new address, and copies `self.binary` into the image."""
         self.network.move(self.node)
+        self.grpc, self.http, self.rest, _ = self.network.addresses(self.node)
         (self.root / "usr/bin/tidemill").unlink(missing_ok=True)
-        shutil.copy(binary, self.root / "usr/bin/tidemill")
-        with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen(self.command(*self.container["args"]), stdout=log, stderr=log,
-                                            stdin=subprocess.DEVNULL)
+        shutil.copy(self.binary, self.root / "usr/bin/tidemill")
+        super().launch()
         self.is_leaving = False
 
     def stop(self):
@@ -131,43 +135,30 @@ class Pod:
         self.is_leaving, began = True, time.monotonic()
         program, *words = self.container["lifecycle"]["preStop"]["exec"]["command"]
         assert program == "/usr/bin/tidemill", program
-        asked = subprocess.run(self.command(*words), capture_output=True, text=True)
+        asked = subprocess.run(self.in_container(*words), capture_output=True, text=True)
         assert asked.returncode == 0, f"{self.name} may not stop: {asked.stdout}{asked.stderr}"
         self.process.send_signal(signal.SIGTERM)
         code = self.process.wait(self.spec["terminationGracePeriodSeconds"] - (time.monotonic() - began))
         assert code == 0, f"{self.name} ended with {code}"
-
-    def kill(self):
-        if self.process and self.process.poll() is None:
-            self.process.kill()
-            self.process.wait()
 
     def passes(self, probe):
         """Whether the broker passes a probe of the chart now."""
         asked = self.container[probe]["httpGet"]
         (port,) = (it["containerPort"] for it in self.container["ports"] if it["name"] == asked["port"])
         try:
-            url = f"http://{self.network.address(self.node)}:{port}{asked['path']}"
-            with urllib.request.urlopen(url, timeout=self.container[probe].get("timeoutSeconds", 1)) as answer:
-                return answer.status < 400
-        except OSError:
+            client = Http(f"{self.network.address(self.node)}:{port}")
+            return client.request("GET", asked["path"], timeout=self.container[probe].get("timeoutSeconds", 1)).status < 400
+        except Refused:  # For the kubelet, no response is a failed probe.
             return False
 
-    def until_ready(self):
-        """First the startup probe, then the others count."""
-        for probe in ("startupProbe", "readinessProbe", "livenessProbe"):
-            about = self.container[probe]
-            for _ in range(about.get("failureThreshold", 3) if probe != "readinessProbe" else 300):
-                assert self.process.poll() is None, f"{self.name} ended with {self.process.returncode}"
-                if self.passes(probe):
-                    break
-                time.sleep(about["periodSeconds"])
-            else:
-                raise AssertionError(f"{self.name} does not pass its {probe}")
-
-    @property
-    def http(self):
-        return f"{self.network.address(self.node)}:9600"
+    def wait_until_ready(self):
+        """Each probe must pass before the kubelet would restart the pod. A failing readiness probe causes no restart."""
+        for name in ("startupProbe", "readinessProbe", "livenessProbe"):
+            probe = self.container[name]
+            attempts = 300 if name == "readinessProbe" else probe.get("failureThreshold", 3)
+            eventually(f"the {name} of {self.name}", lambda name=name: not self.is_running() or self.passes(name),
+                       seconds=attempts * probe["periodSeconds"])
+            assert self.is_running(), f"{self.name} has exited with code {self.process.returncode}"
 
 
 def expanded(text, environment):

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Compares normalised record streams with the golden ones and prints the first difference of each readably.
 
-    compare.py [--golden FOLDER] FOLDER [scenario ...]
+  python -m tests.records.compare [--golden FOLDER] FOLDER [scenario ...]
 
 Where Zeebe 8.6.0 itself is wrong, `corrected/` has the stream that is right, and corrected/README.md says why; with
 --golden only the streams of that folder count.

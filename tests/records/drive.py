@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Runs record scenarios against any Zeebe-compatible gateway and keeps the record streams they cause.
 
-    drive.py --gateway HOST:PORT --records SOURCE --out FOLDER [scenario ...]
+  python -m tests.records.drive --gateway HOST:PORT --records SOURCE --out FOLDER [scenario ...]
 
 SOURCE says where the broker's record stream is read from:
     file:PATH      a file that grows; every line that holds a JSON object with a "valueType" counts. The log
@@ -19,12 +18,14 @@ import json
 import pathlib
 import sys
 
-from normalise import normalise
-from scenario import Scenario
-from sources import open_source
+from tests.records.normalise import normalise
+from tests.records.scenario import Scenario
+from tests.records.sources import open_source
 
 HERE = pathlib.Path(__file__).resolve().parent
 SCENARIOS = HERE / "scenarios"
+# Two such delays in a row can be mistaken for the silence that ends a step.
+STALL_SECONDS = 0.05
 
 
 def parse_arguments():
@@ -75,7 +76,10 @@ def main():
             failed.append(name)
             continue
         finally:
+            if source.delay_seconds > STALL_SECONDS:
+                print(f"{name}: STALLED for {source.delay_seconds:.3f} s", flush=True)
             scenario.clean_up()
+            source.delay_seconds = 0
         if arguments.raw:
             write_lines(pathlib.Path(arguments.raw) / f"{name}.jsonl", records)
         write_lines(

@@ -1,15 +1,10 @@
 """Exports a broker's log with a file sink, and turns the documents into streams that compare.py can check."""
 
 import json
-import pathlib
-import sys
 
-from drive import write_lines
-from normalise import normalise
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "sinks"))
-
-from harness import add, check_documents, expected_documents, wait_until_exported  # noqa: E402
+from tests.records.drive import write_lines
+from tests.records.normalise import normalise
+from tests.sinks.exports import add, check_documents, expected_documents, wait_until_exported
 
 
 def read_lines(path):

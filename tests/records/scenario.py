@@ -9,14 +9,14 @@ record stream.
 import json
 import threading
 import time
-import urllib.error
-import urllib.request
 
 import grpc
 from google.protobuf.json_format import MessageToDict
-from normalise import UNKNOWN_KEY
 from pyzeebe.proto import gateway_pb2 as protocol
 from pyzeebe.proto.gateway_pb2_grpc import GatewayStub
+
+from tests.harness import Http
+from tests.records.normalise import UNKNOWN_KEY
 
 ALL_COMMAND_TIMEOUT_SECONDS = 60
 
@@ -71,7 +71,7 @@ class Scenario:
     def call(self, index, name, request, timeout=ALL_COMMAND_TIMEOUT_SECONDS):
         """Sends one request and keeps the answer or the status."""
         answer = {"step": index, "call": name, "order": len(self.answers)}
-        result = None
+        result, started = None, time.monotonic()
         try:
             result = getattr(self.stub, name)(request, timeout=timeout)
             if hasattr(result, "__iter__"):
@@ -84,6 +84,8 @@ class Scenario:
             result = None
             answer["code"] = error.code().name
             answer["message"] = error.details()
+        if name not in ("ActivateJobs", "CreateProcessInstanceWithResult"):
+            self.source.note_delay(time.monotonic() - started)
         answer["time"] = int(time.time() * 1000)
         with self.lock:
             self.answers.append(answer)
@@ -367,19 +369,9 @@ class Scenario:
         }[action]
         body = step.get("body")
         version = step.get("api", "v2")
-        request = urllib.request.Request(
-            f"http://{self.rest}/{version}/user-tasks/{key}{path}",
-            data=None if body is None else (body if isinstance(body, str) else json.dumps(body)).encode(),
-            headers={"Content-Type": "application/json", "Accept": "application/json, application/problem+json"},
-            method=method,
-        )
+        client = Http(self.rest, {"Content-Type": "application/json", "Accept": "application/json, application/problem+json"})
         answer = {"step": index, "call": f"{method} /user-tasks{path}", "order": len(self.answers)}
-        try:
-            with urllib.request.urlopen(request, timeout=ALL_COMMAND_TIMEOUT_SECONDS) as response:
-                answer["code"], text = response.status, response.read().decode()
-        except urllib.error.HTTPError as error:
-            answer["code"], text = error.code, error.read().decode()
-        answer["answer"] = json.loads(text) if text.startswith("{") else text
+        answer["code"], answer["answer"] = client.request(method, f"/{version}/user-tasks/{key}{path}", body)
         answer["time"] = int(time.time() * 1000)
         with self.lock:
             self.answers.append(answer)

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Prints a normalised stream compactly: one line a record, then one line an answer.
 
-    show.py golden/one_task.jsonl ...
+    python -m tests.records.show tests/records/golden/one_task.jsonl ...
 
 A record's line: position, record type (E event, C command, R rejection), value type, intent, key, position of
 its source, and what tells it apart (element, variable, error, job).

@@ -13,6 +13,8 @@ class Source:
     def __init__(self):
         self.records = []
         self.failure = None
+        # The longest delay of a record, a response or this process.
+        self.delay_seconds = 0
         self._seen = set()
         self._changed = threading.Condition()
         self._closing = False
@@ -44,7 +46,11 @@ class Source:
             if identity not in self._seen:
                 self._seen.add(identity)
                 self.records.append(record)
+                self.note_delay(time.time() - record["timestamp"] / 1000)
                 self._changed.notify_all()
+
+    def note_delay(self, seconds):
+        self.delay_seconds = max(self.delay_seconds, seconds)
 
     def count(self):
         with self._changed:
@@ -60,7 +66,9 @@ class Source:
         with self._changed:
             while time.monotonic() < deadline:
                 self._raise_failure()
+                due = time.monotonic() + quiet_seconds
                 if not self._changed.wait(quiet_seconds):
+                    self.note_delay(time.monotonic() - due)
                     return
         raise TimeoutError(f"the record stream did not get quiet within {limit_seconds} s")
 
@@ -112,7 +120,7 @@ class UrlSource(Source):
 
     def read(self):
         while not self._closing:
-            wanted = max((record["position"] for record in self.records), default=0) + 1
+            wanted = self.records[-1]["position"] + 1 if self.records else 1
             with urllib.request.urlopen(self._url.replace("{from}", str(wanted))) as answer:
                 for line in answer:
                     self.take(line.decode("utf-8"))

@@ -1,19 +1,21 @@
-#!/usr/bin/env python3
 """Opens the data of each release, and runs its instances to completion."""
 
 import json
 import pathlib
-import subprocess
 import sys
 import tempfile
 
-from released import RELEASES, ArchivedBroker, backup_flags, check_data, check_searches, finish_instances, unpack
-
-import identity  # isort: skip
-import input_branches  # isort: skip
-import newer  # isort: skip
-from checks import Suite  # isort: skip
-from common import TIDEMILL  # isort: skip
+from tests.harness import Suite, tidemill
+from tests.released import identity, input_branches, newer
+from tests.released.released import (
+    RELEASES,
+    archived_broker,
+    backup_flags,
+    check_data,
+    check_searches,
+    finish_instances,
+    unpack,
+)
 
 
 def data_opens(release):
@@ -27,10 +29,8 @@ def backup_restores(release):
         directory = pathlib.Path(directory)
         unpack(release, directory)
         expected = json.loads((directory / "expected.json").read_text())
-        broker = ArchivedBroker(directory, directory / "restored")
-        broker.run(
-            "backup", "restore", expected["backup"], *backup_flags(directory), "--data-dir", str(broker.data_dir)
-        )
+        broker = archived_broker(directory, "restored")
+        broker.run("backup", "restore", expected["backup"], *backup_flags(directory), "--data-dir", broker.data_dir)
         with broker:
             if release != "0.2":
                 # A restored broker releases the jobs that were activated.
@@ -45,7 +45,7 @@ def backup_restores(release):
 
 def simulator_fields_remain():
     released = pathlib.Path(__file__).with_name("0.2-sim-fields.txt").read_text().split()
-    output = subprocess.run([TIDEMILL, "sim", "--seed", "1", "--seconds", "1", "--json"], capture_output=True, check=True)
+    output = tidemill("sim", "--seed", 1, "--seconds", 1, "--json")
     missing = set(released) - set(json.loads(output.stdout))
     assert not missing, missing
 

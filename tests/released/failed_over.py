@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Opens the data of a 2+2 cluster of release 0.3 that has failed over. With --record, replaces the archive."""
 
 import contextlib
@@ -6,12 +5,9 @@ import json
 import sys
 import tarfile
 
-from released import HERE, unpack
-
-sys.path.append(str(HERE.parent / "cluster"))
-from checks import Suite, expect  # noqa: E402
-from growth import stopped_cluster, succeeds  # noqa: E402
-from members import replicas_of, until  # noqa: E402
+from tests.cluster.members import replicas_of
+from tests.harness import Cluster, Suite, eventually, expect
+from tests.released.released import HERE, unpack
 
 ARCHIVE = "0.3-failover"
 suite = Suite("released")
@@ -19,28 +15,30 @@ suite = Suite("released")
 
 @contextlib.contextmanager
 def two_zones():
-    with stopped_cluster(4, 4, 1, 4) as cluster:
-        cluster.flags_of = {node: ["--zone", "west" if node < 2 else "east"] for node in range(4)}
+    with Cluster(4, partitions=1, start=False) as cluster:
+        for broker in cluster.brokers:
+            broker.flags = ["--zone", "west" if broker.node < 2 else "east"]
         yield cluster, cluster.brokers[2]
 
 
 def record():
     with two_zones() as (cluster, survivor):
-        cluster.mend()
-        succeeds(survivor, "cluster", "change", "--prefer-zones", "west")
-        succeeds(survivor, "deploy", HERE.parent / "processes/one_task.bpmn")
-        instances = [succeeds(survivor, "create", "one_task", "--json")]
+        cluster.start()
+        cluster.wait_for_leaders()
+        survivor.run("cluster", "change", "--prefer-zones", "west")
+        survivor.run("deploy", HERE.parent / "processes/one_task.bpmn")
+        instances = [survivor.run("create", "one_task", "--json")]
         for broker in cluster.brokers[:2]:
             broker.kill()
         survivor.run("cluster", "failover", "--lost-zone", "west")
-        instances.append(succeeds(survivor, "create", "one_task", "--json"))
-        until("the moves", lambda: not survivor.get("/cluster")["moves"])
+        instances.append(survivor.run("create", "one_task", "--json"))
+        eventually("the moves", lambda: not survivor.get("/cluster")["moves"])
         for broker in cluster.brokers[2:]:
-            broker.terminate()
-        keys = cluster.folder / "keys.json"
+            broker.stop()
+        keys = cluster.directory / "keys.json"
         keys.write_text(json.dumps([json.loads(it.stdout)["processInstanceKey"] for it in instances]))
         with tarfile.open(HERE / f"{ARCHIVE}.tar.xz", "w:xz") as archive:
-            for path in [keys, *(broker.data for broker in cluster.brokers)]:
+            for path in [keys, *(broker.data_dir for broker in cluster.brokers)]:
                 # The addresses in members.toml belong to this run.
                 archive.add(path, path.name, filter=lambda it: None if it.name.endswith("members.toml") else it)
 
@@ -48,12 +46,13 @@ def record():
 @suite.check("a cluster that failed over in 0.3 fails back")
 def fails_back():
     with two_zones() as (cluster, survivor):
-        unpack(ARCHIVE, cluster.folder)
-        cluster.mend()
-        succeeds(survivor, "cluster", "failback", "--zone", "west")
+        unpack(ARCHIVE, cluster.directory)
+        cluster.start()
+        survivor.wait_until_ready()
+        survivor.run("cluster", "failback", "--zone", "west")
         expect(replicas_of(survivor) == {1: [0, 1, 2, 3]}, survivor.get("/cluster"))
-        for key in json.loads((cluster.folder / "keys.json").read_text()):
-            succeeds(survivor, "cancel", key)
+        for key in json.loads((cluster.directory / "keys.json").read_text()):
+            survivor.run("cancel", key)
 
 
 if __name__ == "__main__":

@@ -1,51 +1,40 @@
-#!/usr/bin/env python3
 """Opens the data of a broker of release 0.3 that has added partitions and deleted a topic. Its log has compact entries.
 With --record, replaces the archive."""
 
-import contextlib
 import json
 import sys
 import tarfile
 
-from released import HERE, unpack
-
-sys.path.append(str(HERE.parent / "cluster"))
-from checks import Suite, expect  # noqa: E402
-from growth import stopped_cluster, succeeds  # noqa: E402
-from partitions import MESSAGE_WAIT, Orders, partitions_of, post  # noqa: E402
+from tests.cluster.partitions import MESSAGE_WAIT, Orders
+from tests.harness import Broker, Suite, expect, same
+from tests.released.released import HERE, unpack
 
 ARCHIVE, ORDER_COUNT = "0.3-grown", 40
 VARIABLES = {"order": "large", "items": [{"sku": f"SKU-{number**3}", "price": number / 4} for number in range(200)]}
 suite = Suite("released")
 
 
-@contextlib.contextmanager
-def one_broker():
-    with stopped_cluster(1, 1, 1, 1) as cluster:
-        yield cluster, cluster.brokers[0]
-
-
 def record():
-    with one_broker() as (cluster, broker):
-        cluster.mend()
-        succeeds(broker, "topic", "create", "deleted")
-        succeeds(broker, "deploy", MESSAGE_WAIT)
+    with Broker(partitions=1) as broker:
+        broker.run("topic", "create", "deleted")
+        broker.run("deploy", MESSAGE_WAIT)
         Orders(broker).add(ORDER_COUNT)
-        post(broker, "/v2/process-instances", {"processDefinitionId": "message_wait", "variables": VARIABLES})
-        succeeds(broker, "cluster", "change", "--partitions", 3)
-        succeeds(broker, "topic", "delete", "deleted", "--yes")
+        broker.create("message_wait", VARIABLES)
+        broker.run("cluster", "change", "--partitions", 3)
+        broker.run("topic", "delete", "deleted", "--yes")
         broker.kill()
         with tarfile.open(HERE / f"{ARCHIVE}.tar.xz", "w:xz") as archive:
-            archive.add(broker.data, broker.data.name)
+            archive.add(broker.data_dir, "broker-0")
 
 
 @suite.check("a topic that grew in 0.3 has its messages, subscriptions and variables")
 def continues():
-    with one_broker() as (cluster, broker):
-        unpack(ARCHIVE, cluster.folder)
+    with Broker(partitions=1, start=False) as broker:
+        unpack(ARCHIVE, broker.directory)
+        broker.data_dir = broker.directory / "broker-0"
         broker.start()
         broker.run("status", "--wait", 120)
-        expect(partitions_of(broker, "default") == [1, 3, 4] and not partitions_of(broker, "deleted"), "the topics")
+        same(broker.topics(), {"default": [1, 3, 4]})
         values = [json.loads(line)["value"] for line in broker.run("records", "--partition", 1).stdout.splitlines()]
         expect([json.loads(it["value"]) for it in values if it.get("name") == "items"] == [VARIABLES["items"]], "the items")
         expect(sum(it.get("variables") == VARIABLES for it in values) == 2, "the creation command and its event")

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Replicated users and a console session, in a snapshot, in the log and in `identity.json`.
 
-Run this file to record the archive: TEST_BINARY=PATH/tidemill tests/released/identity.py
+Run this file to record the archive: TEST_BINARY=PATH/tidemill python -m tests.released.identity
 """
 
 import json
@@ -9,10 +8,8 @@ import pathlib
 import subprocess
 import tempfile
 
-from released import HERE, PASSWORD, USER, ArchivedBroker, unpack
-
-from checks import eventually, expect  # isort: skip
-from common import TIDEMILL  # isort: skip
+from tests.harness import add_user, eventually, expect
+from tests.released.released import HERE, PASSWORD, USER, archived_broker, unpack
 
 ARCHIVE = "0.3-identity"
 LISTS = ["users", "groups", "roles", "tenants", "mapping-rules", "authorizations"]
@@ -36,11 +33,11 @@ roles = ["orders"]
 
 
 def contents(broker):
-    lists = {name: broker.request(f"/v2/{name}/search", {"page": {"limit": 1000}})["items"] for name in LISTS}
+    lists = {name: broker.search(name) for name in LISTS}
     # Later releases may change the built-in roles.
     lists["roles"] = [item for item in lists["roles"] if item["roleId"] == "orders"]
     lists["authorizations"] = [item["resourceId"] for item in lists["authorizations"] if item["ownerId"] == "orders"]
-    return lists | {"assignments": broker.request("/users")["users"]}
+    return lists | {"assignments": broker.get("/users")["users"]}
 
 
 def check():
@@ -50,9 +47,9 @@ def check():
         # Only the base in identity.json shows that this is an edit.
         users.write_text(users.read_text().replace("Änne", "Anne"))
         expected["users"] = [user | {"name": "Anne"} if user["username"] == "ann" else user for user in expected["users"]]
-        with ArchivedBroker(directory) as broker:
+        with archived_broker(directory) as broker:
             eventually("the merge of the edit", lambda: "merged the users file" in broker.log())
-            expect(broker.stop() == 0, broker.log())
+            broker.stop()
             # Now everything must come from partition 1.
             (broker.data_dir / "identity.json").unlink()
             users.write_text("[users.removed]")
@@ -63,16 +60,16 @@ def check():
 def record(directory):
     users = directory / "users.toml"
     users.write_text(ENTRIES)
-    add = [TIDEMILL, "user", "add", USER, "--role", "admin", "--password-stdin", "--users-file", users]
-    subprocess.run(add, input=PASSWORD, text=True, check=True)
-    with ArchivedBroker(directory, flags=["--snapshot-log-bytes", str(1 << 20)]) as broker:
-        broker.request("/console/session", {"name": USER, "password": PASSWORD})
+    add_user(users, USER, "--role", "admin", password=PASSWORD)
+    # The archive must contain a snapshot, and stay small.
+    with archived_broker(directory, flags=["--snapshot-log-bytes", str(1 << 20)]) as broker:
+        broker.post("/console/session", {"name": USER, "password": PASSWORD})
         padding = {"name": "padding", "correlationKey": "", "timeToLive": 0, "variables": {"x": "x" * 100_000}}
         eventually(
             "a snapshot",
-            lambda: broker.request("/v2/messages/publication", padding) and list(broker.data_dir.glob("partitions/1/**/*.snapshot")),
+            lambda: broker.post("/v2/messages/publication", padding) and list(broker.data_dir.glob("partitions/1/**/*.snapshot")),
         )
-        broker.request("/console/session", {"name": USER, "password": PASSWORD})
+        broker.post("/console/session", {"name": USER, "password": PASSWORD})
         broker.run("user", "remove", "removed")
         broker.run("user", "add", "late", "--role", "orders")
         (directory / "expected.json").write_text(json.dumps(contents(broker)))

@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""Records the data of a release: TEST_BINARY=PATH/tidemill tests/released/make.py VERSION
+"""Records the data of a release: TEST_BINARY=PATH/tidemill python -m tests.released.make VERSION
 
 Each instance waits for a job, a message, a timer, an incident, a multi-instance activity and a called process at once,
 and has a token at a join and a buffered message. Some instances are in snapshots and some only in the log. The broker
@@ -12,27 +11,27 @@ import subprocess
 import sys
 import tempfile
 
-from released import HERE, PASSWORD, SEARCHES, TOPICS, TRACE_ID, USER, ArchivedBroker, backup_flags, variables_of
-
-import newer  # isort: skip
-from checks import eventually, expect  # isort: skip
-from common import TIDEMILL  # isort: skip
+from tests.harness import add_user, eventually, tidemill
+from tests.released import newer
+from tests.released.released import (
+    HERE,
+    PASSWORD,
+    SEARCHES,
+    TOPICS,
+    TRACE_ID,
+    USER,
+    archived_broker,
+    backup_flags,
+    has_stores,
+    search_topics,
+    variables_of,
+    work,
+)
 
 
 def create_stores(directory):
-    add = [
-        TIDEMILL,
-        "user",
-        "add",
-        USER,
-        "--role",
-        "admin",
-        "--password-stdin",
-        "--users-file",
-        directory / "users.toml",
-    ]
-    subprocess.run(add, input=PASSWORD, text=True, check=True)
-    subprocess.run([TIDEMILL, "backup", "new-key", directory / "backup.key"], check=True)
+    add_user(directory / "users.toml", USER, "--role", "admin", password=PASSWORD)
+    tidemill("backup", "new-key", directory / "backup.key")
     (directory / "backups").mkdir()
 
 
@@ -44,12 +43,12 @@ def start_instances(broker, instances, prefix, topics=TOPICS, traced=None):
             if number == 1 and traced is not None:
                 traced.append(order)
                 body = {"processDefinitionId": "waits", "variables": variables_of(order)}
-                created = broker.request("/v2/process-instances", body, topic, f"00-{TRACE_ID}-00f067aa0ba902b7-01")
+                created = broker.post("/v2/process-instances", body, topic=topic, headers={"traceparent": f"00-{TRACE_ID}-00f067aa0ba902b7-01"})
             else:
                 created = broker.json("create", "waits", "--variables", json.dumps(variables_of(order)), "--topic", topic)
             instances[topic][order] = int(created["processInstanceKey"])
             receipt = ["--correlation-key", order, "--variables", json.dumps({"receipt": order}), "--topic", topic]
-            broker.run("publish", "receipt", *receipt, "--time-to-live", str(newer.CENTURY_MS))
+            broker.run("publish", "receipt", *receipt, "--time-to-live", newer.CENTURY_MS)
 
 
 def force_snapshots(broker):
@@ -58,30 +57,29 @@ def force_snapshots(broker):
     for number in range(1000):
         if len({path.parent for path in broker.data_dir.rglob("*.snapshot")}) >= broker.partitions:
             return
-        broker.run(
-            "publish", "padding", "--correlation-key", str(number), "--variables", padding, "--time-to-live", "0"
-        )
+        broker.run("publish", "padding", "--correlation-key", number, "--variables", padding, "--time-to-live", "0")
     raise AssertionError("no snapshots were taken")
 
 
 def delete_data(broker):
     """Writes a suspension, deletions and a purge. The second topic has no snapshot, so it replays them."""
     model = str(HERE.parent / "processes" / "straight.bpmn")
-    broker.run("deploy", str(HERE / "waits.bpmn"), "--topic", TOPICS[1])
+    broker.run("deploy", HERE / "waits.bpmn", "--topic", TOPICS[1])
     start_instances(broker, {topic: {} for topic in TOPICS}, "purged", TOPICS[1:])
     body = {"processDefinitionId": "waits", "variables": variables_of("suspended")}
-    created = broker.request("/v2/process-instances", body | {"runtimeInstructions": [{"afterElementId": "delay"}]}, TOPICS[1])
+    created = broker.post("/v2/process-instances", body | {"runtimeInstructions": [{"afterElementId": "delay"}]}, topic=TOPICS[1])
     broker.run("suspend", created["processInstanceKey"])
     broker.run("publish", "payment", "--correlation-key", "suspended", "--topic", TOPICS[1])
     broker.run("resume", created["processInstanceKey"])
-    broker.request(f"/v2/resources/{created['processDefinitionKey']}/deletion", {"deleteHistory": True})
-    broker.request("/actuator/cluster/purge", {})
+    broker.post(f"/v2/resources/{created['processDefinitionKey']}/deletion", {"deleteHistory": True})
+    broker.post("/actuator/cluster/purge", {})
     (process,) = broker.json("deploy", model, "--topic", TOPICS[1])["processes"]
     broker.run("create", "straight", "--result", "--topic", TOPICS[1])
-    broker.request(f"/v2/resources/{process['processDefinitionKey']}/deletion", {"deleteHistory": True})
+    broker.post(f"/v2/resources/{process['processDefinitionKey']}/deletion", {"deleteHistory": True})
 
 
 def record(directory, version):
+    # The archive must contain snapshots, and stay small.
     flags = ["--snapshot-log-bytes", str(1 << 20)]
     if version != "0.1":
         create_stores(directory)
@@ -90,30 +88,30 @@ def record(directory, version):
     flags += ["--allow-purge"] * has_deletions
     expected = {"instances": {topic: {} for topic in TOPICS}}
     traced = None if version in ("0.1", "0.2") else expected.setdefault("traced", [])
-    with ArchivedBroker(directory, flags=flags) as broker:
+    with archived_broker(directory, flags=flags) as broker:
         broker.run("topic", "create", TOPICS[1], "--partitions", "1")
         if has_deletions:
             delete_data(broker)
             broker.run("cluster-variable", "set", "shop", '{"limit": 5}')
             broker.run("listeners", "add", "audit", "--type", "audit", "--events", "all")
             expected["sink"] = "created"
-            broker.request("/sinks/created", {"type": "file", "path": "out", "intents": ["PROCESS_INSTANCE_CREATION.CREATED"], "min-free-bytes": 0})
+            broker.post("/sinks/created", {"type": "file", "path": "out", "intents": ["PROCESS_INSTANCE_CREATION.CREATED"], "min-free-bytes": 0})
         for topic in TOPICS:
-            broker.run("deploy", str(HERE / "waits.bpmn"), "--topic", topic)
+            broker.run("deploy", HERE / "waits.bpmn", "--topic", topic)
         broker.run("create", "shipping", "--variables", json.dumps(variables_of("completed")))
-        broker.work("carry", 1, TOPICS[0])
+        work(broker, "carry", 1, TOPICS[0])
         start_instances(broker, expected["instances"], "early", traced=traced)
         if has_deletions:
             expected["newer"] = {topic: newer.start(broker, topic) for topic in TOPICS}
         force_snapshots(broker)
-        expect(broker.stop() == 0, broker.log())
+        broker.stop()
         broker.start()
         start_instances(broker, expected["instances"], "late", traced=traced)
-        if broker.has_stores:
+        if has_stores(directory):
             expected["backup"] = "1"
-            broker.request("/actuator/backups", {"backupId": 1})
-            eventually("the backup", lambda: broker.request("/actuator/backups/1")["state"] == "COMPLETED")
-            expected["searches"] = {entity: broker.search(entity) for entity in SEARCHES}
+            broker.post("/actuator/backups", {"backupId": 1})
+            eventually("the backup", lambda: broker.get("/actuator/backups/1")["state"] == "COMPLETED")
+            expected["searches"] = {entity: search_topics(broker, entity) for entity in SEARCHES}
             # The timers are due as soon as the archive is opened.
             elements = expected["searches"]["element-instances"]
             elements[:] = [row for row in elements if row["elementId"] != "delay"]

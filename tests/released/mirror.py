@@ -1,22 +1,18 @@
-#!/usr/bin/env python3
-"""Promotes the recorded data directories of a standby. `mirror.py record VERSION` records those of a release.
+"""Promotes the recorded data directories of a standby. With `record VERSION`, it records those of a release.
 
 One directory is following, and the other has accepted a promotion. Both the backup and the log after it contain a topic
 that has grown and one that was deleted.
 """
 
-import pathlib
 import shutil
 import sys
 import tarfile
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "broker"))
-
-from backup_topics import grow, restored, topic_names  # noqa: E402
-from backups import backup, in_topic, jobs_in  # noqa: E402
-from checks import Suite, expect  # noqa: E402
-from standby import Site, catch_up, command, launched  # noqa: E402
+from tests.broker.backup_topics import grow, restored
+from tests.broker.backups import backup, in_topic, jobs_in
+from tests.broker.standby import Site, catch_up, command
+from tests.harness import Suite, expect
+from tests.released.released import HERE
 
 RELEASES = ["0.3"]
 TOPICS = ["in-backup", "in-log"]
@@ -38,12 +34,13 @@ def record(release):
         shutil.rmtree(site.folder / "store")
         archive.add(standby.data_dir, "following")
         archive.add(standby.data_dir, "accepted")
-        command([launched(standby)], "promote", "--force")
+        standby.start()
+        command([standby], "promote", "--force")
         archive.add(standby.data_dir / "standby/promotion.json", "accepted/standby/promotion.json")
 
 
 def expect_topics(broker):
-    expect(topic_names(broker) == ["default", *TOPICS], topic_names(broker))
+    expect(list(broker.topics()) == ["default", *TOPICS], broker.topics())
     expect([jobs_in(broker, name) for name in TOPICS] == [1, 1], "an instance is missing")
 
 
@@ -53,10 +50,11 @@ def promotes(release):
         for name in ("following", "accepted"):
             broker = site.broker("--standby-of", site.store, partitions=1)
             shutil.copytree(site.folder / name, broker.data_dir)
+            broker.start()
             if name == "following":
-                command([launched(broker)], "promote", "--force")
+                command([broker], "promote", "--force")
             else:
-                broker.start()
+                broker.wait_until_ready()
             expect_topics(broker)
         site.store = f"file://{site.folder}/following/standby/store"
         with restored(site, "--to", "latest", partitions=1) as broker:

@@ -36,21 +36,21 @@ def module(name: str, *arguments: str) -> list[str]:
 
 def suite(
     name: str,
-    script: str,
+    path: str,
     *arguments: str | Path,
     cores: float = 0.5,
     after: Sequence[str] = (),
     needs: Sequence[str | Path] = (),
 ) -> Step:
-    """A Python suite below tests/ that starts real brokers."""
-    command = [CLIENT_PYTHON, f"tests/{script}", *arguments]
+    """A Python suite that starts real brokers. `path` is its module in the package `tests`."""
+    command = [CLIENT_PYTHON, "-m", f"tests.{path}", *arguments]
     return Step(name, ALL, command, ["build", "install/python", *after], needs, cores)
 
 
 def optimised(step: Step) -> Step:
-    """The same step in the release tier, on the optimised binary and with the default history."""
+    """The same step in the release tier, on the optimised binary."""
     after = ["release-build" if name == "build" else name for name in step.after]
-    environment = {"TEST_BINARY": str(RELEASE_BINARY), "TIDEMILL_HISTORY": "full"}
+    environment = {"TEST_BINARY": str(RELEASE_BINARY)}
     return replace(step, tier=RELEASE, after=after, environment=environment)
 
 
@@ -77,13 +77,13 @@ def crate_tests() -> Iterator[Step]:
     for crate in dict.fromkeys([*slowest, *cargo.crates()]):
         if crate != "testkit":
             yield Step(f"crates/{crate}", QUICK, module("cargo", "run", crate), ["build-tests"], cores=0.8)
-    yield Step("runner", QUICK, [PYTHON, "tests/runner_test.py"], cores=0.2)
+    yield Step("runner", QUICK, [PYTHON, "-m", "tests.runner_test"], cores=0.2)
 
 
 def clients() -> Iterator[Step]:
     def client(name: str, options: Sequence[str], client: str) -> Step:
         arguments = [*options, "tests/clients/run.sh", client]
-        return suite(f"clients/{name}", "broker/with_broker.py", *arguments, after=[f"install/{client}"])
+        return suite(f"clients/{name}", "broker.with_broker", *arguments, after=[f"install/{client}"])
 
     for name in CLIENT_NEEDS:
         yield replace(client(name, [], name), tier=QUICK if name == "python" else ALL)
@@ -100,7 +100,7 @@ def clients() -> Iterator[Step]:
 def examples() -> Iterator[Step]:
     """Each runs the commands of its page in a private network namespace."""
     tools = {"python": [], "typescript": ["node", "npm"], "java": ["java", "mvn"], "go": ["go"]}
-    run = [PYTHON, "tests/examples/run.py"]
+    run = [PYTHON, "-m", "tests.examples.run"]
     for name, needs in tools.items():
         yield Step(f"install/example-{name}", None, [*run, "install", name], needs=needs, cores=0.5)
     for name in (*tools, "docs"):
@@ -111,74 +111,74 @@ def examples() -> Iterator[Step]:
 def history_oracle(name: str, *arguments: str) -> Step:
     """It validates responses with the models of Camunda's Python SDK."""
     python = ROOT / ".cache" / "clients" / "rest_python" / "venv" / "bin" / "python"
-    return Step(name, ALL, [python, "tests/history/oracle.py", *arguments], ["build", "install/rest_python"], cores=0.8)
+    return Step(name, ALL, [python, "-m", "tests.history.oracle", *arguments], ["build", "install/rest_python"], cores=0.8)
 
 
 def broker_suites() -> Iterator[Step]:
-    yield suite("kills", "broker/kills.py", "--kills", "14", cores=0.8)
-    yield suite("cluster/quick", "cluster/run.py", "--seconds", "5", "quick", cores=1)
-    yield suite("backups", "broker/backups.py", after=["install/moto"])
-    yield suite("backup-topics/quick", "broker/backup_topics.py", "a deleted", cores=0.3)
-    yield optimised(suite("backup-topics/long", "broker/backup_topics.py", "grows", "standby cluster"))
-    yield suite("standby/quick", "broker/standby.py", "a cluster", "each flush", needs=["strace"])
+    yield suite("kills", "broker.kills", "--kills", "14", cores=0.8)
+    yield suite("cluster/quick", "cluster.run", "--seconds", "5", "quick", cores=1)
+    yield suite("backups", "broker.backups", after=["install/moto"])
+    yield suite("backup-topics/quick", "broker.backup_topics", "a deleted", cores=0.3)
+    yield optimised(suite("backup-topics/long", "broker.backup_topics", "grows", "standby cluster"))
+    yield suite("standby/quick", "broker.standby", "a cluster", "each flush", needs=["strace"])
     yield optimised(
-        suite("standby/long", "broker/standby.py", "a single", "a bucket", needs=["root", "ip"], after=["install/moto"])
+        suite("standby/long", "broker.standby", "a single", "a bucket", needs=["root", "ip"], after=["install/moto"])
     )
-    yield suite("logins", "broker/logins.py", after=["install/provider"], cores=0.8)
+    yield suite("logins", "broker.logins", after=["install/provider"], cores=0.8)
     for io in ("auto", "portable"):
         for part in (1, 2):
             arguments: list[str | Path] = ["--io", io, "--part", f"{part}/2", "--out", TARGET / f"records-{io}-{part}"]
-            step = suite(f"records/{io}/{part}", "records/check.py", *arguments, cores=0.15)
+            step = suite(f"records/{io}/{part}", "records.check", *arguments, cores=0.15)
             yield step if io == "auto" else replace(step, tier=RELEASE)
-        yield suite(f"bad-input/{io}", "broker/bad_input.py", "--io", io)
+        yield suite(f"bad-input/{io}", "broker.bad_input", "--io", io)
         only = ["restart", "machine"] if io == "portable" else []
-        yield suite(f"start-stop/{io}", "broker/start_stop.py", "--io", io, *only)
+        yield suite(f"start-stop/{io}", "broker.start_stop", "--io", io, *only)
         for name in ("topics", "history", "fairness"):
-            step = suite(f"{name}/{io}", f"broker/{name}.py", "--io", io)
+            step = suite(f"{name}/{io}", f"broker.{name}", "--io", io)
             yield step if io == "auto" else replace(step, tier=RELEASE)
-        yield suite(f"crash/{io}", "broker/crash.py", "--io", io, "--rounds", "3")
-    yield suite("sinks/kafka", "sinks/kafka_sink.py", after=["install/kafka"], needs=["openssl"], cores=0.8)
-    yield suite("sinks/basics", "sinks/basics.py", needs=["openssl"])
-    yield suite("sinks/otlp", "sinks/otlp.py", needs=["openssl"])
-    yield suite("sinks/postgres", "sinks/postgres.py", needs=["openssl"])
+        yield suite(f"crash/{io}", "broker.crash", "--io", io, "--rounds", "3")
+    yield suite("sinks/kafka", "sinks.kafka_sink", after=["install/kafka"], needs=["openssl"], cores=0.8)
+    yield suite("sinks/basics", "sinks.basics", needs=["openssl"])
+    yield suite("sinks/otlp", "sinks.otlp", needs=["openssl"])
+    yield suite("sinks/postgres", "sinks.postgres", needs=["openssl"])
     yield history_oracle("history/oracle-postgres", "--postgres", "--seeds", "0..8", "--per-cluster", "8")
-    yield suite("sinks/faults", "sinks/faults.py")
+    yield suite("sinks/faults", "sinks.faults")
     golden = [f"--golden={TARGET}/records-auto-{part}" for part in (1, 2)]
     after = ["install/opensearch", "records/auto/1", "records/auto/2"]
-    yield suite("sinks/opensearch", "sinks/opensearch.py", *golden, after=after, needs=["openssl"], cores=0.8)
-    yield suite("history/lifecycle", "history/lifecycle.py")
-    yield suite("history/durability", "history/durability.py")
+    yield suite("sinks/opensearch", "sinks.opensearch", *golden, after=after, needs=["openssl"], cores=0.8)
+    yield suite("history/lifecycle", "history.lifecycle")
+    yield suite("history/durability", "history.durability")
     yield history_oracle("history/oracle", "--seeds", "0..16", "--per-cluster", "8")
-    yield suite("parallel", "broker/parallel.py", cores=0.6)
+    yield suite("parallel", "broker.parallel", cores=0.6)
     for name in ("verbs", "cli_commands", "dev", "tenant_jobs", "dashboards", "batches", "selection", "search_filters", "isolation", "memory"):
-        yield suite(name, f"broker/{name}.py")
+        yield suite(name, f"broker.{name}")
     for name in ("ad_hoc", "conditional_events", "context", "jobs", "suspension", "task_listeners"):
-        yield suite(f"features/{name}", f"broker/{name}.py")
-    yield suite("features/rest_connector", "broker/rest_connector.py", needs=["openssl"])
-    yield suite("features/webhooks", "broker/webhooks.py", needs=["openssl"])
-    yield suite("features/secret_store", "broker/secret_store.py")
-    yield suite("features/camunda_runtime", "broker/camunda_runtime.py", after=["install/connector-runtime"], cores=0.8)
-    yield suite("features/documents", "broker/documents.py", after=["install/moto"])
-    yield suite("features/camunda_surface", "broker/camunda_surface.py", after=["install/camunda-schemas"])
-    yield suite("cluster/growth", "cluster/growth.py", needs=["openssl"], cores=1)
-    yield suite("cluster/failover", "cluster/regions.py", "disconnected", needs=["root", "ip"], cores=0.7)
-    yield suite("cluster/partitions", "cluster/partitions.py", cores=1)
-    yield suite("features/mcp", "broker/mcp.py", after=["install/mcp-clients"], needs=["node"])
-    yield suite("cluster/identities", "cluster/identities.py")
-    yield suite("cluster/health", "cluster/health.py", needs=["root"])
-    yield suite("cluster/slow-links", "cluster/slow_links.py", needs=["curl", "openssl", "ip", "unshare"])
-    yield suite("cluster/restored", "broker/restored_clusters.py")
-    yield suite("http2-conformance", "broker/http2_conformance.py", needs=["go"])
-    yield suite("protocols", "broker/protocols.py", needs=["curl", "nginx", "openssl"])
-    yield suite("proxies", "broker/proxies.py", needs=["nginx"])
-    yield suite("backup-stores", "broker/backup_stores.py", needs=["strace", "openssl"], cores=0.3)
-    yield suite("alerts", "packages/alerts.py", after=["install/promtool"])
-    yield suite("deployment", "packages/deployment.py", after=["install/helm"], needs=["openssl", "unshare"])
+        yield suite(f"features/{name}", f"broker.{name}")
+    yield suite("features/rest_connector", "broker.rest_connector", needs=["openssl"])
+    yield suite("features/webhooks", "broker.webhooks", needs=["openssl"])
+    yield suite("features/secret_store", "broker.secret_store")
+    yield suite("features/camunda_runtime", "broker.camunda_runtime", after=["install/connector-runtime"], cores=0.8)
+    yield suite("features/documents", "broker.documents", after=["install/moto"])
+    yield suite("features/camunda_surface", "broker.camunda_surface", after=["install/camunda-schemas"])
+    yield suite("cluster/growth", "cluster.growth", needs=["openssl"], cores=1)
+    yield suite("cluster/failover", "cluster.regions", "disconnected", needs=["root", "ip"], cores=0.7)
+    yield suite("cluster/partitions", "cluster.partitions", cores=1)
+    yield suite("features/mcp", "broker.mcp", after=["install/mcp-clients"], needs=["node"])
+    yield suite("cluster/identities", "cluster.identities")
+    yield suite("cluster/health", "cluster.health", needs=["root"])
+    yield suite("cluster/slow-links", "cluster.slow_links", needs=["curl", "openssl", "ip", "unshare"])
+    yield suite("cluster/restored", "broker.restored_clusters")
+    yield suite("http2-conformance", "broker.http2_conformance", needs=["go"])
+    yield suite("protocols", "broker.protocols", needs=["curl", "nginx", "openssl"])
+    yield suite("proxies", "broker.proxies", needs=["nginx"])
+    yield suite("backup-stores", "broker.backup_stores", needs=["strace", "openssl"], cores=0.3)
+    yield suite("alerts", "packages.alerts", after=["install/promtool"])
+    yield suite("deployment", "packages.deployment", after=["install/helm"], needs=["openssl", "unshare"])
     fuse: list[str | Path] = ["root", Path("/dev/fuse")]
     build = ["cargo", "build", "--locked", *FUSE_FILESYSTEM]
     yield Step("build-forgetful", None, build, ["build"], fuse)
     for name, more in (("power-loss", []), ("power-loss-unflushed", ["--flush-off"])):
-        step = suite(f"crash/{name}", "broker/crash.py", "--forget", "--rounds", "3", *more, after=["build-forgetful"])
+        step = suite(f"crash/{name}", "broker.crash", "--forget", "--rounds", "3", *more, after=["build-forgetful"])
         # Otherwise, a mount namespace that another step creates would copy the mount and keep it from being released.
         yield replace(step, command=["unshare", "--mount", *step.command], needs=["unshare"])
     browser: list[str | Path] = ["npm", "--prefix", CONSOLE, "run", "--silent", "browser", "--", BINARY]
@@ -189,10 +189,10 @@ def compatibility() -> Iterator[Step]:
     def shared(name: str, script: str, *arguments: str | Path) -> Step:
         return Step(name, ALL, [PYTHON, SHARED / script, BINARY, *arguments], ["build"], [SHARED], cores=0.3)
 
-    yield suite("compat/mirror", "released/mirror.py", cores=0.3)
-    yield suite("compat/released", "released/check.py", cores=0.3)
-    yield suite("compat/failed-over", "released/failed_over.py", cores=0.3)
-    yield suite("compat/grown", "released/grown.py", cores=0.3)
+    yield suite("compat/mirror", "released.mirror", cores=0.3)
+    yield suite("compat/released", "released.check", cores=0.3)
+    yield suite("compat/failed-over", "released.failed_over", cores=0.3)
+    yield suite("compat/grown", "released.grown", cores=0.3)
     yield shared("compat/data", "compat/check.py")
     yield shared("compat/stores", "compat/stores.py")
     for release, commit in EARLIER_RELEASES.items():
@@ -277,35 +277,35 @@ def static_checks() -> Iterator[Step]:
     yield Step("loom", ALL, models, ["install/crates"], environment=loom)
     oracle = ["nice", "cargo", "test", "--locked", "--manifest-path", "raft/oracle/Cargo.toml"]
     yield Step("raft-oracle", ALL, oracle, ["install/crates"], environment={"CARGO_TARGET_DIR": str(TARGET / "oracle")})
-    yield Step("benchmark-scripts", ALL, [PYTHON, "tests/benchmarks.py"], cores=0.3)
+    yield Step("benchmark-scripts", ALL, [PYTHON, "-m", "tests.benchmarks"], cores=0.3)
 
 
 def release_checks() -> Iterator[Step]:
     yield Step("release-build", None, ["./build"], ["install/crates"], cores=2, seconds_max=3600)
     instructions: list[str | Path] = [RELEASE_BINARY, "bench", "instructions", "--baseline", "bench/instructions.json"]
     yield Step("instructions", RELEASE, instructions, ["release-build"], ["valgrind"])
-    packages: list[str | Path] = [PYTHON, "tests/packages/check.py", RELEASE_BINARY]
+    packages: list[str | Path] = [PYTHON, "-m", "tests.packages.check", RELEASE_BINARY]
     yield Step("packages", RELEASE, packages, ["release-build"], ["root", "debootstrap", "go"])
-    yield optimised(suite("rolling-restart", "packages/rolling_upgrade.py", "--tidemill", RELEASE_BINARY))
-    yield optimised(suite("rest-connector-kills", "broker/rest_connector.py", "--kills", "50", "kills"))
-    yield optimised(suite("rest-connector-inputs", "broker/rest_connector.py", "--models", "1000", "generated"))
-    yield optimised(suite("idle-memory", "broker/start_stop.py", "restart"))
+    yield optimised(suite("rolling-restart", "packages.rolling_upgrade"))
+    yield optimised(suite("rest-connector-kills", "broker.rest_connector", "--kills", "50", "kills"))
+    yield optimised(suite("rest-connector-inputs", "broker.rest_connector", "--models", "1000", "generated"))
+    yield optimised(suite("idle-memory", "broker.start_stop", "restart"))
     yield optimised(history_oracle("history-oracle-long", "--seeds", "0..2000"))
     yield optimised(history_oracle("history-oracle-postgres-long", "--postgres", "--seeds", "0..200"))
     # Checking the records of an optimised broker takes much longer than writing them.
-    yield replace(optimised(suite("cluster/full", "cluster/run.py", "--seconds", "5", cores=1.5)), seconds_max=3600)
-    yield optimised(suite("cluster/identities-long", "cluster/identities.py", "--kills", "30"))
-    yield optimised(suite("cluster/topics", "cluster/topics.py", cores=1))
-    yield optimised(suite("cluster/regions", "cluster/regions.py", needs=["root", "ip"], cores=1))
+    yield replace(optimised(suite("cluster/full", "cluster.run", "--seconds", "5", cores=1.5)), seconds_max=3600)
+    yield optimised(suite("cluster/identities-long", "cluster.identities", "--kills", "30"))
+    yield optimised(suite("cluster/topics", "cluster.topics", cores=1))
+    yield optimised(suite("cluster/regions", "cluster.regions", needs=["root", "ip"], cores=1))
     for release, commit in EARLIER_RELEASES.items():
         install = f"install/release-{release}"
         yield Step(install, None, module("install", "release", commit), needs=["git"], cores=2, seconds_max=3600)
         old = TOOLS / "releases" / commit
         yield optimised(
-            suite(f"upgrade/{release}", "cluster/run.py", "upgrade", "--old", old, after=[install], cores=1)
+            suite(f"upgrade/{release}", "cluster.run", "upgrade", "--old", old, after=[install], cores=1)
         )
         if release == "0.2":
-            yield optimised(suite("upgrade/identities", "cluster/identities.py", "--old", old, after=[install]))
+            yield optimised(suite("upgrade/identities", "cluster.identities", "--old", old, after=[install]))
 
 
 def all_steps() -> list[Step]:

@@ -1,36 +1,30 @@
-#!/usr/bin/env python3
 """Sinks on one broker: definitions, filters, masks, dead letters, lag policies, files and webhooks.
 
-  basics.py [WORD...]
+  python -m tests.sinks.basics [WORD...]
 """
 
 import contextlib
 import json
 import os
 import pathlib
-import subprocess
 import sys
 import tempfile
 import threading
 import tomllib
 
-from harness import (
-    PROCESSES,
+from tests.harness import PROCESSES, Broker, Suite, eventually, expect
+from tests.harness.certificates import server_certificate
+from tests.sinks.exports import (
     add,
-    call,
     check_documents,
     create,
+    dead_letters,
     expected_documents,
     is_event,
-    log_records,
     statuses,
     wait_until_exported,
 )
-from targets import Directory, Receiver
-
-import certificates  # isort: skip
-from checks import Suite, eventually, expect  # isort: skip
-from common import PATIENCE_SECONDS, Broker  # isort: skip
+from tests.sinks.targets import Directory, Receiver
 
 suite = Suite("sinks")
 
@@ -43,10 +37,6 @@ def started(*flags, partitions=1, config=""):
         with Broker(partitions=partitions, flags=["--sink-dir", name, "--config", f"{name}/tidemill.toml", *flags]) as broker:
             broker.run("deploy", PROCESSES / "straight.bpmn", PROCESSES / "one_task.bpmn")
             yield broker, directory
-
-
-def dead_letters(broker, name):
-    return [json.loads(line) for path in broker.data_dir.glob(f"sinks/dead-letters/{name}/*") for line in path.read_text().splitlines()]
 
 
 @suite.check("filters select by record type, value type, intent, process, topic and tenant")
@@ -76,7 +66,7 @@ def filters():
             create(broker, "straight", bpmnProcessId="one_task")
             create(broker, "one_task", type="a")
         expect(broker.run("create", "missing", check=False).returncode, "a rejection")
-        records = [*broker.records(), *log_records(broker, 3, "other")]
+        records = [*broker.records(), *broker.records(topic="other")]
         for name, (_, keeps) in cases.items():
             wait_until_exported(broker, name, {"topic": 2, "tenant": 1}.get(name, 3))
             check_documents(Directory(directory / name).read(), expected_documents(records, keeps))
@@ -107,10 +97,10 @@ def configured():
         expect([it["position"] for it in recent.read()] == [it["position"] for it in out.read()[-4:]], "old files are deleted")
         rewritten = tomllib.loads(broker.run("init", "-", "--config", directory / "tidemill.toml").stdout)
         expect(rewritten["sinks"]["out"]["rotate-bytes"] == 3000, "`tidemill init` keeps sinks")
-        status, response = call(broker, "/sinks/out/remove")
+        status, response = broker.request("POST", "/sinks/out/remove")
         expect(status == 400 and "configuration file" in response, response)
-        expect(call(broker, "/sinks/now/remove")[0] == 200 and not statuses(broker, "now"), "it is removed")
-        expect(Directory(directory / "now").files() and 'sink="now"' not in broker.get("/metrics")[1], "only its files remain")
+        expect(broker.request("POST", "/sinks/now/remove").status == 200 and not statuses(broker, "now"), "it is removed")
+        expect(Directory(directory / "now").files() and 'sink="now"' not in broker.get("/metrics"), "only its files remain")
 
 
 @suite.check("invalid definitions are refused with their cause, and never quote a secret")
@@ -134,25 +124,26 @@ def invalid():
     ]
     with started() as (broker, directory):
         for settings, cause in cases:
-            status, response = call(broker, "/sinks/a", settings)
+            status, response = broker.request("POST", "/sinks/a", settings)
             expect(status == 400 and cause in response and "hunter2" not in response, f"{settings}: {status} {response}")
         for name in ("history", "A", "%2E%2E", "a" * 49):
-            expect(call(broker, f"/sinks/{name}", {"type": "file", "path": "a"})[0] == 400, name)
+            expect(broker.request("POST", f"/sinks/{name}", {"type": "file", "path": "a"}).status == 400, name)
         add(broker, "a", {"type": "file", "path": "a"})
-        expect("already exists" in call(broker, "/sinks/a", hook)[1], "names are unique")
+        expect("already exists" in broker.request("POST", "/sinks/a", hook).text, "names are unique")
         eventually("relative paths are in the data directory", lambda: Directory(broker.data_dir / "sinks/files/a").files())
         broker.stop()
         (directory / "tidemill.toml").write_text('[sinks.b]\ntype = "webhook"\nurl = "http://127.0.0.1:1"\nsecret = "hunter2"\n')
-        done = subprocess.run(broker.command(), capture_output=True, text=True, timeout=PATIENCE_SECONDS)
-        expect(done.returncode and "sink 'b': secret" in done.stderr and "hunter2" not in done.stderr, done.stderr)
+        broker.fails_to_start("sink 'b': secret")
+        expect("hunter2" not in broker.log(), "the error quotes the secret")
 
 
 @suite.check("the command line adds, tests, lists, pauses, resumes and removes a sink")
 def command_line():
     def listed():
-        return [(it["sink"], it["type"], it["state"]) for it in json.loads(broker.run("sinks", "list", "--output", "json").stdout)["data"]["items"]]
+        items = json.loads(broker.run("sinks", "list", "--output", "json").stdout)["data"]["items"]
+        return [(it["sink"], it["type"], it["state"]) for it in items if it["sink"] != "history"]
 
-    with started("--history", "off") as (broker, directory):
+    with started() as (broker, directory):
         receiver = Receiver(directory)
         words = ["--type", "webhook", "--url", receiver.url, "--value-types", "process-instance,variable", "--set", "batch-records=2"]
         done = broker.run("sinks", "add", "hook", *words, "--set", f"secret.file={receiver.secret_file}")
@@ -183,13 +174,13 @@ def masks():
         add(broker, "out", out.settings())
         hidden = {"cardNumber": "SECRET", "pin": ["SECRET"]}
         key = create(broker, "one_task", type="a", big=2**63 - 1, nested={"variables": {"pin": 1}}, **hidden)
-        call(broker, f"/v2/element-instances/{key}/variables", {"variables": hidden}, "PUT")
-        call(broker, "/v2/messages/publication", {"name": "m", "variables": hidden})
-        call(broker, "/v2/signals/broadcast", {"signalName": "s", "variables": hidden})
+        broker.call("PUT", f"/v2/element-instances/{key}/variables", {"variables": hidden})
+        broker.post("/v2/messages/publication", {"name": "m", "variables": hidden})
+        broker.post("/v2/signals/broadcast", {"signalName": "s", "variables": hidden})
         instruction = {"elementId": "missing", "variableInstructions": [{"variables": hidden}]}
-        call(broker, f"/v2/process-instances/{key}/modification", {"activateInstructions": [instruction]})
-        (job,) = call(broker, "/v2/jobs/activation", {"type": "a", "timeout": 10**6, "maxJobsToActivate": 1})[1]["jobs"]
-        call(broker, f"/v2/jobs/{job['jobKey']}/completion", {"variables": hidden})
+        broker.post(f"/v2/process-instances/{key}/modification", {"activateInstructions": [instruction]}, 400)
+        (job,) = broker.wait_for_jobs("a")
+        broker.post(f"/v2/jobs/{job['jobKey']}/completion", {"variables": hidden})
         wait_until_exported(broker, "out", 1)
         expect(len({it["valueType"] for it in broker.records("SECRET")}) >= 7, "the log has the values")
         documents = out.read()
@@ -237,14 +228,14 @@ def webhook():
         return statuses(broker, "hook")[0]["reason"]
 
     with started() as (broker, directory):
-        authority, certificate, key = certificates.server_certificate(directory, "localhost")
+        authority, certificate, key = server_certificate(directory, "localhost")
         receiver = Receiver(directory, (certificate, key))
         (directory / "url").write_text(receiver.url + "?token=hunter2")
         (directory / "token").write_text("Bearer hunter2")
         settings = receiver.settings() | {"url": {"file": f"{directory}/url"}, "authorization": {"file": f"{directory}/token"}}
         add(broker, "untrusted", settings)
         add(broker, "hook", settings | {"ca-file": str(authority)})
-        expect("certificate" in call(broker, "/sinks/untrusted/test")[1], "the certificate is verified")
+        expect("certificate" in broker.request("POST", "/sinks/untrusted/test").text, "the certificate is verified")
         wait_until_exported(broker, "hook", 1)
         expect(receiver.requests[0]["authorization"] == "Bearer hunter2", receiver.requests)
 
@@ -261,10 +252,10 @@ def webhook():
             receiver.respond, count, errors = lambda *_: None, len(receiver.requests), statuses(broker, "hook")[0]["errors"]
             eventually("more attempts", lambda errors=errors: statuses(broker, "hook")[0]["errors"] >= errors + 2)
             expect(len(receiver.requests) == count, "no request is sent meanwhile")
-            expect(call(broker, "/sinks/hook/test")[0] == 200, "a successful test ends the suspension")
+            expect(broker.request("POST", "/sinks/hook/test").status == 200, "a successful test ends the suspension")
             wait_until_exported(broker, "hook", 1)
         check_documents(receiver.read(), expected_documents(broker.records()))
-        visible = broker.log_path.read_text() + broker.get("/sinks")[1] + (broker.data_dir / "sinks/state.json").read_text()
+        visible = broker.log() + broker.request("GET", "/sinks").text + (broker.data_dir / "sinks/state.json").read_text()
         expect("hunter2" not in visible and receiver.secret not in visible, "secrets stay secret")
 
 
@@ -274,12 +265,13 @@ def lag():
         for _ in range(2000):
             if condition():
                 return
-            call(broker, "/v2/messages/publication", {"name": "filler", "variables": {"x": "x" * 500_000}})
-        raise AssertionError(f"{what}: {call(broker, '/sinks', method='GET')}")
+            broker.post("/v2/messages/publication", {"name": "filler", "variables": {"x": "x" * 500_000}}, (200, 503))
+        raise AssertionError(f"{what}: {broker.get('/sinks')}")
 
-    def is_refused():
-        return call(broker, "/v2/process-instances", {"processDefinitionId": "straight"})[0] != 200
+    def has_backpressure():
+        return broker.post("process-instances", {"processDefinitionId": "straight"}, (200, 503)).get("title") == "RESOURCE_EXHAUSTED"
 
+    # The log must be compacted to cause a gap.
     with started("--snapshot-log-bytes", "65536", "--log-retention-bytes", "0") as (broker, directory):
         receiver, released = Receiver(directory), threading.Event()
         receiver.respond = lambda *_: released.wait() and None
@@ -289,20 +281,20 @@ def lag():
         add(broker, "hook", receiver.settings() | common | {"on-lag": "backpressure"})
         create(broker)
         eventually("the request hangs", lambda: receiver.requests)
-        fill_until("backpressure", is_refused)
+        fill_until("backpressure", has_backpressure)
         expect(statuses(broker, "hook")[0]["appliesBackpressure"], statuses(broker, "hook"))
         wait_until_exported(broker, "out", 1)
         released.set()
         wait_until_exported(broker, "hook", 1)
         check_documents(receiver.read(), {(1, it["position"]): it for it in out.read()}, deduplicates=False)
-        eventually("new instances", lambda: not is_refused())
+        create(broker)
 
-        call(broker, "/sinks/hook/remove")
+        broker.post("/sinks/hook/remove")
         receiver.kill()
         add(broker, "skipping", receiver.settings() | common)
         create(broker)
         first = eventually("the sink fails", lambda: next((it for it in statuses(broker, "skipping") if it["errors"]), None))["nextPosition"]
-        fill_until("compaction", lambda: json.loads(broker.page(1, 0)[0])["position"] > first)
+        fill_until("compaction", lambda: json.loads(broker.record_page(1, 0)[0])["position"] > first)
         eventually("the gap is reported", lambda: broker.metric("tidemill_sink_skipped_records_total") > 0)
         receiver.start()
         key = create(broker)

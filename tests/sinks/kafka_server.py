@@ -11,11 +11,9 @@ import subprocess
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
-from harness import Link, check_documents, expected_documents
 
-from checks import Skipped, eventually, expect  # isort: skip
-from common import PATIENCE_SECONDS, TARGET  # isort: skip
-from ports import free_port  # isort: skip
+from tests.harness import TARGET, TIMEOUT_SECONDS, Skipped, eventually, expect, free_port
+from tests.sinks.exports import Link, check_documents, expected_documents
 
 LIBRARIES = TARGET / "tools" / "kafka"
 # These options reduce the CPU time of a start.
@@ -108,7 +106,7 @@ class Server:
                 return self.node in self.admin.list_topics(timeout=1).brokers
 
         self.process, self.admin = self.java("kafka.Kafka", "server.properties"), AdminClient(self.client_settings)
-        eventually("the start of Kafka", is_ready, seconds=3 * PATIENCE_SECONDS, pause=0.2)
+        eventually("the start of Kafka", is_ready, seconds=3 * TIMEOUT_SECONDS, pause=0.2)
 
     def kill(self):
         if self.process:
@@ -117,7 +115,7 @@ class Server:
 
     def topics(self, prefix):
         """The partitions of the topics with a prefix, by topic."""
-        topics = self.admin.list_topics(timeout=PATIENCE_SECONDS).topics
+        topics = self.admin.list_topics(timeout=TIMEOUT_SECONDS).topics
         return {name: topic.partitions for name, topic in topics.items() if name == prefix or name.startswith(f"{prefix}-")}
 
     def create(self, name, *arguments, **more):
@@ -134,7 +132,7 @@ class Server:
         entry = struct.pack(">i", 1) + text("user") + text(user)
         entry += struct.pack(">i", 1) + text("producer_byte_rate") + struct.pack(">d?", bytes_per_second, False)
         request = struct.pack(">hhi", 49, 0, 1) + text("test") + struct.pack(">i", 1) + entry + b"\0"
-        with socket.create_connection(("127.0.0.1", self.ports["DIRECT"]), PATIENCE_SECONDS) as connection:
+        with socket.create_connection(("127.0.0.1", self.ports["DIRECT"]), TIMEOUT_SECONDS) as connection:
             connection.sendall(struct.pack(">i", len(request)) + request)
             expect(connection.makefile("rb").read(18)[16:] == b"\0\0", "Kafka accepts the quota")
 
@@ -154,7 +152,7 @@ class Server:
 
         with contextlib.closing(Consumer(self.client_settings | settings | {"fetch.wait.max.ms": 10})) as consumer:
             consumer.assign([TopicPartition(name, index, OFFSET_BEGINNING) for name, index in unread])
-            eventually(f"the end of {prefix}", is_done, seconds=PATIENCE_SECONDS)
+            eventually(f"the end of {prefix}", is_done)
         return messages
 
     def check(self, prefix, expected, is_single=False, deduplicates=True):

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """The Kafka sink against a real Kafka server.
 
-  kafka_sink.py [--rounds N] [--seed N] [--two-brokers] [WORD...]
+  python -m tests.sinks.kafka_sink [--rounds N] [--seed N] [--two-brokers] [WORD...]
 """
 
 import argparse
@@ -16,15 +15,20 @@ import sys
 import tempfile
 import threading
 
-import harness
 from confluent_kafka import admin
-from harness import PROCESSES, add, call, create, expected_documents, statuses, wait_until_exported
-from kafka_server import Server, Topics
 
-import certificates  # isort: skip
-from checks import Suite, eventually, expect  # isort: skip
-from common import Broker  # isort: skip
-from ports import free_address  # isort: skip
+from tests.harness import PROCESSES, Authority, Broker, Suite, expect, free_address
+from tests.harness.certificates import P256
+from tests.sinks.exports import (
+    add,
+    create,
+    expected_documents,
+    statuses,
+    survive_faults,
+    wait_for_failure,
+    wait_until_exported,
+)
+from tests.sinks.kafka_server import Server, Topics
 
 suite = Suite("kafka sink")
 stack = contextlib.ExitStack()
@@ -35,7 +39,7 @@ SCRAM_USER, PASSWORD = "team=a,b", "hunter2-\u00e4\u2168"
 
 @functools.cache
 def authority():
-    return certificates.Authority(directory, "ca", ("ec", "-pkeyopt", "ec_paramgen_curve:P-256"))
+    return Authority(directory, "ca", P256)
 
 
 @functools.cache
@@ -77,12 +81,8 @@ def with_login(topic, username="app", password="hunter2", mechanism="plain"):
 
 def expect_test_failure(broker, name, settings, *causes):
     add(broker, name, settings)
-    status, response = call(broker, f"/sinks/{name}/test")
+    status, response = broker.request("POST", f"/sinks/{name}/test")
     expect(status != 200 and any(cause in response for cause in causes) and "hunter2" not in response, f"{name}: {response}")
-
-
-def until_failing(broker, name, cause):
-    eventually(f"{name} reports {cause}", lambda: cause in statuses(broker, name)[0]["reason"])
 
 
 @suite.check("topics, keys, values and partitions are those of the community exporter, with each compression")
@@ -96,8 +96,8 @@ def formats():
         for _ in range(3):
             create(broker, "one_task", type="a", text='naïve "東京"\n' * 5000)
             create(broker, "one_task")
-        call(broker, "/v2/messages/publication", {"name": "m"})
-        call(broker, "/v2/jobs/activation", {"type": "a", "timeout": 10**6, "maxJobsToActivate": 1})
+        broker.post("/v2/messages/publication", {"name": "m"})
+        broker.post("/v2/jobs/activation", {"type": "a", "timeout": 10**6, "maxJobsToActivate": 1})
         add(broker, "default", sink(url=f"{free_address()}, kafka://{kafka().addresses['LINKED']}"))
         for codec in codecs:
             add(broker, codec, sink(single_topic=codec, compression=codec, topic_partitions=4, **kinds))
@@ -113,7 +113,7 @@ def formats():
             kafka().check(codec, expected_documents(records, lambda it: True), is_single=True)
             expect(len(kafka().topics(codec)[codec]) == 4, "topic-partitions applies")
         expect(0 < size("gzip") < size("snappy") < size("none") / 2, [size(codec) for codec in codecs])
-        expect(kafka().addresses["LINKED"] in json.dumps(call(broker, "/sinks/default/test")[1]), "the test names the broker")
+        expect(kafka().addresses["LINKED"] in json.dumps(broker.post("/sinks/default/test")), "the test names the broker")
 
         kafka().link.cut()
         create(broker)
@@ -153,9 +153,9 @@ def topics_and_permissions():
         expect_test_failure(broker, "manual", sink(single_topic="manual", create_topics=False), "manual does not exist")
         add(broker, "replicas", sink(single_topic="replicas", replication_factor=3))
         add(broker, "denied", with_login("denied"))
-        until_failing(broker, "manual", "create-topics is false")
-        until_failing(broker, "replicas", "cannot create the topic replicas: InvalidReplicationFactor")
-        until_failing(broker, "denied", "cannot write to the topic denied: TopicAuthorizationFailed")
+        wait_for_failure(broker, "manual", "create-topics is false")
+        wait_for_failure(broker, "replicas", "cannot create the topic replicas: InvalidReplicationFactor")
+        wait_for_failure(broker, "denied", "cannot write to the topic denied: TopicAuthorizationFailed")
         expect(not kafka().topics("manual"), "the lookup does not create the topic")
         kafka().create("manual", 1)
         kafka().admin.create_acls([write])[write].result()
@@ -190,7 +190,7 @@ def security():
             ("wrong", with_login("wrong", password="hunter2!"), "rejected the credentials"),
         ):
             expect_test_failure(broker, name, settings, *causes)
-            call(broker, f"/sinks/{name}/remove")
+            broker.post(f"/sinks/{name}/remove")
         expect_test_failure(broker, "rotated", with_login("rotated", SCRAM_USER, "hunter2", "scram-sha-512"), "rejected the credentials")
         (directory / "rotated.password").write_text(PASSWORD, encoding="utf-8")
         for name, settings in working.items():
@@ -198,7 +198,7 @@ def security():
         for name in (*working, "rotated"):
             wait_until_exported(broker, name, 1)
             kafka().check(name, expected_documents(broker.records()), is_single=True)
-        expect("hunter2" not in broker.log_path.read_text(), "the log has no password")
+        expect("hunter2" not in broker.log(), "the log has no password")
 
 
 @suite.check("a quota slows the sink down, but causes no duplicates")
@@ -247,7 +247,7 @@ def invalid():
     ]
     with started() as broker:
         for settings, cause in cases:
-            status, response = call(broker, "/sinks/a", valid | settings)
+            status, response = broker.request("POST", "/sinks/a", valid | settings)
             expect(status == 400 and cause in response and "hunter2" not in response, f"{settings}: {status} {response}")
         expect_test_failure(broker, "down", valid, "refused")
         expect_test_failure(broker, "http", serve(b"HTTP/1.1 400 Bad Request\r\n\r\n"), "not a valid Kafka message")
@@ -258,7 +258,7 @@ def invalid():
 
 @suite.check("no record is lost or reordered under random faults")
 def random_faults():
-    return harness.survive_faults([Topics(kafka(), "faults")], options.rounds, options.seed)
+    return survive_faults([Topics(kafka(), "faults")], options.rounds, options.seed)
 
 
 def two_brokers():
@@ -284,4 +284,4 @@ options = parser.parse_args()
 if options.two_brokers:
     suite.check("topics with different leaders are written, also after one of two Kafka brokers fails")(two_brokers)
 with stack:
-    sys.exit(suite.main(options.words))
+    sys.exit(suite.main(only=options.words))

@@ -1,9 +1,8 @@
-#!/usr/bin/env python3
 """The opensearch and elasticsearch sinks, against a real OpenSearch server.
 
-  opensearch.py [--golden FOLDER]... [--rounds N] [--seed N] [WORD...]
+  python -m tests.sinks.opensearch [--golden FOLDER]... [--rounds N] [--seed N] [WORD...]
 
-FOLDER is the output of tests/records/check.py, which contains the documents of the golden scenarios. The server is killed
+FOLDER is the output of tests.records.check, which contains the documents of the golden scenarios. The server is killed
 only if --rounds is given, because it is slow to restart.
 """
 
@@ -19,25 +18,22 @@ import sys
 import tempfile
 import time
 
-from harness import (
-    PROCESSES,
+from tests.harness import PROCESSES, Broker, Skipped, Suite, eventually, expect
+from tests.harness.certificates import server_certificate
+from tests.sinks.exports import (
     Link,
     add,
-    call,
     check_documents,
     create,
+    dead_letters,
     expected_documents,
     is_event,
-    statuses,
     survive_faults,
+    wait_for_failure,
     wait_until_exported,
 )
-from opensearch_proxy import Proxy, error
-from opensearch_server import Server, bulk_lines
-
-import certificates  # isort: skip
-from checks import Skipped, Suite, eventually, expect  # isort: skip
-from common import PATIENCE_SECONDS, Broker  # isort: skip
+from tests.sinks.opensearch_proxy import Proxy, error
+from tests.sinks.opensearch_server import Server, bulk_lines
 
 EXCLUDED_BY_DEFAULT = {"JOB_BATCH", "MESSAGE_BATCH", "PROCESS_EVENT", "PROCESS_INSTANCE_BATCH", "PROCESS_INSTANCE_RESULT"}
 REQUEST_BYTES_MAX = 1 << 20
@@ -73,23 +69,17 @@ class Sink:
         """Each record is either indexed or in the dead-letter file. Returns the reasons of the dead letters."""
         wait_until_exported(broker, self.name, broker.partitions)
         expected = expected_documents(broker.records(), self.keeps)
-        paths = broker.data_dir.glob(f"sinks/dead-letters/{self.name}/*")
-        letters = [json.loads(line) for path in paths for line in path.read_text().splitlines()]
+        letters = dead_letters(broker, self.name)
         reasons = [letter["reason"] for letter in letters]
         expect(len(letters) == dead_letter_count, reasons)
         expect(all(expected.pop((1, it["record"]["position"])) == it["record"] for it in letters), "the letters have the records")
         check_documents(self.read(), expected)
         return reasons
 
-    def fails_with(self, broker, text):
-        try:
-            eventually(f"a failure with '{text}'", lambda: text in statuses(broker, self.name)[0]["reason"], PATIENCE_SECONDS)
-        except AssertionError as failure:
-            raise AssertionError(f"{failure}: {statuses(broker, self.name)}") from None
-
 
 @contextlib.contextmanager
 def started(partitions=1):
+    """The checks control the clock, because it determines the names of the indices."""
     with tempfile.TemporaryDirectory() as directory, Broker(partitions=partitions, flags=["--sink-dir", directory, "--controlled-clock"]) as broker:
         broker.run("deploy", PROCESSES / "straight.bpmn", PROCESSES / "one_task.bpmn")
         yield broker, pathlib.Path(directory)
@@ -99,15 +89,9 @@ def day_of(document):
     return datetime.datetime.fromtimestamp(document["timestamp"] // 1000, datetime.UTC).date()
 
 
-def succeed(broker, path, body, method="POST"):
-    status, response = call(broker, path, body, method)
-    expect(status in (200, 204), f"{path}: {status} {response}")
-    return response
-
-
 def pin_clock(broker, time_ms=4_102_444_799_999):
     """By default, to the last millisecond of 2099. This keeps a test's documents in one index, even at midnight."""
-    succeed(broker, "/v2/clock", {"timestamp": time_ms}, "PUT")
+    broker.call("PUT", "/v2/clock", {"timestamp": time_ms})
 
 
 @suite.check("indices, aliases, ids, routing, settings and mappings have the format of Zeebe's exporter")
@@ -118,14 +102,14 @@ def zeebe_format():
         add(broker, batches.name, batches.settings())
         variables = {"type": "a", "long": "東" * 20_000, "a.b": {"": [1, "x", None]}, "line\nbreak": '"\u2028'}
         for _ in range(2):
-            succeed(broker, "/v2/process-instances", {"processDefinitionId": "one_task", "variables": variables, "tags": ["urgent"]})
-        eventually("a job", lambda: succeed(broker, "/v2/jobs/activation", {"type": "a", "timeout": 10**14, "maxJobsToActivate": 2})["jobs"])
+            broker.post("/v2/process-instances", {"processDefinitionId": "one_task", "variables": variables, "tags": ["urgent"]})
+        eventually("a job", lambda: broker.post("/v2/jobs/activation", {"type": "a", "timeout": 10**14, "maxJobsToActivate": 2})["jobs"])
         for time_ms in (4_102_444_799_999, 4_102_444_800_000):
             pin_clock(broker, time_ms)
-            succeed(broker, "/v2/messages/publication", {"name": "m", "timeToLive": 10**6})
+            broker.post("/v2/messages/publication", {"name": "m", "timeToLive": 10**6})
         sink.verify(broker)
         batches.verify(broker)
-        expect("OpenSearch 3.5.0" in str(succeed(broker, f"/sinks/{sink.name}/test", None)), "the connection test")
+        expect("OpenSearch 3.5.0" in str(broker.post(f"/sinks/{sink.name}/test")), "the connection test")
 
     for hit in server().hits("zeebe-record_*"):
         action = json.loads(bulk_lines("zeebe-record", hit["_source"], day_of(hit["_source"])).split(b"\n")[0])["index"]
@@ -199,13 +183,13 @@ def blocked():
             server().call("PUT", path, obstacle)
             try:
                 create(broker, a=1)
-                sink.fails_with(broker, text)
+                wait_for_failure(broker, sink.name, text)
             finally:
                 server().call("PUT", path, remedy)
             sink.verify(broker)
         server().call("POST", f"{index}/_close")
         create(broker, a=1)
-        sink.fails_with(broker, "index_closed_exception")
+        wait_for_failure(broker, sink.name, "index_closed_exception")
         server().call("POST", f"{index}/_open")
         sink.verify(broker)
 
@@ -266,14 +250,14 @@ def retries():
             proxy.fail_item = lambda _, item=item: item
             proxy.intercept = lambda _, path, __, response=response: response if path == "/_bulk" else None
             create(broker, secret="hunter2")
-            sink.fails_with(broker, text)
+            wait_for_failure(broker, sink.name, text)
             proxy.fail_item, proxy.intercept = lambda *_: None, lambda *_: None
             sink.verify(broker)
-        expect("hunter2" not in broker.log_path.read_text(), "variables are not logged")
+        expect("hunter2" not in broker.log(), "variables are not logged")
 
         proxy.intercept = lambda _, path, __: None if path == "/_bulk" else error(403, "security_exception", "no permissions for [template]")
         add(broker, "denied", sink.settings())
-        Sink("denied").fails_with(broker, "no permissions for [template]")
+        wait_for_failure(broker, "denied", "no permissions for [template]")
         add(broker, "unmanaged", sink.settings() | {"create-templates": False})
         wait_until_exported(broker, "unmanaged", 1)
 
@@ -284,7 +268,7 @@ def authentication():
         return base64.b64encode(text.encode()).decode()
 
     with started() as (broker, directory):
-        authority, *tls = certificates.server_certificate(directory, "localhost")
+        authority, *tls = server_certificate(directory, "localhost")
         path = directory / "secret"
         secret = {"file": str(path)}
         for name, product, credentials, secrets in (
@@ -298,18 +282,18 @@ def authentication():
             for content, header in secrets.items():
                 proxy.authorization = header
                 create(broker, a=1)
-                sink.fails_with(broker, "status 401")
-                expect("status 401" in call(broker, f"/sinks/{name}/test")[1], "the test reports wrong credentials")
+                wait_for_failure(broker, sink.name, "status 401")
+                expect("status 401" in broker.request("POST", f"/sinks/{name}/test").text, "the test reports wrong credentials")
                 path.write_text(content + "\n")
                 sink.verify(broker)
-                succeed(broker, f"/sinks/{name}/test", None)
+                broker.post(f"/sinks/{name}/test")
             other = "opensearch" if product == "elasticsearch" else "elasticsearch"
             for change, cause in (({"ca-file": None}, "certificate"), ({"type": other}, f"use the type {product}")):
                 add(broker, "wrong", sink.settings() | change | {"from": "now"})
-                expect(cause in call(broker, "/sinks/wrong/test")[1], cause)
-                succeed(broker, "/sinks/wrong/remove", None)
-            succeed(broker, f"/sinks/{name}/remove", None)
-        log = broker.log_path.read_text()
+                expect(cause in broker.request("POST", "/sinks/wrong/test").text, cause)
+                broker.post("/sinks/wrong/remove")
+            broker.post(f"/sinks/{name}/remove")
+        log = broker.log()
         expect(not any(it in log for it in ("hunter2", "pä:ss", encoded("exporter:hunter2"), encoded("a:b"))), log)
 
 
@@ -324,7 +308,7 @@ def retention():
                 sink = Sink(product, "VARIABLE", type=product, url=proxy.url, retention=age)
                 add(broker, product, sink.settings())
                 sink.verify(broker)
-                succeed(broker, f"/sinks/{product}/remove", None)
+                broker.post(f"/sinks/{product}/remove")
                 if age is None:
                     expect(not proxy.policies and not any(proxy.managed.values()), "retention is off by default")
                     continue
@@ -360,7 +344,7 @@ def invalid():
             ({"username": "a", "password": "hunter2"}, "cannot be given directly"),
             ({"index": "a"}, "unknown field"),
         ):
-            status, response = call(broker, "/sinks/a", Sink("a", **settings).settings())
+            status, response = broker.request("POST", "/sinks/a", Sink("a", **settings).settings())
             expect(status == 400 and cause in response and "hunter2" not in response, f"{settings}: {status} {response}")
 
 
@@ -381,4 +365,4 @@ parser.add_argument("--seed", type=int, default=1)
 parser.add_argument("words", nargs="*")
 options = parser.parse_args()
 with resources:
-    sys.exit(suite.main(options.words))
+    sys.exit(suite.main(only=options.words))

@@ -1,6 +1,5 @@
 """A real OpenSearch server on loopback, which `python3 -m tests.runner.install opensearch` installs."""
 
-import contextlib
 import json
 import os
 import pathlib
@@ -8,14 +7,8 @@ import pwd
 import shutil
 import subprocess
 import tempfile
-import urllib.error
-import urllib.request
 
-import harness  # noqa: F401 (it extends the module search path)
-
-from checks import Skipped, eventually, expect  # isort: skip
-from common import PATIENCE_SECONDS, TARGET  # isort: skip
-from ports import free_port  # isort: skip
+from tests.harness import DISCONNECTED, TARGET, TIMEOUT_SECONDS, Http, Skipped, eventually, expect, free_port
 
 INSTALLATION = TARGET / "tools" / "opensearch"
 # These options reduce the CPU time of a short run, but lower the peak throughput.
@@ -37,7 +30,7 @@ def link_or_copy(source, destination):
         shutil.copy2(source, destination)
 
 
-class Server:
+class Server(Http):
     """A single node without plugins. It can be killed and started again on the same data."""
 
     def __init__(self, java_options=QUICK_START, settings=None):
@@ -45,6 +38,7 @@ class Server:
             raise Skipped("OpenSearch is not installed; run python3 -m tests.runner.install opensearch")
         self.directory = tempfile.TemporaryDirectory(prefix="tidemill-opensearch-")
         self.home, self.port, self.process = pathlib.Path(self.directory.name), free_port(), None
+        super().__init__(f"127.0.0.1:{self.port}", {"content-type": "application/json"})
         self.url, self.java_options = f"http://127.0.0.1:{self.port}", java_options
         for name in ("config", "data", "logs", "plugins", "tmp"):
             (self.home / name).mkdir()
@@ -88,31 +82,14 @@ class Server:
 
         def is_ready():
             expect(self.process.poll() is None, f"OpenSearch exited:\n{(home / 'output.log').read_text()[-3000:]}")
-            with contextlib.suppress(OSError):
-                return self.request("GET", "/_cluster/health?wait_for_status=yellow")[0] == 200
+            return self.request("GET", "/_cluster/health?wait_for_status=yellow").status == 200
 
-        eventually("the start of OpenSearch", is_ready, seconds=3 * PATIENCE_SECONDS, pause=0.2)
+        eventually("the start of OpenSearch", is_ready, seconds=3 * TIMEOUT_SECONDS, retry_on=DISCONNECTED)
 
     def kill(self):
         if self.process:
             self.process.kill()
             self.process.wait()
-
-    def request(self, method, path, body=None):
-        """Returns the status and the JSON of the response. `body` is JSON or bytes."""
-        data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
-        request = urllib.request.Request(self.url + path, data, {"content-type": "application/json"}, method=method)
-        try:
-            response = urllib.request.urlopen(request, timeout=PATIENCE_SECONDS)
-        except urllib.error.HTTPError as error:
-            response = error
-        with response:
-            return response.status, json.loads(response.read() or "null")
-
-    def call(self, method, path, body=None):
-        status, response = self.request(method, path, body)
-        expect(status == 200, f"{method} {path}: {status} {response}")
-        return response
 
     def hits(self, pattern):
         """All documents in the matching indices or aliases, ordered by partition and position."""

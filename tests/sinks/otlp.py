@@ -1,35 +1,35 @@
-#!/usr/bin/env python3
 """Trace contexts and the otlp sink, checked with the OpenTelemetry SDK and against a naive model of the log.
 
-  otlp.py [--rounds N] [--seed N] [WORD...]
+  python -m tests.sinks.otlp [--rounds N] [--seed N] [WORD...]
 """
 
 import argparse
 import contextlib
-import http.client
 import json
 import os
 import pathlib
 import sys
 import tempfile
 import time
-import urllib.request
 
-from harness import PROCESSES, ROOT, add, call, create, log_records, statuses, survive_faults, wait_until_exported
 from opentelemetry import propagate
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceResponse
 from opentelemetry.sdk.trace import TracerProvider
-from otlp_receiver import Receiver, attributes, elements, key_of
 
-sys.path.insert(0, str(ROOT / "tests" / "released"))
-
-import certificates  # isort: skip
-from calls import Client, protocol  # isort: skip
-from checks import Suite, eventually, expect  # isort: skip
-from cluster import Cluster  # isort: skip
-from common import PATIENCE_SECONDS, TIDEMILL, Broker  # isort: skip
-from networks import Loopback  # isort: skip
-from released import ArchivedBroker, unpack  # isort: skip
+from tests.harness import PROCESSES, TIMEOUT_SECONDS, Broker, Cluster, Suite, eventually, expect
+from tests.harness.certificates import server_certificate
+from tests.harness.rpc import Client, protocol
+from tests.released.released import archived_broker, unpack
+from tests.sinks.exports import (
+    add,
+    create,
+    dead_letters,
+    statuses,
+    survive_faults,
+    wait_for_failure,
+    wait_until_exported,
+)
+from tests.sinks.otlp_receiver import Receiver, attributes, elements, key_of
 
 suite = Suite("otlp")
 
@@ -70,9 +70,9 @@ def deploy(broker, directory):
 
 
 @contextlib.contextmanager
-def started(history="off", partitions=1):
+def started(*flags, partitions=1):
     with tempfile.TemporaryDirectory() as name:
-        with Broker(partitions=partitions, flags=["--sink-dir", name, "--history", history]) as broker:
+        with Broker(partitions=partitions, flags=["--sink-dir", name, *flags]) as broker:
             deploy(broker, pathlib.Path(name))
             yield broker, pathlib.Path(name)
 
@@ -82,46 +82,25 @@ def traceparent(flags="01"):
 
 
 def create_with(broker, headers, process="order", **fields):
-    body = json.dumps({"processDefinitionId": process, **fields}).encode()
-    request = urllib.request.Request(f"http://{broker.http}/v2/process-instances", body, {"content-type": "application/json", **headers})
-    with urllib.request.urlopen(request, timeout=PATIENCE_SECONDS) as response:
-        return int(json.load(response)["processInstanceKey"])
-
-
-def succeed(broker, path, body=None, method="POST"):
-    status, response = call(broker, path, body or {}, method)
-    expect(status < 300, f"{path}: {response}")
-    return response
-
-
-def activate(broker, job_type, count):
-    jobs = []
-
-    def has_all():
-        request = {"type": job_type, "timeout": 3_600_000, "maxJobsToActivate": count - len(jobs), "requestTimeout": 200}
-        jobs.extend(succeed(broker, "/v2/jobs/activation", request)["jobs"])
-        return len(jobs) == count
-
-    eventually(f"{count} jobs of type {job_type}", has_all)
-    return jobs
+    return int(broker.post("process-instances", {"processDefinitionId": process, **fields}, headers=headers)["processInstanceKey"])
 
 
 def complete(broker, job_type, count):
-    jobs = activate(broker, job_type, count)
+    jobs = broker.wait_for_jobs(job_type, count)
     for job in jobs:
-        succeed(broker, f"/v2/jobs/{job['jobKey']}/completion")
+        broker.post(f"/v2/jobs/{job['jobKey']}/completion")
     return jobs
 
 
 def raise_incident(broker, job, message):
-    succeed(broker, f"/v2/jobs/{job['jobKey']}/failure", {"retries": 0, "errorMessage": message})
+    broker.post(f"/v2/jobs/{job['jobKey']}/failure", {"retries": 0, "errorMessage": message})
 
 
 def resolve_incident(broker, job):
-    succeed(broker, f"/v2/jobs/{job['jobKey']}", {"changeset": {"retries": 1}}, "PATCH")
-    records = log_records(broker, int(job["jobKey"]) >> 51)
+    broker.call("PATCH", f"/v2/jobs/{job['jobKey']}", {"changeset": {"retries": 1}})
+    records = broker.records(partition=int(job["jobKey"]) >> 51)
     keys = [it["key"] for it in records if it["valueType"] == "INCIDENT" and it["value"]["jobKey"] == int(job["jobKey"])]
-    succeed(broker, f"/v2/incidents/{keys[-1]}/resolution")
+    broker.post(f"/v2/incidents/{keys[-1]}/resolution")
 
 
 def start_orders(broker):
@@ -129,12 +108,12 @@ def start_orders(broker):
     stopped = []
     for headers in ({}, {"traceparent": traceparent()}):
         create_with(broker, headers, businessId="Ä-17")
-        (twice,) = activate(broker, "work", 1)
+        (twice,) = broker.wait_for_jobs("work", 1)
         raise_incident(broker, twice, "the first failure")
         resolve_incident(broker, twice)
-        raise_incident(broker, activate(broker, "work", 1)[0], "東" * 1500)
+        raise_incident(broker, broker.wait_for_jobs("work", 1)[0], "東" * 1500)
         canceled = create_with(broker, headers)
-        raise_incident(broker, activate(broker, "work", 1)[0], "never resolved")
+        raise_incident(broker, broker.wait_for_jobs("work", 1)[0], "never resolved")
         stopped.append((twice, canceled))
     for headers in ({}, {"traceparent": traceparent("03")}, {"traceparent": traceparent("00")}):
         create_with(broker, headers)
@@ -144,7 +123,7 @@ def start_orders(broker):
 def finish_orders(broker, stopped):
     for job, canceled in stopped:
         resolve_incident(broker, job)
-        succeed(broker, f"/v2/process-instances/{canceled}/cancellation")
+        broker.post(f"/v2/process-instances/{canceled}/cancellation")
     complete(broker, "work", 5)
     complete(broker, "item", 10)
 
@@ -153,14 +132,6 @@ def exported(broker, *receivers):
     for receiver in receivers:
         wait_until_exported(broker, receiver.name, broker.partitions)
     return list(broker.records())
-
-
-def dead_letters(broker, name):
-    return [json.loads(line) for path in broker.data_dir.glob(f"sinks/dead-letters/{name}/*") for line in path.read_text().splitlines()]
-
-
-def until_failing(broker, name, word):
-    eventually(f"a failure with '{word}'", lambda: any(word in status["reason"] for status in statuses(broker, name)))
 
 
 @suite.check("the SDK's caller and worker spans join the instance's trace, over REST and gRPC")
@@ -188,7 +159,7 @@ def sdk():
             with tracer.start_as_current_span("caller") as span:
                 propagate.inject(headers := {})
                 callers[creation(headers)] = span.get_span_context()
-        stream = client.stub.StreamActivatedJobs(protocol.StreamActivatedJobsRequest(type="item", timeout=3_600_000), timeout=PATIENCE_SECONDS)
+        stream = client.stub.StreamActivatedJobs(protocol.StreamActivatedJobsRequest(type="item", timeout=3_600_000), timeout=TIMEOUT_SECONDS)
         (job,) = complete(broker, "work", 1)
         work(job["elementInstanceKey"], job["customHeaders"])
         (response,) = client.call("ActivateJobs", protocol.ActivateJobsRequest(type="work", timeout=3_600_000, maxJobsToActivate=1))
@@ -208,7 +179,7 @@ def sdk():
         valid, task_headers = traceparent(), {"colour": "red", "size": "10"}
         for invalid in ("", "nonsense", valid.upper().replace("00-", "0A-", 1), "ff" + valid[2:], f"00-{'0' * 32}{valid[35:]}", "é" * 2000):
             create_with(broker, {"traceparent": invalid}, "one_task", variables={"type": "plain"})
-        with contextlib.closing(http.client.HTTPConnection(broker.http)) as connection:
+        with contextlib.closing(broker.connect(TIMEOUT_SECONDS)) as connection:
             body = '{"processDefinitionId":"one_task","variables":{"type":"plain"}}'
             connection.request("POST", "/v2/process-instances", body, {"content-type": "application/json", "traceparent": valid, "TraceParent": valid})
             expect(connection.getresponse().status == 200, "a repeated header is not an error")
@@ -223,14 +194,14 @@ def sdk():
 @suite.check("spans match the log without a history, even after an outage of the receiver")
 def outage():
     receiver = Receiver()
-    with started(partitions=2) as (broker, _):
+    with started("--history", "off", partitions=2) as (broker, _):
         add(broker, "otlp", receiver.settings(service_name="orders", resource_attributes={"deployment.environment.name": "test"}))
         stopped = start_orders(broker)
         exported(broker, receiver)
         # The receiver stores the spans, but the response is lost.
         receiver.respond = lambda spans: receiver.spans.extend(spans) or (503, {}, b"")
         finish_orders(broker, stopped)
-        until_failing(broker, "otlp", "503")
+        wait_for_failure(broker, "otlp", "503")
         receiver.respond = lambda spans: None
         count = receiver.check(exported(broker, receiver))
         expect(len(receiver.spans) > count, "spans were repeated")
@@ -241,7 +212,7 @@ def outage():
 @suite.check("the history supplies what the cache has evicted, or has lost in a restart")
 def restart():
     cached, uncached, late = Receiver("cached"), Receiver("uncached"), Receiver("late")
-    with started("full") as (broker, _):
+    with started() as (broker, _):
         add(broker, "cached", cached.settings())
         add(broker, "uncached", uncached.settings(cache_bytes=0))
         stopped = start_orders(broker)
@@ -249,7 +220,7 @@ def restart():
         time.sleep(0.01)
         add(broker, "late", late.settings() | {"from": "now"})
         exported(broker, cached, uncached, late)
-        expect(broker.stop() == 0, broker.log())
+        broker.stop()
         broker.start()
         finish_orders(broker, stopped)
         records = exported(broker, cached, uncached, late)
@@ -261,12 +232,12 @@ def restart():
 @suite.check("without a history, spans that lost their start in a restart are marked, and stay in the caller's trace")
 def restart_without_history():
     receiver = Receiver()
-    with started() as (broker, _):
+    with started("--history", "off") as (broker, _):
         add(broker, "otlp", receiver.settings())
         create_with(broker, {"traceparent": traceparent()})
         create_with(broker, {}, "middle")
         exported(broker, receiver)
-        expect(broker.stop() == 0, broker.log())
+        broker.stop()
         broker.start()
         complete(broker, "work", 2)
         complete(broker, "item", 2)
@@ -285,7 +256,7 @@ def restart_without_history():
 @suite.check("sampling keeps or drops whole traces, and follows the caller's decision")
 def sampling():
     half, none, filtered = Receiver("half"), Receiver("none"), Receiver("filtered")
-    with started("full") as (broker, _):
+    with started() as (broker, _):
         add(broker, "half", half.settings(sample_ratio=0.5, cache_bytes=0))
         add(broker, "none", none.settings(sample_ratio=0))
         add(broker, "filtered", filtered.settings(processes=["straight"]))
@@ -344,29 +315,29 @@ def responses():
         expect((letter["reason"], letter["record"]["spans"], letter["record"]["rejectedSpans"]) == ("partial success: too old", count, 1), letter)
         eventually("further attempts", lambda: statuses(broker, "throttled")[0]["errors"] >= 3)
         expect(len(throttled.requests) == 1, "Retry-After is honored")
-        until_failing(broker, "page", "web page")
+        wait_for_failure(broker, "page", "web page")
 
 
 @suite.check("TLS, secret headers, gzip and invalid settings")
 def security():
     with started() as (broker, directory):
-        authority, certificate, key = certificates.server_certificate(directory, "localhost")
+        authority, certificate, key = server_certificate(directory, "localhost")
         receiver, token = Receiver(tls=(certificate, key)), directory / "token"
         receiver.respond = lambda spans: None if receiver.requests[-1]["headers"]["x-token"] == "hunter2" else (401, {}, b"")
         token.write_text("hunter1\n")
         settings = receiver.settings(headers={"X-Token": {"file": str(token)}}, compression="gzip")
         add(broker, "untrusted", settings)
-        expect("certificate" in call(broker, "/sinks/untrusted/test")[1], "the certificate is verified")
+        expect("certificate" in broker.request("POST", "/sinks/untrusted/test").text, "the certificate is verified")
         add(broker, "otlp", settings | {"ca-file": str(authority), "url": f"{receiver.url}/own/traces"})
         create(broker)
-        until_failing(broker, "otlp", "401")
+        wait_for_failure(broker, "otlp", "401")
         token.write_text("hunter3\nhunter3")
-        expect("single line" in call(broker, "/sinks/otlp/test")[1], "a header cannot have two lines")
+        expect("single line" in broker.request("POST", "/sinks/otlp/test").text, "a header cannot have two lines")
         token.write_text("hunter2\n")
-        succeed(broker, "/sinks/otlp/test")
+        broker.post("/sinks/otlp/test")
         receiver.check(exported(broker, receiver))
         expect({(it["path"], it["headers"]["content-encoding"]) for it in receiver.requests} == {("/own/traces", "gzip")}, "the request")
-        expect("hunter" not in broker.log_path.read_text(), "the log has no secret")
+        expect("hunter" not in broker.log(), "the log has no secret")
         for more, word in [
             ({"sample_ratio": 1.5}, "sample-ratio"),
             ({"headers": {"authorization": "hunter2"}}, "cannot be given directly"),
@@ -374,51 +345,48 @@ def security():
             ({"headers": {"Content-Type": {"env": "SINK_A"}}}, "cannot be changed"),
             ({"compression": "zip"}, "compression"),
         ]:
-            status, response = call(broker, "/sinks/invalid", receiver.settings(**more))
+            status, response = broker.request("POST", "/sinks/invalid", receiver.settings(**more))
             expect(status >= 400 and word in response and "hunter" not in response, response)
 
 
 @suite.check("a trace context is ignored until an upgrade is finished")
 def upgrade():
     def has_context():
-        broker.request("/v2/process-instances", {"processDefinitionId": "one_task", "variables": {"type": "new"}}, traceparent=traceparent())
-        (job,) = broker.activate("new", 1, "default")
+        create_with(broker, {"traceparent": traceparent()}, "one_task", variables={"type": "new"})
+        (job,) = broker.wait_for_jobs("new")
         return "traceparent" in job["customHeaders"]
 
     with tempfile.TemporaryDirectory() as name:
         unpack("0.2", name)
-        with ArchivedBroker(pathlib.Path(name)) as broker:
+        with archived_broker(pathlib.Path(name)) as broker:
             broker.run("deploy", PROCESSES / "one_task.bpmn")
             expect(not has_context(), "release 0.2 could not read the trace context")
             broker.run("cluster", "upgrade", "--finish")
-            eventually("the trace context", has_context)
+            expect(has_context(), "the trace context is still ignored")
 
 
 @suite.check("a new leader completes the traces of waiting instances")
 def failover():
-    def leads(broker):
-        call(broker, f"/cluster/transfer?partition=1&to={broker.node}")
-        return cluster.leader() is broker
 
     receiver = Receiver()
-    with tempfile.TemporaryDirectory() as name, Cluster(pathlib.Path(name), TIDEMILL, Loopback(), 3, 1, flags=["--history", "full"]) as cluster:
-        cluster.brokers[0].run("status", "--wait", PATIENCE_SECONDS)
+    with Cluster(partitions=1) as cluster:
+        cluster.brokers[0].run("status", "--wait", TIMEOUT_SECONDS)
         first = cluster.leader()
         second = next(broker for broker in cluster.brokers if broker is not first)
-        deploy(first, pathlib.Path(name))
+        deploy(first, cluster.directory)
         add(first, "otlp", receiver.settings())
         stopped = start_orders(first)
         wait_until_exported(first, "otlp", 1)
-        eventually("the transfer", lambda: leads(second), pause=0.3)
-        second.run("status", "--wait", PATIENCE_SECONDS)
+        cluster.transfer(1, second)
+        second.run("status", "--wait", TIMEOUT_SECONDS)
         finish_orders(second, stopped)
         wait_until_exported(second, "otlp", 1)
-        receiver.check(list(log_records(second, 1)))
+        receiver.check(list(second.records(partition=1)))
 
 
 @suite.check("no span is lost or changed under random faults")
 def random_faults():
-    return survive_faults([Receiver()], options.rounds, options.seed, ["--history", "full"])
+    return survive_faults([Receiver()], options.rounds, options.seed)
 
 
 parser = argparse.ArgumentParser()
@@ -426,4 +394,4 @@ parser.add_argument("--rounds", type=int, default=4)
 parser.add_argument("--seed", type=int, default=1)
 parser.add_argument("words", nargs="*")
 options = parser.parse_args()
-sys.exit(suite.main(options.words))
+sys.exit(suite.main(only=options.words))

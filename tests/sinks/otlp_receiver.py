@@ -6,11 +6,11 @@ import http.server
 import ssl
 import threading
 
-from harness import Link, is_event
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 from opentelemetry.proto.trace.v1.trace_pb2 import Span, SpanFlags, Status
 
-from checks import expect  # isort: skip
+from tests.harness import expect
+from tests.sinks.exports import Link, is_event
 
 
 def attributes(message):

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
-"""The PostgreSQL sink against a real server. `tests/history/oracle.py --postgres` checks its tables with random processes.
+"""The PostgreSQL sink against a real server. `tests.history.oracle --postgres` checks its tables with random processes.
 
-  postgres.py [--rounds N] [--seed N] [WORD...]
+  python -m tests.sinks.postgres [--rounds N] [--seed N] [WORD...]
 """
 
 import argparse
@@ -12,21 +11,29 @@ import pathlib
 import sys
 import tempfile
 
-from harness import PROCESSES, add, call, create, statuses, survive_faults, wait_until_exported
-from postgres_server import Database, Server
-
-import certificates  # isort: skip
-from checks import Suite, eventually, expect  # isort: skip
-from common import Broker  # isort: skip
+from tests.harness import PROCESSES, Broker, Suite, eventually, expect
+from tests.harness.certificates import server_certificate
+from tests.sinks.exports import (
+    add,
+    create,
+    dead_letters,
+    statuses,
+    survive_faults,
+    wait_for_failure,
+    wait_until_exported,
+)
+from tests.sinks.postgres_server import Database, Server
 
 DAY_MS = 86_400_000
+# With these flags, a check can make instances expire from the embedded history.
+EXPIRING = ["--history-days", 1, "--controlled-clock"]
 suite, stack = Suite("postgres sink"), contextlib.ExitStack()
 directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
 
 
 @functools.cache
 def tls_files():
-    return certificates.server_certificate(directory, "localhost")
+    return server_certificate(directory, "localhost")
 
 
 @functools.cache
@@ -36,8 +43,8 @@ def server():
 
 @contextlib.contextmanager
 def running_broker(*flags):
-    with Broker(partitions=1, flags=["--history", "full", "--controlled-clock", "--sink-dir", str(directory), *flags]) as broker:
-        broker.run("deploy", str(PROCESSES / "straight.bpmn"))
+    with Broker(partitions=1, flags=["--sink-dir", str(directory), *flags]) as broker:
+        broker.run("deploy", PROCESSES / "straight.bpmn")
         yield broker
 
 
@@ -55,21 +62,15 @@ def expect_keys(broker, database, keys):
 
 def expect_failure(broker, name, text):
     create(broker)
-    eventually(f"the failure '{text}'", lambda: text in statuses(broker, name)[0]["reason"])
-
-
-def dead_letters(broker, name):
-    path = broker.data_dir / "sinks" / "dead-letters" / name / "1.jsonl"
-    return [json.loads(line) for line in path.read_text().splitlines()] if path.exists() else []
+    wait_for_failure(broker, name, text)
 
 
 def move_clock(broker, days):
-    expect(call(broker, "/actuator/clock/add", {"offsetMilli": days * DAY_MS})[0] in (200, 204), "the clock moves")
+    broker.post("/actuator/clock/add", {"offsetMilli": days * DAY_MS})
 
 
 def delete(broker, key):
-    status, response = call(broker, f"/v2/process-instances/{key}/deletion", {})
-    expect(status in (200, 204), response)
+    broker.post(f"process-instances/{key}/deletion", {})
 
 
 @suite.check("invalid settings are refused, and TLS and passwords are verified")
@@ -81,7 +82,7 @@ def access():
     valid = {"type": "postgres", "url": url, "schema": "own", "password": {"file": str(directory / "right")}}
     valid["ca-file"] = str(tls_files()[0])
     with Broker(partitions=1, flags=["--history", "sampled", "--sink-dir", str(directory)]) as broker:
-        expect("--history full" in call(broker, "/sinks/a", valid)[1], "the history mode is checked")
+        expect("--history full" in broker.request("POST", "/sinks/a", valid).text, "the history mode is checked")
     with running_broker() as broker:
         for change, text in [
             ({"url": url.replace("exporter", "exporter:hunter2")}, "must not contain a password"),
@@ -90,7 +91,7 @@ def access():
             ({"retention-days": 0}, "at least 1"),
             ({"intents": ["CREATED"]}, "do not apply"),
         ]:
-            status, response = call(broker, "/sinks/invalid", valid | change)
+            status, response = broker.request("POST", "/sinks/invalid", valid | change)
             expect(status == 400 and text in response and "hunter2" not in response, f"{change}: {response}")
         for name, settings, text in [
             ("password", valid | {"password": {"file": str(directory / "wrong")}}, "password authentication failed"),
@@ -98,15 +99,15 @@ def access():
             ("denied", valid | {"schema": "other"}, "permission denied"),
         ]:
             add(broker, name, settings)
-            response = call(broker, f"/sinks/{name}/test")[1]
+            response = broker.request("POST", f"/sinks/{name}/test").text
             expect(text in str(response), response)
-            call(broker, f"/sinks/{name}/remove")
+            broker.post(f"/sinks/{name}/remove")
         add(broker, "own", valid)
-        expect(call(broker, "/sinks/own/test")[0] == 200, "the test succeeds")
+        expect(broker.request("POST", "/sinks/own/test").status == 200, "the test succeeds")
         expect_keys(broker, Database(server(), "own"), [create(broker)])
         encrypted = "SELECT bool_and(ssl) FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE usename = 'exporter'"
         expect(server().sql(encrypted) == "t", "the connection uses TLS")
-        expect("hunter2" not in broker.log_path.read_text(), "the password is not logged")
+        expect("hunter2" not in broker.log(), "the password is not logged")
 
 
 @suite.check("values that PostgreSQL refuses are kept, and a rejected instance goes to the dead-letter file")
@@ -119,10 +120,10 @@ def values():
         expect(found["nul\ufffd"] == ("a\ufffdb", {"name": "nul\0", "value": '"a\\u0000b"'}), found)
         expect([found[name][0] for name in ("escaped", "object", "secret")] == ["\\u0000", {"bb": 1, "a": [2]}, "***"], found)
         database.sql("ALTER TABLE variables ADD CHECK (name <> 'forbidden')")
-        call(broker, "/sinks/odd/pause")
+        broker.post("/sinks/odd/pause")
         keys += [create(broker, **{"forbidden" if number == 3 else "allowed": number}) for number in range(7)]
         rejected = keys.pop(4)
-        call(broker, "/sinks/odd/resume")
+        broker.post("/sinks/odd/resume")
         expect_keys(broker, database, keys)
         (letter,) = dead_letters(broker, "odd")
         expect("23514" in letter["reason"] and letter["record"]["rows"]["process_instances"][0]["key"] == rejected, letter)
@@ -134,7 +135,7 @@ def missing_columns():
     with running_broker() as broker:
         database, keys = export(broker, "older"), [create(broker, a=1)]
         expect_keys(broker, database, keys)
-        call(broker, "/sinks/older/remove")
+        broker.post("/sinks/older/remove")
         database.sql("ALTER TABLE process_instances DROP business_id, DROP process_version, DROP state")
         keys.append(create(broker, a=2))
         expect_keys(broker, export(broker, "older"), keys)
@@ -161,7 +162,7 @@ def position():
         database.sql(f"BEGIN; {restore} COMMIT")
         keys.append(create(broker))
         expect_keys(broker, database, keys)
-        call(broker, "/sinks/state/remove")
+        broker.post("/sinks/state/remove")
         keys.append(create(broker))
         expect_keys(broker, export(broker, "state"), keys)
         database.sql("UPDATE positions SET term = term + 10")
@@ -181,20 +182,20 @@ def position():
 
 @suite.check("the history waits for the export, and retention drops whole days")
 def retention():
-    with running_broker("--history-days", "1") as broker:
+    with running_broker(*EXPIRING) as broker:
         database = export(broker, "kept")
-        call(broker, "/sinks/kept/pause")
+        broker.post("/sinks/kept/pause")
         move_clock(broker, -20)
         keys = [create(broker)]
         for days in (15, 5):
             move_clock(broker, days)
             keys.append(create(broker))
-            expect(call(broker, "/v2/process-instances/search", {})[1]["page"]["totalItems"] == len(keys), "nothing expires yet")
+            expect(broker.search_page("process-instances", {})["page"]["totalItems"] == len(keys), "nothing expires yet")
         recent = export(broker, "recent", **{"retention-days": 10})
         expect_keys(broker, recent, keys[1:])
         count = "SELECT count(*) FROM pg_tables WHERE schemaname = 'recent' AND tablename LIKE 'variables_2%'"
         expect(recent.sql(count) == "2", "the tables of the oldest day are dropped")
-        call(broker, "/sinks/kept/resume")
+        broker.post("/sinks/kept/resume")
         expect_keys(broker, database, keys)
         keys.append(create(broker))
         eventually("the expiry", lambda: len(list(broker.data_dir.glob("history/1/ended/*.db"))) == 1)
@@ -203,7 +204,7 @@ def retention():
         expect([it["record"]["instances"] for it in dead_letters(broker, "late")] == [2], dead_letters(broker, "late"))
         expect(not dead_letters(broker, "kept"), "nothing was lost")
         for name in ("late", "recent", "kept"):
-            call(broker, f"/sinks/{name}/remove")
+            broker.post(f"/sinks/{name}/remove")
         export(broker, "kept", search=False)
         delete(broker, keys.pop(0))
         expect_keys(broker, database, keys)
@@ -212,12 +213,12 @@ def retention():
 @suite.check("an instance that is too large for the archive is exported once")
 def large():
     with running_broker() as broker:
-        broker.run("deploy", str(PROCESSES / "one_task.bpmn"))
+        broker.run("deploy", PROCESSES / "one_task.bpmn")
         database, key = export(broker, "large"), create(broker, "one_task")
         for number in range(9):
             body = {"variables": {"text": str(number) * 2_000_000}}
-            expect(call(broker, f"/v2/element-instances/{key}/variables", body, "PUT")[0] == 204, "the variable is set")
-        call(broker, f"/v2/process-instances/{key}/cancellation", {})
+            expect(broker.request("PUT", f"/v2/element-instances/{key}/variables", body).status == 204, "the variable is set")
+        broker.post(f"/v2/process-instances/{key}/cancellation", {})
         expect_keys(broker, database, [key])
         database.link.cut()
         expect_keys(broker, database, [key, create(broker)])
@@ -228,20 +229,18 @@ def large():
 @suite.check("searches find expired instances, read only what they need, and report an outage")
 def searches():
     def search(entity="process-instances", **body):
-        status, response = call(broker, f"/v2/{entity}/search", body)
-        expect(status == 200, response)
-        return response
+        return broker.post(f"{entity}/search", body)
 
-    def complete(**body):
-        return eventually("a complete response", lambda: "incompletePartitions" not in (it := search(**body))["page"] and it)
+    def complete(entity="process-instances", **body):
+        return broker.search_page(entity, body)
 
     def found(**body):
         return [int(item["processInstanceKey"]) for item in complete(**body)["items"]]
 
     def lookup(key):
-        return call(broker, f"/v2/process-instances/{key}", method="GET")[0]
+        return broker.request("GET", f"/v2/process-instances/{key}").status
 
-    with running_broker("--history-days", "1") as broker:
+    with running_broker(*EXPIRING) as broker:
         database = export(broker, "searched")
         move_clock(broker, -10)
         keys = [create(broker, **{"nul\0": "a\0b", "object": {"bb": 1, "a": 2}})]
@@ -276,7 +275,7 @@ def searches():
 
 @suite.check("no instance is missing or duplicated under random faults")
 def random_faults():
-    return survive_faults([Database(server(), "faults")], options.rounds, options.seed, ["--history", "full"])
+    return survive_faults([Database(server(), "faults")], options.rounds, options.seed)
 
 
 parser = argparse.ArgumentParser()
@@ -285,4 +284,4 @@ parser.add_argument("--seed", type=int, default=1)
 parser.add_argument("words", nargs="*")
 options = parser.parse_args()
 with stack:
-    sys.exit(suite.main(options.words))
+    sys.exit(suite.main(only=options.words))

@@ -7,17 +7,11 @@ import pwd
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "history"))
-
-from harness import Link
-from model import Model, milliseconds
-
-from checks import Skipped, eventually, expect  # isort: skip
-from common import PATIENCE_SECONDS  # isort: skip
-from ports import free_port  # isort: skip
+from tests.harness import Skipped, eventually, expect, free_port
+from tests.history.model import Model, milliseconds
+from tests.sinks.exports import Link
 
 OWNERS = "process_instance_key=_instance process_definition_key=_definition"
 ELEMENT = f"{OWNERS} element_instance_key=elementInstanceKey element_id=elementId"
@@ -106,7 +100,7 @@ class Server:
                     self.process = subprocess.Popen(command, stdout=log, stderr=log, cwd="/", **self.account)
             return subprocess.run([self.programs / "pg_isready", "-q", "-h", "127.0.0.1", "-p", str(self.port)]).returncode == 0
 
-        eventually("the start of PostgreSQL", is_ready, seconds=PATIENCE_SECONDS, pause=0.1)
+        eventually("the start of PostgreSQL", is_ready, pause=0.1)
 
     def kill(self):
         """An immediate shutdown, which aborts all processes and needs crash recovery."""

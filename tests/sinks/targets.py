@@ -8,9 +8,10 @@ import pathlib
 import ssl
 import threading
 
-from harness import Link
 from standardwebhooks import Webhook as Verifier
 from standardwebhooks import WebhookVerificationError
+
+from tests.sinks.exports import Link
 
 
 class Directory:

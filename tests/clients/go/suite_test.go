@@ -16,6 +16,7 @@ import (
 	"github.com/camunda/zeebe/clients/go/v8/pkg/entities"
 	"github.com/camunda/zeebe/clients/go/v8/pkg/worker"
 	"github.com/camunda/zeebe/clients/go/v8/pkg/zbc"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 )
@@ -55,9 +56,23 @@ func config() *zbc.ClientConfig {
 	return &zbc.ClientConfig{GatewayAddress: gateway(), UsePlaintextConnection: true}
 }
 
+// The manual tells clients to retry after backpressure. This client leaves that to its application.
+func retryBackpressure(ctx context.Context, method string, request, response interface{}, connection *grpc.ClientConn,
+	invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
+	for {
+		err := invoke(ctx, method, request, response, connection, options...)
+		if status.Code(err) != codes.ResourceExhausted || !strings.Contains(err.Error(), "try again") {
+			return err
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+}
+
 func connect(t *testing.T) (zbc.Client, context.Context) {
 	t.Helper()
-	client, err := zbc.NewClient(config())
+	settings := config()
+	settings.DialOpts = append(settings.DialOpts, grpc.WithChainUnaryInterceptor(retryBackpressure))
+	client, err := zbc.NewClient(settings)
 	must(t, err)
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	t.Cleanup(func() { cancel(); client.Close() })

@@ -71,7 +71,7 @@ class Session:
         return jobs[0]
 
 
-def is_asked_for_patience(error):
+def is_backpressure(error):
     if isinstance(error, grpc.aio.AioRpcError):
         return error.code() == grpc.StatusCode.RESOURCE_EXHAUSTED
     return isinstance(error, ZeebeBackPressureError)
@@ -79,8 +79,7 @@ def is_asked_for_patience(error):
 
 @pytest.fixture
 def run():
-    """Runs `async def case(session)` in a loop of its own; from the start when the broker asks for patience, which it
-    does after its disk stood still for a second."""
+    """Runs `async def case(session)` in its own event loop. After backpressure, which clients must retry, it starts over."""
 
     async def guarded(case):
         channel = connect()
@@ -94,7 +93,7 @@ def run():
             try:
                 return asyncio.run(guarded(case))
             except Exception as error:
-                if not is_asked_for_patience(error):
+                if not is_backpressure(error):
                     raise
             time.sleep(1)
         return asyncio.run(guarded(case))

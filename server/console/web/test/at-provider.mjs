@@ -15,7 +15,7 @@ export async function atProvider() {
   writeFileSync(people, '[users.ann]\nroles = ["admin"]\n');
   const id = await provider(LIFETIME_SECONDS);
   const flags = ["--oidc-issuer", id.issuer, "--oidc-audience", "tidemill", "--users-file", people];
-  const url = await start("provider", "--history", "full", "--auth", "oidc", ...flags);
+  const url = await start("provider", "--auth", "oidc", ...flags);
   const itIsMe = (tab) => tab.getByRole("link", { name: "It is me" }).click();
 
   await step("one logs in at the identity provider, and comes back to where one was", async () => {

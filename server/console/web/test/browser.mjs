@@ -19,7 +19,7 @@ import { targets } from "./targets.mjs";
 import { button, client, deploy, drop, open, page, run, see, shoot, start, step, told, until, visit, work } from "./tools.mjs";
 
 async function operator() {
-  const url = await start("full", "--history", "full");
+  const url = await start("full");
   const call = client(url);
   const fail = (errorMessage) => (job) => call(`jobs/${job.jobKey}/failure`, { retries: 0, errorMessage });
   const complete = (job) => call(`jobs/${job.jobKey}/completion`, {});

@@ -10,7 +10,7 @@ const ORDER = "samples/order.bpmn";
 const row = (text) => page().locator("main tr", { hasText: text });
 
 export async function developer() {
-  const url = await start("developer", "--history", "full");
+  const url = await start("developer");
   const call = client(url);
   const begin = (variables) => call("process-instances", { processDefinitionId: "order", variables });
   const fail = (job) => call(`jobs/${job.jobKey}/failure`, { retries: 0, errorMessage: "no credit for customer 7" });

@@ -13,7 +13,7 @@ const FILES = [
 ];
 
 export async function documents() {
-  const url = await start("documents", "--history", "full");
+  const url = await start("documents");
   const call = client(url);
   for (const name of ["scan.form", "scan.bpmn"]) await deploy(url, `server/console/web/test/${name}`);
 

@@ -48,7 +48,7 @@ async function size(session) {
 }
 
 async function hours() {
-  const url = await start("hours", "--history", "full");
+  const url = await start("hours");
   const broker = latest();
   const address = broker.spawnargs[broker.spawnargs.indexOf("--grpc-addr") + 1];
   const load = ["load", "--address", address, "--mode", "open", "--rate", String(RATE), "--duration", "86400"];

@@ -49,7 +49,7 @@ function workers(call, faults) {
 }
 
 export async function night() {
-  const url = await start("night", "--history", "full");
+  const url = await start("night");
   const call = client(url);
   const count = async (what, filter) => (await call(`${what}/search`, { filter, page: { limit: 1 } })).page.totalItems;
   const faults = {

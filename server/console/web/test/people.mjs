@@ -21,7 +21,7 @@ export async function people() {
   }
   const inGroup = readFileSync(users, "utf8").replace("[users.cleo]", '[users.cleo]\ngroups = ["accounting"]');
   writeFileSync(users, inGroup);
-  const url = await start("people", "--history", "full", "--auth", "basic", "--users-file", users);
+  const url = await start("people", "--auth", "basic", "--users-file", users);
   const authorization = `Basic ${btoa("ann:secret of ann")}`;
   const call = client(url, { authorization });
 

@@ -26,7 +26,7 @@ async function exportedRows() {
 }
 
 export async function targets() {
-  const url = await start("targets", "--history", "full", "--history-mask", "iban", "--history-leave-out", "secret");
+  const url = await start("targets", "--history-mask", "iban", "--history-leave-out", "secret");
   const call = client(url);
   const begin = async (id, variables) => (await call("process-instances", { processDefinitionId: id, variables })).processInstanceKey;
   for (const name of ["night.bpmn", "review.form", "review.bpmn"]) await deploy(url, `${FOLDER}/${name}`);

@@ -88,7 +88,7 @@ export async function start(name, ...flags) {
   const addresses = ["--grpc-addr", "--http-addr", "--rest-addr"].flatMap((flag, at) => {
     return [flag, `127.0.0.1:${[grpc, http, rest][at]}`];
   });
-  const data = ["--data-dir", join(folder, name), "--partitions", "1", "--shards", "1"];
+  const data = ["--data-dir", join(folder, name), "--partitions", "1"];
   const broker = spawn(binary, ["start", ...data, ...addresses, ...flags], { stdio: "ignore" });
   brokers.push(broker);
   const url = `http://127.0.0.1:${http}/`;

@@ -5,65 +5,34 @@ A target has `name`, `settings()`, `read()` and `deduplicates`, and may have `ki
 
 import collections
 import contextlib
-import http.client
 import json
-import pathlib
 import random
 import socket
-import sys
-import tempfile
 import threading
 import time
-import urllib.error
-import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "broker"))
-
-from checks import eventually, expect
-from cluster import Cluster
-from common import PATIENCE_SECONDS, ROOT, TIDEMILL
-from networks import Loopback
-
-PROCESSES = ROOT / "tests" / "processes"
-
-
-def call(broker, path, body=None, method="POST", timeout=PATIENCE_SECONDS):
-    """The status, and the response as JSON or text."""
-    data = None if body is None else json.dumps(body).encode()
-    request = urllib.request.Request(f"http://{broker.http}{path}", data, {"content-type": "application/json"}, method=method)
-    try:
-        with urllib.request.urlopen(request, timeout=timeout) as response:
-            return response.status, json.loads(response.read() or "null")
-    except urllib.error.HTTPError as error:
-        return error.code, error.read().decode()
+from tests.harness import OUTAGE, PROCESSES, Cluster, Refused, eventually, expect
 
 
 def add(broker, name, settings):
-    status, response = call(broker, f"/sinks/{name}", settings)
-    expect(status == 200, response)
+    broker.post(f"/sinks/{name}", settings, 200)
 
 
 def statuses(broker, name):
-    return [status for status in call(broker, "/sinks", method="GET")[1]["sinks"] if status["sink"] == name]
+    return [status for status in broker.get("/sinks")["sinks"] if status["sink"] == name]
 
 
 def create(broker, process="straight", **variables):
-    status, response = call(broker, "/v2/process-instances", {"processDefinitionId": process, "variables": variables})
-    expect(status == 200, response)
-    return int(response["processInstanceKey"])
+    return int(broker.create(process, variables))
 
 
-def log_records(broker, partition, topic="default"):
-    position = 0
-    while True:
-        url = f"http://{broker.http}/records?partition={partition}&from={position}&wait_ms=0&topic={topic}"
-        with urllib.request.urlopen(url, timeout=PATIENCE_SECONDS) as response:
-            records = [json.loads(line) for line in response.read().split(b"\n")[:-1]]
-        if not records:
-            return
-        yield from records
-        position = records[-1]["position"] + 1
+def dead_letters(broker, name):
+    return [json.loads(line) for path in broker.data_dir.glob(f"sinks/dead-letters/{name}/*") for line in path.read_text().splitlines()]
+
+
+def wait_for_failure(broker, name, text):
+    eventually(lambda: f"a failure with '{text}': {statuses(broker, name)}", lambda: any(text in it["reason"] for it in statuses(broker, name)))
 
 
 def is_event(record):
@@ -99,10 +68,7 @@ def wait_until_exported(broker, name, partition_count):
         found = statuses(broker, name)
         return len(found) == partition_count and all((it["state"], it["lagRecords"]) == ("running", 0) for it in found)
 
-    try:
-        eventually(f"sink {name} catches up", is_done, seconds=PATIENCE_SECONDS)
-    except AssertionError as error:
-        raise AssertionError(f"{error}: {statuses(broker, name)}") from None
+    eventually(lambda: f"the export of sink {name}: {statuses(broker, name)}", is_done)
 
 
 class Link:
@@ -147,17 +113,19 @@ def background_load(cluster):
     def run():
         while not done.wait(0.02):
             body = {"processDefinitionId": "straight", "variables": {"text": 'naïve "東京"\n', "n": random.random()}}
-            with contextlib.suppress(OSError, http.client.HTTPException):
-                call(random.choice(cluster.brokers), "/v2/process-instances", body, timeout=2)
+            try:
+                random.choice(cluster.brokers).post("process-instances", body, timeout=2)
+            except Refused as refused:
+                expect(refused.matches(OUTAGE), refused)
 
     done = threading.Event()
-    thread = threading.Thread(target=run)
-    thread.start()
-    try:
-        yield
-    finally:
-        done.set()
-        thread.join()
+    with ThreadPoolExecutor(1) as pool:
+        task = pool.submit(run)
+        try:
+            yield
+        finally:
+            done.set()
+        task.result()
 
 
 def disturb(cluster, targets, rng):
@@ -169,14 +137,14 @@ def disturb(cluster, targets, rng):
         time.sleep(rng.choice([0, 1.5]))
         broker.start()
     elif fault == "transfer":
-        call(broker, f"/cluster/transfer?partition={rng.randint(1, cluster.partitions)}&to={broker.node}")
+        cluster.transfer(rng.randint(1, cluster.partitions), broker)
     elif fault == "kill target":
         target.kill()
         time.sleep(rng.random())
         target.start()
     else:
         target.link.cut()
-    cluster.until_led()
+    cluster.wait_for_leaders()
     time.sleep(rng.random() / 2)
     return fault
 
@@ -191,18 +159,17 @@ def check_target(target, records):
 def survive_faults(targets, round_count, seed, flags=()):
     """Kills brokers and targets, moves leaders and cuts connections under load. Then each target must match the log."""
     rng = random.Random(seed)
-    with tempfile.TemporaryDirectory(prefix="tidemill-sinks-") as directory:
-        with Cluster(pathlib.Path(directory), TIDEMILL, Loopback(), 3, 2, flags=flags) as cluster:
-            first = cluster.brokers[0]
-            first.run("status", "--wait", PATIENCE_SECONDS)
-            first.run("deploy", PROCESSES / "straight.bpmn")
-            for target in targets:
-                add(first, target.name, target.settings())
-            with background_load(cluster):
-                faults = collections.Counter(disturb(cluster, targets, rng) for _ in range(round_count))
-            first.run("status", "--wait", PATIENCE_SECONDS)
-            for target in targets:
-                wait_until_exported(first, target.name, 2)
-            records = [record for partition in (1, 2) for record in log_records(cluster.leader(partition), partition)]
-            counts = {target.name: check_target(target, records) for target in targets}
-            return f"seed {seed}: {dict(faults)}; exported {counts}"
+    with Cluster(partitions=2, flags=flags) as cluster:
+        first = cluster.brokers[0]
+        cluster.wait_until_healthy()
+        first.run("deploy", PROCESSES / "straight.bpmn")
+        for target in targets:
+            add(first, target.name, target.settings())
+        with background_load(cluster):
+            faults = collections.Counter(disturb(cluster, targets, rng) for _ in range(round_count))
+        cluster.wait_until_healthy()
+        for target in targets:
+            wait_until_exported(first, target.name, 2)
+        records = [record for partition in (1, 2) for record in cluster.leader(partition).records(partition=partition)]
+        counts = {target.name: check_target(target, records) for target in targets}
+        return f"seed {seed}: {dict(faults)}; exported {counts}"
