@@ -47,7 +47,8 @@ def count(broker: Waiting, field: str) -> int:
 
 def completed_count(broker: Waiting) -> int:
     definitions = broker.broker.post("process-definitions/search", {})["items"]
-    elements = (broker.broker.post(f"process-definitions/{it['processDefinitionKey']}/statistics/element-instances", {}) for it in definitions)
+    paths = (f"process-definitions/{it['processDefinitionKey']}/statistics/element-instances" for it in definitions)
+    elements = (broker.broker.post(path, {}) for path in paths)
     return sum(max((item["completed"] for item in it["items"]), default=0) for it in elements)
 
 
@@ -156,7 +157,6 @@ def main() -> None:
             brokers.append(Waiting(mode, parent, options))
             stack.callback(brokers[-1].end)
         history, without = brokers
-        in_turn.until(history.serves_all, history.name, history.servers[0])
         complete_instances(history, arguments.ended, folder)
         history.count = count(history, "activeInstancesWithoutIncidentCount")
         for broker in brokers:

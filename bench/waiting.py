@@ -103,7 +103,8 @@ class Waiting(LoadedBroker):
         began = time.monotonic()
         self.launch()
         starting = UNAVAILABLE | RESOURCE_EXHAUSTED | {"DISCONNECTED": "ConnectionRefused"}
-        eventually("a new instance", lambda: not self.broker.is_running() or self.broker.create("waiting"), START_SECONDS_MAX, 0.02, starting)
+        eventually("a new instance", lambda: not self.broker.is_running() or self.broker.create("waiting"),
+                   START_SECONDS_MAX, 0.02, starting)
         first = time.monotonic() - began
         self.wait_until_ready(self.broker)
         return first, time.monotonic() - began

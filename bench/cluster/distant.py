@@ -30,13 +30,12 @@ from tests.harness.networks import Loopback
 
 
 class Distant(Loopback):
-
     def __init__(self, size, delay_ms, proxy):
         self.size, self.delay_ms, self.proxy_path, self.proxy = size, delay_ms, proxy, None
-
-    def __enter__(self):
         addresses = [free_address() for _ in range(4 * self.size)]
         self.rows = [tuple(addresses[4 * node : 4 * node + 4]) for node in range(self.size)]
+
+    def __enter__(self):
         words = [f"{proxy}={peer}" for _, _, peer, proxy in self.rows]
         self.proxy = subprocess.Popen([self.proxy_path, str(self.delay_ms), *words], stdout=subprocess.PIPE, text=True)
         assert self.proxy.stdout.readline().strip() == "ready", "delay-proxy does not listen"

@@ -32,9 +32,10 @@ class Ours(in_turn.System):
         super().__init__()
         self.folder, self.options, self.replicas, self.runs = folder, options, replicas, 0
         self.cluster = measuring.our_cluster(folder / self.name, options, size=replicas + 1, partitions=1,
-                                             replicas=replicas, start=False)
+                                             replicas=replicas)
         self.cluster.__enter__()
-        self.cluster.start(self.cluster.brokers[:replicas])
+        # A broker bootstraps only after it has met another one. Then the client takes the place of the last broker.
+        self.cluster.brokers[-1].stop()
         self.servers = [broker.process for broker in self.cluster.brokers[:replicas]]
 
     def go_on(self):

@@ -361,7 +361,8 @@ def copies():
 
             def restore(name, node, size, *words):
                 place = pathlib.Path(folder) / f"{name}-{node}"
-                broker.run("backup", "restore", made, "--backup-store", store, "--data-dir", place, "--node-id", node, "--cluster-size", size, *words)
+                broker.run("backup", "restore", made, "--backup-store", store, "--data-dir", place, "--node-id", node,
+                           "--cluster-size", size, *words)
                 with open(place / "tidemill.toml", "rb") as notes:
                     return tomllib.load(notes)["cluster-id"]
 

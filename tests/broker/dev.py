@@ -78,9 +78,8 @@ def overrides():
     dev = dev_broker("--config", "dev.toml", "--controlled-clock=false")
     (dev.directory / "dev.toml").write_text('data-dir = "kept"\nallow-purge = false\n')
     with dev:
-        expect(
-            dev.request("POST", PURGE).status == 403 and dev.request("POST", "/actuator/clock/add", {"offsetMilli": 1}).status == 403, "disabled"
-        )
+        dev.post(PURGE, status=403)
+        dev.post("/actuator/clock/add", {"offsetMilli": 1}, 403)
         dev.run("deploy", PROCESSES / "one_task.bpmn")
         dev.stop()
         dev.start()

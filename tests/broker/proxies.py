@@ -90,7 +90,7 @@ def wrong_passwords():
         expect(log_in(proxy, "/mill/console/session", "127.0.0.4", PASSWORD) == 204, "another client is delayed")
 
         wrong = basic("ann", "wrong")
-        expect(Http(proxy, source="127.0.0.5").request("GET", "/mill/v2/topology", None, wrong).status == 401, "a wrong password is accepted")
+        Http(proxy, wrong, source="127.0.0.5").get("/mill/v2/topology", 401)
         # The gRPC client is on the proxy's address, so it plays a second proxy.
         with Client(grpc_proxy, metadata=[*wrong.items(), ("x-forwarded-for", "198.51.100.7")]) as client:
             expect_refused("UNAUTHENTICATED", [], client.raw, "Topology", b"")

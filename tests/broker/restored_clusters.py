@@ -28,8 +28,8 @@ class Site:
         self.store = ["--backup-store", f"file://{folder}/store"]
         return self
 
-    def __exit__(self, *_):
-        self.stack.close()
+    def __exit__(self, *details):
+        self.stack.__exit__(*details)
 
     def broker(self, *flags):
         return self.stack.push(Broker(partitions=1, flags=[*self.store, *flags]))

@@ -6,6 +6,8 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import grpc
+
 from tests.broker import crash
 from tests.broker.bad_clients import held_by_clients, poll, stream
 from tests.cluster.load import read_ledger
@@ -52,7 +54,7 @@ def ending(call):
     try:
         list(call)
         return "OK"
-    except Exception as error:  # grpc raises its own call as the error
+    except grpc.RpcError as error:
         return error.code().name
 
 

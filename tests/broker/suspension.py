@@ -5,7 +5,7 @@
 
 import sys
 
-from tests.harness import Broker, Suite, eventually, expect, expect_refused, partition_of
+from tests.harness import Broker, Suite, eventually, expect, expect_refused, partition_of, same
 from tests.harness.rpc import Client, protocol
 
 suite = Suite("suspension")
@@ -40,7 +40,7 @@ def suspension():
         dated = found("process-instances", "processInstanceKey", suspendedDate={"$exists": True})
         expect(dated == [str(first)], dated)
         paths = [f"{first}/suspension", f"{second}/resumption", f"{first + 99999}/suspension"]
-        expect([broker.request("POST", f"process-instances/{path}", {}).status for path in paths] == [409, 409, 404], "wrong states are refused")
+        same([broker.request("POST", f"process-instances/{path}", {}).status for path in paths], [409, 409, 404])
         expect("SUSPENDED" in broker.run("instance", first, "--json").stdout, "the command line shows the state")
         broker.run("suspend", "--filter", "processDefinitionId=pause", "--yes")
         expect_states("pause", "SUSPENDED", "SUSPENDED", "SUSPENDED")

@@ -186,7 +186,8 @@ def waits(broker):
 @suite.check("an instance that goes on without its result is told with its key")
 def late_result(broker):
     for flags in ([], ["--json"]):
-        done = broker.fails(["was created", "is still running", "`tidemill instance "], "create", "order", "--variables", '{"total": 5}', "--result", "--timeout", "1", *flags)
+        done = broker.fails(["was created", "is still running", "`tidemill instance "],
+                            "create", "order", "--variables", '{"total": 5}', "--result", "--timeout", "1", *flags)
         key = done.stderr.split("instance ")[1].split()[0]
         contains(done.stdout, key)
         contains(broker.run("instance", key).stdout, f"instance {key} of order")

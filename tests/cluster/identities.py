@@ -309,8 +309,8 @@ def upgrade(old):
 
 def main(suite, folder, options):
     store, backup, first_file = ["--backup-store", f"file://{folder}/store"], {}, USERS_FILE + "[users.former]\n"
-    # The most likely place for a leaked secret is the debug log.
-    flags = [*store, "--allow-purge", "--log", "debug"]
+    # The most likely place for a leaked secret is the debug log. One check expects a short password to be refused.
+    flags = [*store, "--allow-purge", "--log", "debug", "--password-min-length", 8]
     with new_cluster([first_file] * 3, flags=flags) as cluster:
         suite.one("logouts, password changes and deletions reach all brokers", revocations, cluster)
         suite.one("no output contains a password, hash or cookie", secrecy, cluster)

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any, Self
 
 from .broker import Broker
+from .errors import DISCONNECTED
 from .networks import Loopback
 from .paths import temporary_directory
 from .waiting import eventually
@@ -16,6 +17,8 @@ class Cluster:
 
     The first `initial_size` brokers bootstrap the cluster, and the others have `--join`. By default, every initial
     member has a replica of each partition. `options` are passed to each `Broker`.
+
+    The waits tolerate `DISCONNECTED`, because a broker reopens its ports when it adopts a cluster ID or is promoted.
     """
 
     def __init__(self, size: int = 3, *, partitions: int | None = 3, replicas: int | None = None, initial_size: int | None = None,
@@ -80,7 +83,7 @@ class Cluster:
             is_led = len(first) >= (self.partitions or 1) and set(first.values()) <= {broker.node for broker in members}
             return first if is_led and all(other == first for other in others) else None
 
-        return eventually(lambda: f"leaders, with the views {[broker.leaders() for broker in members]}", agreed)
+        return eventually(lambda: f"leaders, with the views {[broker.leaders() for broker in members]}", agreed, retry_on=DISCONNECTED)
 
     def wait_until_healthy(self) -> None:
         """Waits until all running brokers report UP, which includes that all replicas follow their leaders."""
@@ -89,7 +92,7 @@ class Cluster:
             healths = [broker.health() for broker in self.running()]
             return [health for health in healths if not health or health["status"] != "UP" or health["replicas_not_following"]]
 
-        eventually(lambda: f"a healthy cluster, with {unhealthy()}", lambda: not unhealthy())
+        eventually(lambda: f"a healthy cluster, with {unhealthy()}", lambda: not unhealthy(), retry_on=DISCONNECTED)
 
     def leader(self, partition: int = 1) -> Broker:
         return self.brokers[int(self.wait_for_leaders()[partition])]

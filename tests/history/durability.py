@@ -29,7 +29,7 @@ def work(brokers, count):
     """Starts instances, cancels most of them, and then fills the log."""
     for number in range(count):
         broker = brokers[number % len(brokers)]
-        key = broker.post("process-instances", {"processDefinitionId": "one_task", "variables": {"n": number, "type": "work"}})["processInstanceKey"]
+        key = broker.create("one_task", {"n": number, "type": "work"})
         if number % 4:
             broker.post(f"process-instances/{key}/cancellation", {})
     for number in range(1_000):
@@ -99,7 +99,8 @@ def replaced():
         for broker in cluster.brokers:
             broker.kill()
             shutil.rmtree(broker.data_dir)
-            broker.run("backup", "restore", 1, "--backup-store", f"file://{cluster.directory}/store", "--data-dir", broker.data_dir, "--node-id", broker.node)
+            broker.run("backup", "restore", 1, "--backup-store", f"file://{cluster.directory}/store",
+                       "--data-dir", broker.data_dir, "--node-id", broker.node)
         cluster.start()
         first.run("status", "--wait", TIMEOUT_SECONDS)
         check(cluster, expected, "after the restore")

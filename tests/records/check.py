@@ -13,6 +13,7 @@ The documents that a sink exports from the same runs are compared with the golde
 """
 
 import argparse
+import json
 import pathlib
 import re
 import shutil
@@ -21,7 +22,7 @@ import sys
 
 from tests.harness import ROOT, Broker
 from tests.records import compare
-from tests.records.drive import all_scenarios
+from tests.records.drive import SCENARIOS, all_scenarios
 from tests.records.exported import export
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -36,12 +37,24 @@ def drive(names, io, quiet_ms, folder):
     """Writes the stream of each scenario that reaches its end. Returns the names of those that met a stall."""
     with Broker(partitions=1, io=io) as broker:
         records = f"http://{broker.http}/records?partition=1&from={{from}}&wait_ms=200"
-        command = [sys.executable, "-m", "tests.records.drive", "--gateway", broker.grpc, "--rest", broker.http, "--records", records, "--out", folder,
-                   "--raw", folder / "raw", "--quiet-ms", str(quiet_ms), *names]
+        command = [sys.executable, "-m", "tests.records.drive", "--gateway", broker.grpc, "--rest", broker.http,
+                   "--records", records, "--out", folder, "--raw", folder / "raw", "--quiet-ms", str(quiet_ms), *names]
         done = subprocess.run(command, stdout=subprocess.PIPE, text=True)
         export(broker, names, folder)
-        print(*(line for line in done.stdout.splitlines() if "FAILED" in line or "STALLED" in line), sep="\n")
+        for line in re.findall(r".*: (?:FAILED|STALLED).*", done.stdout):
+            print(line, flush=True)
         return re.findall(r"^(\S+): STALLED", done.stdout, re.MULTILINE)
+
+
+def groups(names):
+    """Scenarios share a broker, unless they leave a message that would expire in the stream of a later one."""
+
+    def leaves_message(name):
+        steps = json.loads((SCENARIOS / f"{name}.json").read_text())["steps"]
+        return any(0 < step.get("ttl_ms", 0) < 3_600_000 for step in steps)
+
+    shared = [name for name in names if not leaves_message(name)]
+    return [shared] * bool(shared) + [[name] for name in names if name not in shared]
 
 
 def main():
@@ -59,7 +72,7 @@ def main():
     exactly = argparse.Namespace(ignore=[], records_only=False)
     left = names
     for quiet_ms in QUIET_MS:
-        stalled = drive(left, options.io, quiet_ms, options.out)
+        stalled = [name for group in groups(left) for name in drive(group, options.io, quiet_ms, options.out)]
         left = [name for name in stalled if name not in unsupported
                 and not compare.agrees_quietly(name, compare.expected_stream(name), options.out, exactly)]
         if not left:

@@ -32,7 +32,8 @@ def dead_letters(broker, name):
 
 
 def wait_for_failure(broker, name, text):
-    eventually(lambda: f"a failure with '{text}': {statuses(broker, name)}", lambda: any(text in it["reason"] for it in statuses(broker, name)))
+    eventually(lambda: f"a failure with '{text}': {statuses(broker, name)}",
+               lambda: any(text in it["reason"] for it in statuses(broker, name)))
 
 
 def is_event(record):
