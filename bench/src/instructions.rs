@@ -123,7 +123,7 @@ pub fn compared(counted: &Counted, committed: &Counted) -> (String, bool) {
         let share = count / before - 1.0;
         is_good &= share <= MARGIN;
         let verdict = match share {
-            _ if share > MARGIN => "TOO MANY; if the change is intended, see bench/renew-profile",
+            _ if share > MARGIN => "TOO MANY; if the change is intended, add --renew",
             _ if share < -MARGIN => "fewer; update the baseline with --renew",
             _ => "as before",
         };

@@ -168,7 +168,8 @@ fn unreadable(path: &Path, error: &std::io::Error) -> CliError {
     CliError::Other(format!("cannot read {}: {error}", path.display()))
 }
 
-/// Deploys files to the broker at a gRPC address, as one atomic deployment. Blocks until the broker responds.
+/// Deploys files to the broker at a gRPC address, as one atomic deployment. Blocks until the broker responds, and
+/// prints its warnings.
 ///
 /// Pass `None` and `&Login::default()` for the default topic of a broker without authentication.
 ///
@@ -185,6 +186,9 @@ pub fn deploy_files(
         let mut client = grpc_client(address, topic, login).await?;
         client.deploy_resource(request).await.map_err(CliError::not_done("cannot deploy"))
     })?;
+    for warning in &response.get_ref().warnings {
+        output::note(&format!("warning: {}", output::escaped(warning)));
+    }
     Ok(Deployed(json_of(&response.into_inner())))
 }
 

@@ -25,7 +25,8 @@ enum Verb {
     List,
     /// Add a sink that exports records to another system
     ///
-    /// The sink is stored on all brokers and starts immediately. The command then tests the connection to the target.
+    /// The sink starts immediately, and is copied to the other brokers as they become reachable. The command then tests
+    /// the connection to the target.
     Add(Box<add::Arguments>),
     /// Check that the broker can connect to a sink's target
     Test {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use tidemill_identity::access::{Directory, Entry, List as Membership, UserChange, UserSummary};
-use tidemill_identity::{AccessError, AccessFile};
+use tidemill_identity::{AccessError, AccessFile, PasswordPolicy};
 
 use super::{CliError, json, output};
 use crate::connection::{Connection, in_query};
@@ -58,10 +58,12 @@ struct Add {
     /// the default tenant]
     #[arg(long, value_name = "ID")]
     tenant: Vec<String>,
-    /// Read the password (at least 8 characters) from the first line of standard input. A user without a password can
+    /// Read the password from the first line of standard input. A user without a password can
     /// authenticate only with a certificate or a token
     #[arg(long)]
     password_stdin: bool,
+    #[command(flatten)]
+    password: NewPassword,
     #[command(flatten)]
     target: Target,
 }
@@ -70,18 +72,22 @@ struct Add {
 struct SetPassword {
     /// Name of the user
     name: String,
-    /// Read the new password (at least 8 characters) from the first line of standard input
+    /// Read the new password from the first line of standard input
     #[arg(long, required = true)]
     password_stdin: bool,
+    #[command(flatten)]
+    password: NewPassword,
     #[command(flatten)]
     target: Target,
 }
 
 #[derive(Args, Debug)]
 struct ChangePassword {
-    /// Read the new password (at least 8 characters) from the first line of standard input
+    /// Read the new password from the first line of standard input
     #[arg(long, required = true)]
     password_stdin: bool,
+    #[command(flatten)]
+    password: NewPassword,
     #[command(flatten)]
     connection: Connection,
 }
@@ -100,12 +106,30 @@ struct List {
     target: Target,
 }
 
-/// Reads the first line of stdin.
-fn password() -> Result<String, CliError> {
-    let mut text = String::new();
-    let read = std::io::stdin().take(STDIN_BYTES_MAX).read_to_string(&mut text);
-    read.map_err(|error| CliError::Other(format!("cannot read the password from standard input: {error}")))?;
-    Ok(text.lines().next().unwrap_or_default().to_owned())
+#[derive(Args, Debug)]
+struct NewPassword {
+    /// Refuse a password that has fewer characters. Without a minimum, fewer than 8 cause a warning. A broker also applies
+    /// its own minimum
+    #[arg(long, env = "TIDEMILL_PASSWORD_MIN_LENGTH", value_name = "N")]
+    password_min_length: Option<usize>,
+}
+
+impl NewPassword {
+    /// Reads the first line of stdin, and checks its length.
+    fn read(&self) -> Result<String, CliError> {
+        let mut text = String::new();
+        let read = std::io::stdin().take(STDIN_BYTES_MAX).read_to_string(&mut text);
+        read.map_err(|error| {
+            CliError::Other(format!("cannot read the password from standard input: {error}"))
+        })?;
+        let password = text.lines().next().unwrap_or_default();
+        let policy = PasswordPolicy { length_min: self.password_min_length };
+        policy.check(password).map_err(|error| CliError::Other(error.to_string()))?;
+        if let Some(warning) = policy.warning(password) {
+            output::note(&format!("warning: {warning}"));
+        }
+        Ok(password.to_owned())
+    }
 }
 
 fn edit(
@@ -134,8 +158,8 @@ fn confirm(name: &str, done: &str) -> Result<(), CliError> {
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     match &arguments.verb {
         Verb::Add(arguments) => add(arguments).and_then(|()| confirm(&arguments.name, "added user")),
-        Verb::SetPassword(SetPassword { name, target, .. }) => {
-            let password = Some(password()?);
+        Verb::SetPassword(SetPassword { name, password, target, .. }) => {
+            let password = Some(password.read()?);
             if let Some(path) = &target.users_file {
                 edit(path, |users| users.change(name, &UserChange { password, ..UserChange::default() }))?;
             } else {
@@ -144,13 +168,13 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
             }
             confirm(name, "changed the password of user")
         }
-        Verb::ChangePassword(ChangePassword { connection, .. }) => {
+        Verb::ChangePassword(ChangePassword { password, connection, .. }) => {
             let (Some(name), Some(current)) = (&connection.login.user, &connection.login.password) else {
                 let message =
                     "set your user name with --user, and your current password in TIDEMILL_PASSWORD";
                 return Err(CliError::Other(message.to_owned()));
             };
-            let body = json!({"currentPassword": current.0, "newPassword": password()?});
+            let body = json!({"currentPassword": current.0, "newPassword": password.read()?});
             connection.put_body("/v2/authentication/me/password", &body)?;
             confirm(name, "changed the password of user")
         }
@@ -165,8 +189,8 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     }
 }
 
-fn add(Add { name, role, group, tenant, password_stdin, target }: &Add) -> Result<(), CliError> {
-    let password = password_stdin.then(password).transpose()?;
+fn add(Add { name, role, group, tenant, password_stdin, password, target }: &Add) -> Result<(), CliError> {
+    let password = password_stdin.then(|| password.read()).transpose()?;
     let tenants = (!tenant.is_empty()).then(|| tenant.clone());
     let Some(path) = &target.users_file else {
         let user =

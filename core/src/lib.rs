@@ -30,5 +30,6 @@ pub mod shard;
 pub mod signal;
 pub mod stages;
 mod sync;
+pub mod text;
 pub mod time;
 pub mod wake;

@@ -35,6 +35,8 @@ pub const CONTACT_NODE_FIRST: u32 = 0x8000_0000;
 
 /// Interval of keep-alives on an idle connection.
 pub const KEEP_ALIVE_NS: u64 = 500_000_000;
+/// A connection is congested if it keeps receiving for this time, and every receive ends within a frame.
+pub const CONGESTION_NS: u64 = 100_000_000;
 /// A connection without received data for this time is closed.
 pub const SILENCE_NS_MAX: u64 = 3_000_000_000;
 /// Maximum time until a new connection is welcomed.

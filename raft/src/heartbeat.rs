@@ -1,6 +1,7 @@
 //! The leader's clock: heartbeats, and the check that a quorum still answers.
 
 use crate::ids::NodeId;
+use crate::limits::CONGESTED_TIMEOUT_COUNT_MAX;
 use crate::message::{Body, Losses};
 use crate::output::Role;
 use crate::progress::ProgressState;
@@ -26,6 +27,21 @@ impl Raft {
         if self.heartbeat_elapsed >= self.options.heartbeat_ticks {
             self.heartbeat_elapsed = 0;
             self.broadcast_heartbeat();
+        }
+    }
+
+    /// The transport has evidence that `peer` is alive, and that its heartbeats or responses are queued behind other data.
+    /// A leader counts the peer as active. The peer's followers postpone their election, but only for a limited time,
+    /// because the peer may have stopped leading.
+    pub fn note_congestion(&mut self, peer: NodeId) {
+        if self.role == Role::Leader {
+            if let Some(at) = self.progress_index(peer) {
+                self.progress[at].recently_active |= !self.progress[at].amnesiac;
+            }
+        } else if peer == self.leader
+            && self.congested_ticks < CONGESTED_TIMEOUT_COUNT_MAX * self.options.election_ticks
+        {
+            self.congested_ticks += std::mem::take(&mut self.election_elapsed);
         }
     }
 

@@ -2,6 +2,8 @@
 
 use tidemill_core::limits::UNCOMMITTED_ENTRY_COUNT_MAX;
 
+/// The number of election timeouts by which a congested connection to the leader can postpone an election.
+pub const CONGESTED_TIMEOUT_COUNT_MAX: u32 = 20;
 /// Terms that the log remembers at once. Compaction behind a snapshot makes room.
 pub const TERM_RUN_COUNT_MAX: usize = 65_536;
 /// Replies that wait for the disk.

@@ -53,6 +53,8 @@ pub struct Raft {
     /// Sorted by id.
     pub(crate) progress: Vec<Progress>,
     pub(crate) election_elapsed: u32,
+    /// The ticks since the leader's last message that were not counted because of congestion.
+    pub(crate) congested_ticks: u32,
     pub(crate) heartbeat_elapsed: u32,
     pub(crate) election_timeout: u32,
     /// Election timeouts since the last message of a leader.
@@ -104,6 +106,7 @@ impl Raft {
             log,
             configuration: boot.configuration,
             election_elapsed: 0,
+            congested_ticks: 0,
             heartbeat_elapsed: 0,
             election_timeout: 0,
             leaderless_elections: 0,
@@ -352,7 +355,7 @@ impl Raft {
             Role::Follower => {}
             Role::PreCandidate | Role::Candidate => self.become_follower(self.hard_state.term, leader),
         }
-        self.election_elapsed = 0;
+        (self.election_elapsed, self.congested_ticks) = (0, 0);
         (self.leaderless_elections, self.recovery.unserved_request_count) = (0, 0);
         self.leader = leader;
         self.cancel_failover();

@@ -402,3 +402,21 @@ fn a_forced_configuration_needs_no_majority() {
     assert_eq!(raft.apply_change(&alone), Ok(Configuration::of_voters(set(&[3]))));
     assert_eq!(raft.progress().iter().map(|member| member.id).collect::<Vec<_>>(), [NodeId::new(3)]);
 }
+
+#[test]
+fn congestion_postpones_an_election_for_a_limited_time() {
+    let ticks_until_election = |congested: u64| {
+        let mut raft = replica(&[1, 2, 3], &[1], in_term(1), None);
+        let heartbeat =
+            Body::Heartbeat { commit: Index::ZERO, read_round: 0, rejoin: Index::ZERO, rejoin_of: 0 };
+        raft.step(&message(2, 1, heartbeat), &[]);
+        (1..100_000).find(|_| {
+            raft.note_congestion(NodeId::new(congested));
+            raft.tick();
+            raft.leadership().term > Term::new(1)
+        })
+    };
+    let extension =
+        tidemill_raft::limits::CONGESTED_TIMEOUT_COUNT_MAX * Options::new(NodeId::new(1)).election_ticks;
+    assert_eq!(ticks_until_election(2), Some(ticks_until_election(3).unwrap() + extension));
+}

@@ -390,6 +390,22 @@ def groups(world):
     expect((user["roles"], user["groups"]) == (["worker"], ["clerks", "typo"]), user)
 
 
+@suite.check("a short password gets a warning, and is refused only below the operator's minimum")
+def short_passwords(world):
+    add = ["user", "add", "ann", "--role", "reader", "--password-stdin"]
+    in_file = [*add, "--users-file", world.directory / "short.toml"]
+    world.broker.fails("at least 6 characters", *in_file, "--password-min-length", 6, input="short")
+    expect("fewer than 8" in world.broker.run(*in_file, input="short").stderr, "no warning")
+    with Broker(users={"admin": "--role admin"}) as broker:
+        expect("fewer than 8" in broker.run(*add, input="short").stderr, "no warning")
+        broker.stop()
+        broker.flags += ["--password-min-length", 12]
+        broker.start()
+        broker.fails("at least 12 characters", "user", "set-password", "ann", "--password-stdin", input="eleven long")
+        broker.log_in("ann", "short")
+        broker.run("status")
+
+
 def main():
     with Broker() as broker:
         return suite.main(World(broker))

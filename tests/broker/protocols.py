@@ -4,17 +4,22 @@ Usage: python -m tests.broker.protocols [WORD...]. Needs curl, nginx and openssl
 """
 
 import contextlib
+import functools
 import json
 import os
 import pathlib
 import pty
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
 
+from h2.connection import H2Connection
+from h2.events import StreamEnded
+
 from tests.harness import Broker, Suite, curl, eventually, expect, expect_refused, free_address, is_listening, require
-from tests.harness.rpc import Client, protocol
+from tests.harness.rpc import SERVICE, Client, protocol
 
 suite = Suite("protocols")
 INVALID_ARGUMENT, DEADLINE_EXCEEDED = "3", "4"
@@ -25,25 +30,39 @@ def creation(job_type):
     return protocol.CreateProcessInstanceRequest(bpmnProcessId="one_task", version=-1, variables=variables)
 
 
+def send_creation(address, content_type, method="POST", timeout=""):
+    """Returns the headers and trailers. curl 7.88 discards a response that arrives before it has sent its request."""
+    connection, message, received = H2Connection(), creation("a").SerializeToString(), {}
+    headers = {":method": method, ":scheme": "http", ":authority": address, ":path": f"{SERVICE}CreateProcessInstance",
+               "te": "trailers", "content-type": content_type, "grpc-timeout": timeout}
+    connection.initiate_connection()
+    connection.send_headers(1, [header for header in headers.items() if header[1]])
+    connection.send_data(1, b"\0" + len(message).to_bytes(4, "big") + message, end_stream=True)
+    with socket.create_connection(tuple(address.split(":")), timeout=60) as stream:
+        stream.sendall(connection.data_to_send())
+        while data := stream.recv(65536):
+            for event in connection.receive_data(data):
+                received |= {name.decode(): value.decode() for name, value in getattr(event, "headers", [])}
+                if isinstance(event, StreamEnded):
+                    return received
+    raise AssertionError(f"the connection was closed after {received}")
+
+
 @suite.check("only gRPC requests are executed")
 def content_types():
     with Broker(partitions=1) as broker, Client(broker.grpc) as client:
         client.deploy("one_task")
-
-        def create(content_type, *options):
-            url, message = f"http://{broker.grpc}", creation("a")
-            return curl.call(url, "CreateProcessInstance", message, *options, content_type=content_type)
-
+        create = functools.partial(send_creation, broker.grpc)
         for content_type in ["", "text/plain", "multipart/form-data", "application/grpc-web", "application/grpcx"]:
-            expect(create(content_type).status == 415, f"'{content_type}' was accepted")
-        expect(create("application/grpc", "-X", "PUT").status == 405, "PUT was accepted")
+            expect(create(content_type)[":status"] == "415", f"'{content_type}' was accepted")
+        expect(create("application/grpc", "PUT")[":status"] == "405", "PUT was accepted")
         for timeout, code in [("soon", INVALID_ARGUMENT), ("0S", DEADLINE_EXCEEDED)]:
-            response = create("application/grpc", "-H", f"grpc-timeout: {timeout}")
-            expect(response.headers.get("grpc-status") == code, response)
+            response = create("application/grpc", timeout=timeout)
+            expect(response.get("grpc-status") == code, response)
         expect(not client.activate("a"), "a refused request created an instance")
         for content_type in ["application/grpc", "application/grpc+proto", "Application/GRPC; charset=utf-8"]:
-            response = create(content_type, "-H", "grpc-timeout: 1H")
-            expect(response.headers.get("grpc-status") == "0", response)
+            response = create(content_type, timeout="1H")
+            expect(response.get("grpc-status") == "0", response)
 
 
 @suite.check("waiting calls end at their deadline and take no jobs afterwards")

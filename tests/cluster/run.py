@@ -106,6 +106,8 @@ def run_separately(function, cluster_options, options):
 def main(options):
     suite = Suite("cluster")
     selected = [name for word in options.parts or PARTS for name in (QUICK if word == "quick" else [word])]
+    index, count = map(int, options.share.split("/"))
+    selected = selected[index - 1 :: count]
     for group in GROUPS:
         run_group(suite, options, group, selected)
     separate = SEPARATE | {"failover": (f"failover, {options.kind}", failover.run, {})}
@@ -120,6 +122,7 @@ def main(options):
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seconds", type=float, default=12, help="seconds of load of each part")
+    parser.add_argument("--share", default="1/1", metavar="K/N", help="run every Nth part, starting with the Kth")
     parser.add_argument("--old", default=os.environ.get("TIDEMILL_OLD"),
                         help="an earlier release for `upgrade`, which goes there and back [default: $TIDEMILL_OLD]")
     parser.add_argument("--upgrades", type=int, default=2, help="how often `upgrade` goes there with --old")

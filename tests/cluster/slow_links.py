@@ -16,6 +16,7 @@ import socket
 import subprocess
 import sys
 import threading
+import time
 
 from tests.harness import (
     BACKPRESSURE,
@@ -61,6 +62,7 @@ class SlowLink:
     def __init__(self, target):
         self.target = ("127.0.0.1", int(target.split(":")[1]))
         self.byte_count = 0
+        self.bytes_per_second = None
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port = self.listener.getsockname()[1]
         threading.Thread(target=self.accept, daemon=True).start()
@@ -84,6 +86,8 @@ class SlowLink:
             while piece := source.recv(sizes.choice([1, 7, 100, 1000, 4000])):
                 sink.sendall(piece)
                 self.byte_count += len(piece)
+                if self.bytes_per_second:
+                    time.sleep(len(piece) / self.bytes_per_second)
         with contextlib.suppress(OSError):
             sink.shutdown(socket.SHUT_WR)
 
@@ -169,6 +173,20 @@ def peers(io, has_tls):
     expect(sum(link.byte_count for link in network.links) > 2 * sum(sizes), "the brokers bypassed the slow links")
 
 
+def congestion(size, has_tls):
+    """Replicating the entry takes several election timeouts. A leader change would abort the request."""
+    network = SlowNetwork()
+    with temporary_directory() as directory:
+        flags = Authority(directory, "authority", P256).peer_flags() if has_tls else []
+        with Cluster(partitions=1, network=network, flags=flags) as cluster:
+            cluster.wait_until_healthy()
+            leader = cluster.leader()
+            leader.run("deploy", PROCESSES / "one_task.bpmn")
+            for link in network.links:
+                link.bytes_per_second = size // 2
+            leader.create("one_task", variables(size))
+
+
 def run(check, argument, has_tls):
     if IN_NAMESPACE not in os.environ:
         raise Skipped("a network namespace needs `ip`, and `unshare` with root or user namespaces")
@@ -180,6 +198,7 @@ def main():
     suite = Suite("slow links")
     checks = [(api, clients, api) for api in ["gRPC", "REST"]]
     checks += [(f"peers with --io {io}", peers, io) for io in ["auto", "portable"]]
+    checks += [("a large entry causes no election", congestion, 600_000)]
     for title, check, argument in checks:
         for name, has_tls in [("plain", False), ("TLS", True)]:
             suite.check(f"{title}, {name}")(functools.partial(run, check, argument, has_tls))

@@ -1,4 +1,4 @@
-//! Supervised threads. A panic or a fatal error in any thread ends the process with a reason and an exit code, because
+//! Supervised threads. A panic or a fatal error in one of them ends the process with a reason and an exit code, because
 //! other threads cannot know in which state the failed one left shared data.
 
 use super::pin::{PinError, pin_current_thread};

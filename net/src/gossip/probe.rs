@@ -76,6 +76,11 @@ impl Gossip {
         self.merge(Update::Member(suspect));
     }
 
+    /// The member is alive, but the connection to it is congested. A late acknowledgment is no reason to suspect it.
+    pub fn note_congestion(&mut self, node: u32) {
+        self.probe.take_if(|probe| probe.target == node);
+    }
+
     pub(super) fn on_ack(&mut self, sequence: u32, asked_by: u32, about: u32) {
         if asked_by != self.node() {
             // Another member has requested this ping.

@@ -7,7 +7,7 @@ use super::link::{Role, Sending, State};
 use super::{PeerFrame, PeerHub};
 use crate::frame::CONTROL_KIND_FIRST;
 use crate::hello::{KIND_KEEP_ALIVE, KIND_WELCOME, Welcome};
-use crate::limits::CONTACT_NODE_FIRST;
+use crate::limits::{CONGESTION_NS, CONTACT_NODE_FIRST};
 
 /// The meaning of a received frame.
 enum Event {
@@ -100,7 +100,10 @@ impl PeerHub {
     pub(super) fn deliver_frames(&mut self, slot: u16, deliver: &mut dyn FnMut(PeerFrame<'_>)) -> bool {
         loop {
             match self.next_event(slot, deliver) {
-                Event::Empty => return true,
+                Event::Empty => {
+                    self.detect_congestion(slot);
+                    return true;
+                }
                 Event::Handled => {}
                 Event::Welcomed(welcome) => {
                     if !self.on_welcome(slot, welcome) {
@@ -116,6 +119,19 @@ impl PeerHub {
                     self.fail(slot);
                     return false;
                 }
+            }
+        }
+    }
+
+    fn detect_congestion(&mut self, slot: u16) {
+        let link = self.links[usize::from(slot)].as_mut().expect("a receiving link");
+        let next_ns = self.now_ns + CONGESTION_NS;
+        if link.reader.waiting_bytes() == 0 || !matches!(link.role, Role::Inbound { .. }) {
+            link.congested_at_ns = None;
+        } else if *link.congested_at_ns.get_or_insert(next_ns) <= self.now_ns {
+            link.congested_at_ns = Some(next_ns);
+            if !self.congested.contains(&link.answered_by) {
+                self.congested.push(link.answered_by);
             }
         }
     }

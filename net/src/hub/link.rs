@@ -106,6 +106,8 @@ pub(super) struct Link {
     /// Data was received since `last_received_ns` was updated.
     pub(super) has_received: bool,
     pub(super) last_sent_ns: u64,
+    /// While receives end within a frame: the time from which the next one reports congestion.
+    pub(super) congested_at_ns: Option<u64>,
 }
 
 impl Link {
@@ -135,6 +137,7 @@ impl Link {
             last_received_ns: 0,
             has_received: false,
             last_sent_ns: 0,
+            congested_at_ns: None,
         }
     }
 

@@ -81,6 +81,8 @@ pub struct PeerHub {
     dirty: Vec<u16>,
     /// Reused memory for the list of links.
     reused_list: Vec<u16>,
+    /// The brokers for [`PeerHub::take_congested`], each at most once.
+    congested: Vec<u32>,
     pool: ChunkPool,
     tls: Option<PeerTls>,
     /// The formats that other brokers have to know.
@@ -108,6 +110,7 @@ impl PeerHub {
             links: Vec::new(),
             dirty: Vec::with_capacity(settings.link_count_max),
             reused_list: Vec::with_capacity(settings.link_count_max),
+            congested: Vec::new(),
             pool: ChunkPool::new(settings.chunk_bytes),
             tls: None,
             level: AgreedLevel::new(Level::RELEASE_0_1),
@@ -229,6 +232,12 @@ impl PeerHub {
             // After an error the socket is closed, and the peer tries again later.
             let _ = self.adopt(adoption.socket, &adoption.hello, adoption.session);
         }
+    }
+
+    /// A broker whose data arrives steadily but more slowly than it is sent, so that its heartbeats are late. It is
+    /// reported again every [`crate::limits::CONGESTION_NS`] while that lasts.
+    pub fn take_congested(&mut self) -> Option<u32> {
+        self.congested.pop()
     }
 
     /// Whether a completion belongs to this hub.

@@ -32,6 +32,7 @@ mod container;
 mod content;
 mod copies;
 mod creation;
+pub mod cut;
 mod documents;
 mod error;
 mod files;
@@ -47,7 +48,7 @@ mod store;
 mod upload;
 mod verify;
 
-pub use archive::{LogStream, Mark, Stored, keep_marks, marks_of};
+pub use archive::{ARCHIVE_INTERVAL, LogStream, Mark, Stored, keep_marks, log_archiver, marks_of};
 pub use copies::{join_copy, restore_token};
 pub use creation::{Completed, Creation, begun, earlier_manifest, keep_partition};
 pub use error::BackupError;

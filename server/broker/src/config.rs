@@ -244,6 +244,9 @@ pub struct Settings {
     /// With `--auth oidc`, the file assigns roles to the users, groups and claims in tokens.
     #[arg(long, env = "TIDEMILL_USERS_FILE", value_name = "FILE", help_heading = SECURITY)]
     pub users_file: Option<PathBuf>,
+    /// Refuse new passwords that have fewer characters. Without a minimum, fewer than 8 cause a warning [default: none]
+    #[arg(long, env = "TIDEMILL_PASSWORD_MIN_LENGTH", value_name = "N", help_heading = SECURITY)]
+    pub password_min_length: Option<usize>,
     /// PEM certificate chain, leaf first, that enables TLS for gRPC and HTTP clients. The file is reloaded when it changes
     /// [default: disabled]
     #[arg(long, env = "TIDEMILL_TLS_CERT", value_name = "FILE", help_heading = SECURITY)]

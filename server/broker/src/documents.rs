@@ -9,9 +9,9 @@ use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::metrics::Registry;
 use tidemill_core::time::Clock;
 use tidemill_documents::{DocumentError, DocumentStore, Documents, Import, Settings};
+use tidemill_shard::disk_space::disk_bytes;
 
 use crate::config::Config;
-use crate::disk_space::disk_bytes;
 use crate::start::DataDirectory;
 
 /// The default quota of a directory is its disk's size divided by this.

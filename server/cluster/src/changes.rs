@@ -27,6 +27,17 @@ pub struct ChangeRequest {
     pub dry_run: bool,
 }
 
+/// The reason why a change of the cluster is refused.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ChangeError {
+    /// The change needs a broker that gossip does not report as alive. It may just be starting.
+    #[error("{0}")]
+    Unreachable(String),
+    /// The change is invalid or unsafe.
+    #[error("{0}")]
+    Invalid(String),
+}
+
 impl ClusterView {
     /// The zone that a broker (from 0) was started with, as far as this broker has heard.
     pub fn announced_zone(&self, broker: u32) -> Option<String> {
@@ -45,7 +56,7 @@ impl ClusterView {
         &self,
         placement: &ReplicaPlacement,
         request: &ChangeRequest,
-    ) -> Result<Option<ClusterRow>, String> {
+    ) -> Result<Option<ClusterRow>, ChangeError> {
         let brokers = self.changed_brokers(placement, request)?;
         let mut layout = Layout { zones: self.zones_of(placement, &brokers)?, ..placement.layout().clone() };
         if let Some(preferred) = &request.preferred_zones {
@@ -55,13 +66,13 @@ impl ClusterView {
         layout.preferred_zones.retain(|zone| layout.zones.contains(zone));
         let topics = self.created_topics();
         if let Some(name) = request.topic.as_ref().filter(|name| topics.iter().all(|it| it.name != **name)) {
-            return Err(format!("the topic '{name}' does not exist"));
+            return Err(ChangeError::Invalid(format!("the topic '{name}' does not exist")));
         }
         if let Some(factor) = request.replication_factor {
             if !(1..=REPLICAS_MAX as u32).contains(&factor) {
-                return Err(format!(
+                return Err(ChangeError::Invalid(format!(
                     "the replication factor must be between 1 and {REPLICAS_MAX}, not {factor}"
-                ));
+                )));
             }
             for topic in topics.iter().filter(|it| request.topic.as_ref().is_none_or(|name| it.name == *name))
             {
@@ -75,19 +86,19 @@ impl ClusterView {
         layout.factors.retain(|(first, ..)| !deleted.iter().any(|topic| topic.contains(*first)));
         let is_growing_from_one = self.map().distribution().broker_count() == 1;
         if self.level().get() < Level::RELEASE_0_3 && (is_growing_from_one || !layout.is_default()) {
-            return Err(
+            return Err(ChangeError::Invalid(
                 "this change needs the formats of release 0.3; run `tidemill cluster upgrade --finish`"
                     .into(),
-            );
+            ));
         }
         for topic in &topics {
             let (name, count) = (&topic.name, brokers.len());
             let factor = layout.factor(topic.first_partition, topic.replication_factor);
             if factor as usize > count {
-                return Err(format!(
+                return Err(ChangeError::Invalid(format!(
                     "the cluster would have {count} broker(s), fewer than the replication factor of the topic '{name}' \
                      ({factor}); add another broker first, or choose a lower replication factor"
-                ));
+                )));
             }
         }
         let row = ClusterRow { change: placement.change(), brokers, layout, ..ClusterRow::default() };
@@ -148,21 +159,23 @@ impl ClusterView {
         &self,
         placement: &ReplicaPlacement,
         request: &ChangeRequest,
-    ) -> Result<Vec<u32>, String> {
+    ) -> Result<Vec<u32>, ChangeError> {
         if request.add.len().max(request.remove.len()) > BROKER_COUNT_MAX as usize {
-            return Err(format!("a cluster has at most {BROKER_COUNT_MAX} brokers"));
+            return Err(ChangeError::Invalid(format!("a cluster has at most {BROKER_COUNT_MAX} brokers")));
         }
         let mut brokers = placement.brokers().to_vec();
         for broker in &request.remove {
             if request.add.contains(broker) {
-                return Err(format!("broker {broker} cannot be both added and removed"));
+                return Err(ChangeError::Invalid(format!(
+                    "broker {broker} cannot be both added and removed"
+                )));
             }
             // Repeating a removal is allowed.
             if !placement.has_had(*broker) {
                 let members = joined(placement.brokers());
-                return Err(format!(
+                return Err(ChangeError::Invalid(format!(
                     "broker {broker} is not a member of the cluster; the members are: {members}"
-                ));
+                )));
             }
             brokers.retain(|other| other != broker);
         }
@@ -170,16 +183,21 @@ impl ClusterView {
             if brokers.contains(&broker) {
                 continue;
             }
-            if broker >= BROKER_COUNT_MAX || !self.is_alive(broker) {
+            if broker >= BROKER_COUNT_MAX {
+                return Err(ChangeError::Invalid(format!(
+                    "a node ID must be less than {BROKER_COUNT_MAX}, not {broker}"
+                )));
+            }
+            if !self.is_alive(broker) {
                 let initial = self.map().distribution();
-                return Err(format!(
+                return Err(ChangeError::Unreachable(format!(
                     "broker {broker} is not reachable; start it with --join --node-id {broker} --cluster-size {} \
                      --partitions {} --replication-factor {}, with --contact-points, and with the same --cluster-name as \
                      the other brokers",
                     initial.broker_count(),
                     initial.partition_count(),
                     initial.replication_factor()
-                ));
+                )));
             }
             brokers.push(broker);
         }
@@ -197,7 +215,7 @@ impl ClusterView {
     }
 
     /// The zones of these brokers. A cluster starts to use zones when all brokers have one and they are not all the same.
-    fn zones_of(&self, placement: &ReplicaPlacement, brokers: &[u32]) -> Result<Vec<String>, String> {
+    fn zones_of(&self, placement: &ReplicaPlacement, brokers: &[u32]) -> Result<Vec<String>, ChangeError> {
         let has_zones = !placement.layout().zones.is_empty();
         let zone = |broker: &u32| {
             self.announced_zone(*broker)
@@ -211,15 +229,19 @@ impl ClusterView {
             {
                 Ok(zones)
             }
-            Err(broker) if has_zones => {
-                Err(format!("the cluster uses zones; restart broker {broker} with --zone"))
-            }
+            Err(broker) if has_zones => Err(ChangeError::Invalid(format!(
+                "the cluster uses zones; restart broker {broker} with --zone"
+            ))),
             _ => Ok(Vec::new()),
         }
     }
 
     /// A partition must not drop working replicas in favor of failed ones.
-    fn check_remaining_replicas(&self, placement: &ReplicaPlacement, row: &ClusterRow) -> Result<(), String> {
+    fn check_remaining_replicas(
+        &self,
+        placement: &ReplicaPlacement,
+        row: &ClusterRow,
+    ) -> Result<(), ChangeError> {
         for (partition, initial) in self.map().factors() {
             let factor = row.layout.factor(partition, initial);
             if factor >= placement.layout().factor(partition, initial) {
@@ -227,28 +249,28 @@ impl ClusterView {
             }
             let wanted = row.layout.distribute(&row.brokers, partition, factor);
             if let Some(broker) = wanted.into_iter().find(|broker| !self.is_alive(*broker)) {
-                return Err(format!(
+                return Err(ChangeError::Unreachable(format!(
                     "partition {partition} would have fewer replicas, and one of them is on broker {broker}, which is not \
                      reachable; start that broker, or remove it in the same change"
-                ));
+                )));
             }
         }
         Ok(())
     }
 }
 
-fn check_preferred(preferred: &[String], zones: &[String]) -> Result<(), String> {
+fn check_preferred(preferred: &[String], zones: &[String]) -> Result<(), ChangeError> {
     if zones.is_empty() && !preferred.is_empty() {
-        return Err(
-            "the cluster has no zones; start every broker with --zone, and use at least two zones".to_owned()
-        );
+        return Err(ChangeError::Invalid(
+            "the cluster has no zones; start every broker with --zone, and use at least two zones".to_owned(),
+        ));
     }
     for (at, zone) in preferred.iter().enumerate() {
         if !zones.contains(zone) {
-            return Err(format!("no broker is in the zone '{zone}'"));
+            return Err(ChangeError::Invalid(format!("no broker is in the zone '{zone}'")));
         }
         if preferred[..at].contains(zone) {
-            return Err(format!("the zone '{zone}' is listed twice"));
+            return Err(ChangeError::Invalid(format!("the zone '{zone}' is listed twice")));
         }
     }
     Ok(())

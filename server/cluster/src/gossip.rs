@@ -94,6 +94,11 @@ impl GossipDriver {
         }
     }
 
+    /// See [`Gossip::note_congestion`].
+    pub fn note_congestion(&mut self, node: u32) {
+        self.gossip.note_congestion(node);
+    }
+
     fn ignore(&mut self, message: &Message, now_ms: u64) {
         let Some(address) = self.foreign_brokers.note(message, now_ms) else { return };
         let broker = message.from.wrapping_sub(1);

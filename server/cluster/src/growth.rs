@@ -4,7 +4,7 @@ use tidemill_core::level::Level;
 use tidemill_core::limits::PARTITION_COUNT_MAX;
 use tidemill_record::TopicStage;
 
-use crate::{ChangeRequest, ClusterView, DEFAULT_TOPIC, ReplicaPlacement, Topic};
+use crate::{ChangeError, ChangeRequest, ClusterView, DEFAULT_TOPIC, ReplicaPlacement, Topic};
 
 impl ClusterView {
     /// The range that the catalog will add for a request; `None` if the topic has the requested partitions.
@@ -15,44 +15,48 @@ impl ClusterView {
         &self,
         placement: &ReplicaPlacement,
         request: &ChangeRequest,
-    ) -> Result<Option<Topic>, String> {
+    ) -> Result<Option<Topic>, ChangeError> {
         let Some(total) = request.partitions else { return Ok(None) };
         let (name, all) = (request.topic.as_deref().unwrap_or(DEFAULT_TOPIC), self.created_topics());
         let ranges = || all.iter().filter(|range| range.name == name);
-        let topic = ranges().next().ok_or_else(|| format!("the topic '{name}' does not exist"))?;
+        let topic = ranges()
+            .next()
+            .ok_or_else(|| ChangeError::Invalid(format!("the topic '{name}' does not exist")))?;
         let current: u32 = ranges().map(|range| range.partition_count).sum();
         let partition_count = match total.checked_sub(current) {
             None => {
-                return Err(format!(
+                return Err(ChangeError::Invalid(format!(
                     "the topic '{name}' has {current} partition(s), and partitions cannot be removed"
-                ));
+                )));
             }
             Some(0) => return Ok(None),
             Some(count) => count,
         };
         if self.level().get() < Level::RELEASE_0_3 {
-            return Err(
+            return Err(ChangeError::Invalid(
                 "adding partitions needs the formats of release 0.3; run `tidemill cluster upgrade --finish`"
                     .into(),
-            );
+            ));
         }
         if ranges().any(|range| range.stage < TopicStage::Active) {
-            return Err(format!(
+            return Err(ChangeError::Invalid(format!(
                 "the topic '{name}' is still growing to {current} partitions; wait until that is complete"
-            ));
+            )));
         }
         let first_partition = self.catalog().next_partition();
         let unused = PARTITION_COUNT_MAX as u32 + 1 - first_partition;
         if partition_count > unused {
-            return Err(format!("only {unused} of the {PARTITION_COUNT_MAX} partition numbers are unused"));
+            return Err(ChangeError::Invalid(format!(
+                "only {unused} of the {PARTITION_COUNT_MAX} partition numbers are unused"
+            )));
         }
         let (capacity, existing) =
             (self.topic_directory().limits().1, all.iter().map(|it| it.partition_count).sum::<u32>());
         if existing + partition_count > capacity {
-            return Err(format!(
+            return Err(ChangeError::Invalid(format!(
                 "this broker's shards can hold at most {capacity} partitions, and {existing} already exist; start it with \
                  more --shards"
-            ));
+            )));
         }
         let added = Topic {
             first_partition,
@@ -64,10 +68,10 @@ impl ClusterView {
         };
         let mut members = added.range().flat_map(|id| placement.founders(id, added.replication_factor));
         match members.find(|broker| !self.is_alive(*broker)) {
-            Some(broker) => Err(format!(
+            Some(broker) => Err(ChangeError::Unreachable(format!(
                 "broker {broker} would get a replica of a new partition, but it is not reachable; start it, or remove it in \
                  the same change"
-            )),
+            ))),
             None => Ok(Some(added)),
         }
     }

@@ -11,6 +11,7 @@ mod broker_id;
 mod catalog;
 mod changes;
 pub mod cluster_file;
+pub mod cut;
 mod distribution;
 mod following;
 mod foreign_brokers;
@@ -36,7 +37,7 @@ mod zone_changes;
 
 pub use broker_id::BrokerId;
 pub use catalog::Catalog;
-pub use changes::ChangeRequest;
+pub use changes::{ChangeError, ChangeRequest};
 pub use distribution::{BROKER_COUNT_MAX, Distribution, DistributionError};
 pub use following::{LaggingReplica, ReplicaNotFollowing};
 pub use gossip::{GossipDriver, GossipSettings};

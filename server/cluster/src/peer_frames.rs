@@ -10,7 +10,8 @@
 //!   question, reply             number of the question u64 │ what is asked of the broker's history, or its answer;
 //!                               an empty answer refuses
 //!   failover                    JSON, as defined in the broker's `shard/failover`
-//!   preconnect, take over       nothing
+//!   ping                        nothing, or `CONGESTION`
+//!   take over                   nothing
 //! ```
 //!
 //! `tidemill_partition` documents the messages between replicas of a partition.
@@ -35,8 +36,8 @@ pub enum PeerFrameKind {
     Gossip = 6,
     /// Asks the receiver to take over the leadership of the partition.
     TakeOver = 7,
-    /// Only establishes a connection, for later frames.
-    Preconnect = 8,
+    /// Establishes a connection for later frames, or reports [`CONGESTION`]. It has no response.
+    Ping = 8,
     /// Replicas ask each other whether the group of their partition was already founded.
     Bootstrap = 9,
     /// The catalog of topics.
@@ -64,7 +65,7 @@ impl PeerFrameKind {
         Self::Answer,
         Self::Gossip,
         Self::TakeOver,
-        Self::Preconnect,
+        Self::Ping,
         Self::Bootstrap,
         Self::Topics,
         Self::Heartbeats,
@@ -85,6 +86,8 @@ impl PeerFrameKind {
     }
 }
 
+/// The body of a ping that tells its receiver that its frames arrive late. Releases up to 0.3 ignore it.
+pub const CONGESTION: &[u8] = &[1];
 /// Stands for all gateway threads.
 pub const ALL_GATEWAYS: u8 = u8::MAX;
 /// Length of the envelope before an inner frame.

@@ -3,7 +3,7 @@
 //! A failover removes the brokers of a zone and lowers the replication factors as far as necessary. The catalog keeps its
 //! earlier lists of brokers, so a failback finds what to restore in the last one that had the zone.
 
-use crate::{ChangeRequest, ClusterRow, ClusterView, Layout, ReplicaPlacement, Topic};
+use crate::{ChangeError, ChangeRequest, ClusterRow, ClusterView, Layout, ReplicaPlacement, Topic};
 
 impl ClusterView {
     /// The CHANGE command that removes a zone; `None` if it is already removed.
@@ -14,14 +14,14 @@ impl ClusterView {
         &self,
         placement: &ReplicaPlacement,
         zone: &str,
-    ) -> Result<Option<ClusterRow>, String> {
-        if placement.last_roster_with(zone)?.1.is_some() {
+    ) -> Result<Option<ClusterRow>, ChangeError> {
+        if placement.last_roster_with(zone).map_err(ChangeError::Invalid)?.1.is_some() {
             return Ok(None);
         }
         let all = placement.brokers().iter().copied().zip(placement.layout().zones.iter().cloned());
         let (brokers, zones): (Vec<u32>, Vec<String>) = all.filter(|(_, other)| other != zone).unzip();
         if brokers.is_empty() {
-            return Err(format!("all brokers of the cluster are in the zone '{zone}'"));
+            return Err(ChangeError::Invalid(format!("all brokers of the cluster are in the zone '{zone}'")));
         }
         let mut layout = Layout { zones, factors: Vec::new(), ..placement.layout().clone() };
         layout.preferred_zones.retain(|other| other != zone);
@@ -41,17 +41,19 @@ impl ClusterView {
         &self,
         placement: &ReplicaPlacement,
         zone: &str,
-    ) -> Result<Option<ClusterRow>, String> {
-        let (before, Some(after)) = placement.last_roster_with(zone)? else { return Ok(None) };
+    ) -> Result<Option<ClusterRow>, ChangeError> {
+        let (before, Some(after)) = placement.last_roster_with(zone).map_err(ChangeError::Invalid)? else {
+            return Ok(None);
+        };
         let all = before.brokers.iter().zip(&before.layout.zones);
         let add: Vec<u32> = all.filter(|(_, other)| *other == zone).map(|(broker, _)| *broker).collect();
         for broker in &add {
             let current =
                 self.announced_zone(*broker).or_else(|| placement.zone_of(*broker).map(str::to_owned));
             if let Some(other) = current.filter(|other| other != zone) {
-                return Err(format!(
+                return Err(ChangeError::Invalid(format!(
                     "broker {broker} is now in the zone '{other}'; restart it with --zone {zone}"
-                ));
+                )));
             }
         }
         let Some(mut row) =

@@ -243,7 +243,8 @@ impl Exporters {
         Ok(definition)
     }
 
-    /// Changes the entry of an exporter on all brokers. `change` also gets the time and the names of all exporters.
+    /// Changes the entry of an exporter, and sends it to the reachable brokers. `change` also gets the time and the names
+    /// of all exporters.
     fn change(
         &self,
         name: &str,
@@ -270,7 +271,7 @@ impl Exporters {
             || self.broker.state.entry(name).is_some_and(|it| it.definition.is_some())
     }
 
-    /// Adds an exporter to all brokers.
+    /// Adds an exporter.
     ///
     /// # Errors
     /// The definition is invalid, or the name is in use.

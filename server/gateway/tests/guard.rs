@@ -29,7 +29,7 @@ use tonic::{Code, Request, Status};
 use crate::common::{Setup, World};
 use issuer::{Issuer, Signer};
 
-/// The password `secret` as release 0.2 stored it. It is too short for a new password, but has to keep working.
+/// The password `secret` as release 0.2 stored it.
 const HASH_OF_SECRET: &str =
     "$argon2id$v=19$m=19456,t=2,p=1$MjR4bkgx6u5aYL8doSRk8w$JQlzu5FJpYUDXefg0bTVXzuXqftPfUqtaBLQbFPKg8s";
 

@@ -70,7 +70,7 @@ struct Waiting {
 pub struct Counts {
     waiting: Vec<Waiting>,
     /// Where the latest hour of an element stands, by its definition.
-    places: HashMap<i64, HashMap<Text, usize>, BuildHasherDefault<KeyHasher>>,
+    places: HashMap<i64, hashbrown::HashMap<Text, usize>, BuildHasherDefault<KeyHasher>>,
 }
 
 impl Counts {
@@ -128,11 +128,12 @@ impl Counts {
         )?;
         let mut has_changed = false;
         for Waiting { definition, element_id, hour, count } in &self.waiting {
+            let element_id = element_id.as_str();
             if (count.running, count.stopped) != (0, 0) {
                 now.execute(params![definition, element_id, count.running, count.stopped])?;
                 has_changed = true;
             }
-            if &**element_id == INSTANCES {
+            if element_id == INSTANCES {
                 continue;
             }
             statement.execute(params![

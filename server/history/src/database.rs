@@ -32,6 +32,11 @@ pub fn open(path: &Path) -> rusqlite::Result<Connection> {
     Ok(connection)
 }
 
+/// Sets the size of a connection's page cache.
+pub fn limit_cache(connection: &Connection, bytes: usize) -> rusqlite::Result<()> {
+    connection.execute_batch(&format!("PRAGMA cache_size = -{}", bytes >> 10))
+}
+
 /// Opens a database that must exist. Readers of a write-ahead log need write access.
 pub fn open_existing(path: &Path) -> rusqlite::Result<Connection> {
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;

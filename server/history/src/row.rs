@@ -5,8 +5,8 @@ use std::fmt::Write;
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, Statement};
 
-/// Text of a row.
-pub type Text = Box<str>;
+/// Text of a row. Most texts are short IDs, which this type stores without an allocation.
+pub type Text = compact_str::CompactString;
 
 /// A row: declared once with [`crate::rows!`], which gives its table, its statements and its columns.
 pub trait Row: Sized {
@@ -84,12 +84,14 @@ pub fn default_of(kind: &str) -> &'static str {
 }
 
 /// The type of a column.
-pub trait Cell {
+pub trait Cell: Sized {
     /// Its SQL type.
     const TYPE: &'static str;
 
     /// The value.
     fn cell(&self) -> ValueRef<'_>;
+    /// Reads the value from a column.
+    fn read(row: &rusqlite::Row<'_>, column: usize) -> rusqlite::Result<Self>;
 }
 
 impl Cell for i64 {
@@ -97,6 +99,10 @@ impl Cell for i64 {
 
     fn cell(&self) -> ValueRef<'_> {
         ValueRef::Integer(*self)
+    }
+
+    fn read(row: &rusqlite::Row<'_>, column: usize) -> rusqlite::Result<Self> {
+        row.get(column)
     }
 }
 
@@ -106,6 +112,10 @@ impl Cell for Text {
     fn cell(&self) -> ValueRef<'_> {
         ValueRef::Text(self.as_bytes())
     }
+
+    fn read(row: &rusqlite::Row<'_>, column: usize) -> rusqlite::Result<Self> {
+        row.get::<_, String>(column).map(Self::from)
+    }
 }
 
 impl Cell for Box<[u8]> {
@@ -113,6 +123,10 @@ impl Cell for Box<[u8]> {
 
     fn cell(&self) -> ValueRef<'_> {
         ValueRef::Blob(self)
+    }
+
+    fn read(row: &rusqlite::Row<'_>, column: usize) -> rusqlite::Result<Self> {
+        row.get(column)
     }
 }
 
@@ -142,7 +156,7 @@ macro_rules! rows {
             }
 
             fn put(&self, statement: &mut rusqlite::Statement<'_>) -> rusqlite::Result<()> {
-                statement.execute(rusqlite::params![$(self.$field),+]).map(drop)
+                statement.execute(rusqlite::params_from_iter(self.cells())).map(drop)
             }
 
             fn cells(&self) -> impl Iterator<Item = rusqlite::types::ValueRef<'_>> {
@@ -152,7 +166,7 @@ macro_rules! rows {
             fn take(row: &rusqlite::Row<'_>) -> rusqlite::Result<Self> {
                 let mut at = 0..;
                 let mut next = || at.next().expect("columns are few");
-                Ok(Self { $($field: row.get(next())?),+ })
+                Ok(Self { $($field: $crate::row::Cell::read(row, next())?),+ })
             }
         }
     )+};

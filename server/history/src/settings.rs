@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::files::Files;
+use crate::limits::{HISTORY_BYTES_PENDING_MAX, HISTORY_BYTES_PENDING_MIN, HISTORY_MEMORY_DIVISOR};
 use crate::masks::Masks;
 
 /// The level of detail for ended instances.
@@ -29,6 +30,8 @@ pub struct Settings {
     pub days: u32,
     /// Variables that it must not show.
     pub masks: Masks,
+    /// The broker's memory budget, bytes. A small one reduces the write buffers and page caches.
+    pub memory_bytes: u64,
     bytes: u64,
     /// Partitions that share it.
     partition_count: Arc<AtomicU64>,
@@ -38,7 +41,7 @@ impl Settings {
     /// For a history that takes at most `bytes` over all partitions.
     pub fn new(folder: &Path, mode: Mode, bytes: u64, days: u32, masks: Masks) -> Self {
         let partition_count = Arc::new(AtomicU64::new(1));
-        Self { folder: folder.to_owned(), mode, days, masks, bytes, partition_count }
+        Self { folder: folder.to_owned(), mode, days, masks, memory_bytes: u64::MAX, bytes, partition_count }
     }
 
     /// So many partitions share the space now.
@@ -54,6 +57,14 @@ impl Settings {
     /// What one partition may take, bytes.
     pub fn share(&self) -> u64 {
         self.bytes / self.partition_count.load(Ordering::Relaxed)
+    }
+
+    /// The size of the records that one partition may buffer, bytes.
+    pub(crate) fn buffer_bytes(&self) -> usize {
+        let share = self.memory_bytes / HISTORY_MEMORY_DIVISOR / self.partition_count.load(Ordering::Relaxed);
+        usize::try_from(share)
+            .unwrap_or(usize::MAX)
+            .clamp(HISTORY_BYTES_PENDING_MIN, HISTORY_BYTES_PENDING_MAX)
     }
 
     /// The files of a partition.

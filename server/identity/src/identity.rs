@@ -22,7 +22,7 @@ use crate::oidc::{CodeLogins, OidcError, OidcSettings, Provider, Rejected};
 use crate::password::is_right;
 use crate::recent::{Mark, Marker};
 use crate::replication::{Replication, Replicator, Sources, Store, joined};
-use crate::{AccessError, AccessFile, Caller, Credentials, PasswordProof, Refusal};
+use crate::{AccessError, AccessFile, Caller, Credentials, PasswordPolicy, PasswordProof, Refusal};
 
 /// How clients say who they are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -90,6 +90,8 @@ pub enum IdentityError {
 
 /// Checks logins. Shared by all threads that serve clients.
 pub struct Identity {
+    /// The requirements for passwords that are set through this broker.
+    pub password_policy: PasswordPolicy,
     shared: Arc<Shared>,
     replicator: Option<Arc<Replicator>>,
     /// Limits unreplicated changes to one blocking thread.
@@ -180,7 +182,14 @@ impl Identity {
             let thread = std::thread::Builder::new().name(format!("identity-{number}"));
             thread.spawn(move || verify_all(&shared, &tasks))?;
         }
-        Ok(Self { shared, replicator, file_edit: Default::default(), work, audit_writer: OnceLock::new() })
+        Ok(Self {
+            shared,
+            replicator,
+            file_edit: Default::default(),
+            work,
+            audit_writer: OnceLock::new(),
+            password_policy: PasswordPolicy::default(),
+        })
     }
 
     /// From now on changes are kept there, so that they can be searched.

@@ -50,7 +50,7 @@ pub use allowance::{Allowance, IdPatterns};
 pub use caller::{Caller, CallerKind};
 pub use credentials::Credentials;
 pub use identity::{Identity, IdentityError, IdentitySettings, LoginMethod};
-pub use password::HashedPassword;
+pub use password::{HashedPassword, PasswordPolicy};
 pub use password_proof::PasswordProof;
 pub use permission::{Permission, Permissions, Requirement};
 pub use refusal::{Refusal, RefusalKind};

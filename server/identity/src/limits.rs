@@ -43,8 +43,8 @@ pub const IDENTITY_TEXT_CHARS_MAX: usize = 1_000;
 pub const ID_PATTERN_COUNT_MAX: usize = 100;
 /// Length of one of them.
 pub const ID_PATTERN_BYTES_MAX: usize = 256;
-/// Minimum length of new passwords. Shorter ones that are already in a users file keep working.
-pub const PASSWORD_CHARS_MIN: usize = 8;
+/// Setting a shorter password causes a warning.
+pub const PASSWORD_CHARS_RECOMMENDED: usize = 8;
 /// Length of passwords.
 pub const PASSWORD_BYTES_MAX: usize = 1024;
 

@@ -6,7 +6,42 @@ use argon2::Argon2;
 use argon2::password_hash::phc;
 use argon2::password_hash::{PasswordHasher, PasswordVerifier};
 
-use crate::limits::{PASSWORD_BYTES_MAX, PASSWORD_CHARS_MIN};
+use crate::AccessError;
+use crate::limits::{PASSWORD_BYTES_MAX, PASSWORD_CHARS_RECOMMENDED};
+
+/// The requirements for new passwords. Existing passwords are not checked.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PasswordPolicy {
+    /// The minimum number of characters, if the operator has set one.
+    pub length_min: Option<usize>,
+}
+
+impl PasswordPolicy {
+    /// Checks a new password.
+    ///
+    /// # Errors
+    /// It is shorter than the minimum.
+    pub fn check(self, password: &str) -> Result<(), AccessError> {
+        self.violation(password).map_or(Ok(()), |reason| Err(AccessError::Refused(reason)))
+    }
+
+    fn violation(self, password: &str) -> Option<String> {
+        let length_min = self.length_min.filter(|length| password.chars().count() < *length)?;
+        Some(format!("a password must have at least {length_min} characters"))
+    }
+
+    /// The warning for a short password, unless the operator has chosen a minimum.
+    pub fn warning(self, password: &str) -> Option<String> {
+        (self.length_min.is_none() && (1..PASSWORD_CHARS_RECOMMENDED).contains(&password.chars().count())).then(|| {
+            format!("the new password has fewer than {PASSWORD_CHARS_RECOMMENDED} characters, so it is easy to guess")
+        })
+    }
+
+    /// Checks and hashes a new password, which takes tens of milliseconds.
+    pub fn hash(self, password: &str) -> HashedPassword {
+        HashedPassword(self.violation(password).map_or_else(|| hash(password), Err))
+    }
+}
 
 /// The hash of a new password, or the reason why the password is invalid. That reason is reported when the password is
 /// set, so that creating an existing user fails with "already exists" whatever its password is.
@@ -54,10 +89,8 @@ pub(crate) fn is_right(password: &[u8], hash: Option<&PasswordHash>) -> bool {
 
 /// The hash of a password, with a salt of its own.
 fn hash(password: &str) -> Result<String, String> {
-    if password.chars().count() < PASSWORD_CHARS_MIN || password.len() > PASSWORD_BYTES_MAX {
-        return Err(format!(
-            "a password must have at least {PASSWORD_CHARS_MIN} characters and at most {PASSWORD_BYTES_MAX} bytes"
-        ));
+    if password.is_empty() || password.len() > PASSWORD_BYTES_MAX {
+        return Err(format!("a password must have between 1 and {PASSWORD_BYTES_MAX} bytes"));
     }
     let hash: Result<phc::PasswordHash, _> = Argon2::default().hash_password(password.as_bytes());
     hash.map(|hash| hash.to_string()).map_err(|error| format!("cannot hash the password: {error}"))
@@ -79,9 +112,13 @@ mod tests {
     }
 
     #[test]
-    fn short_passwords_are_refused() {
-        for password in ["", "x", "1234567", "ääää"] {
-            assert!(hash(password).unwrap_err().contains("at least 8 characters"), "{password}");
+    fn short_passwords_get_a_warning_unless_there_is_a_minimum() {
+        let (default, strict) = (PasswordPolicy::default(), PasswordPolicy { length_min: Some(8) });
+        for password in ["x", "1234567", "ääää"] {
+            assert!(default.hash(password).0.is_ok() && default.warning(password).is_some(), "{password}");
+            assert!(strict.hash(password).0.unwrap_err().contains("at least 8 characters"), "{password}");
         }
+        assert!(strict.check("12345678").is_ok() && default.warning("12345678").is_none());
+        assert!(default.hash("").0.is_err());
     }
 }

@@ -138,7 +138,7 @@ fn files_are_changed_whole_or_not_at_all() {
         edit(&path, |file| file.add("bob", &change("long enough", &["boss"]))),
         "role 'boss' does not exist",
     );
-    refused(edit(&path, |file| file.add("bob", &change("x", &[]))), "a password must have at least");
+    refused(edit(&path, |file| file.add("bob", &change("", &[]))), "a password must have between");
     refused(edit(&path, |file| file.remove("bob")), "user 'bob' does not exist");
     refused(edit(&path, |file| file.change("bob", &change("long enough", &[]))), "user 'bob' does not exist");
     let settings = IdentitySettings::Basic { users: folder.path("none.toml") };

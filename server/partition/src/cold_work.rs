@@ -1,4 +1,4 @@
-//! Work that has to wait for rows which are not in memory (`spill/`).
+//! Work that has to wait for spilled rows (`spill/`) or for a compilation (`compiler.rs`).
 
 use tidemill_core::time::Now;
 use tidemill_engine::Command;
@@ -6,12 +6,37 @@ use tidemill_engine::state::State;
 use tidemill_engine::table::WantedRows;
 
 use crate::Partition;
+use crate::compiler::Source;
+use crate::fairness::OVERLOADED;
 use crate::spill::{WaitingCommand, Work};
 
 /// A follower looks so many entries ahead when it has to wait for rows.
 const ENTRIES_AHEAD_MAX: u64 = 64;
 
+/// The reason why work cannot run yet.
+pub(crate) enum Missing {
+    Rows(Vec<WantedRows>),
+    /// The large model with this key is not compiled.
+    Model(i64),
+    /// The command is a large deployment that is not parsed.
+    Parsing,
+}
+
 impl Partition {
+    /// The reason why the engine has abandoned the last entry, unless it was preempted.
+    pub(crate) fn take_missing(&mut self) -> Option<Missing> {
+        let (rows, model) = (self.state.engine.take_missing(), self.state.engine.take_missing_model());
+        model.map(Missing::Model).or((!rows.is_empty()).then_some(Missing::Rows(rows)))
+    }
+
+    fn wait(&mut self, number: u64, missing: Missing) {
+        match missing {
+            Missing::Rows(rows) => self.spill.wait(&mut self.state.engine, number, &rows),
+            Missing::Model(key) => self.await_compilation(number, Source::Model(key)),
+            Missing::Parsing => self.await_compilation(number, Source::Deployment(number)),
+        }
+    }
+
     /// Whether a command has to wait behind others for the same entity.
     pub(crate) fn waits_behind(&self, command: &Command<'_>) -> bool {
         let waiting = &self.spill.waiting;
@@ -31,22 +56,29 @@ impl Partition {
         None
     }
 
-    /// A command waits, for these rows or behind another one.
-    pub(crate) fn postpone(&mut self, command: &Command<'_>, sent_ns: i64, rows: &[WantedRows]) {
+    /// Queues a command until nothing is missing, and the earlier commands for its entity are processed.
+    pub(crate) fn postpone(&mut self, command: &Command<'_>, sent_ns: i64, missing: Option<Missing>) {
+        let is_full = !self.spill.waiting.has_capacity_for_compilation();
+        let is_refused = if self.state.engine.is_large_deployment(command) {
+            // Another partition repeats its deployment until it is acknowledged, so a copy may already be waiting.
+            is_full || self.waits_behind(command)
+        } else {
+            is_full && command.request_id >= 0 && matches!(missing, Some(Missing::Model(_)))
+        };
+        if is_refused {
+            return self.state.refuse_overloaded(command.request_id, OVERLOADED, self.log.committed());
+        }
         let work = Work::Command(WaitingCommand::new(command, sent_ns));
         let number = self.spill.waiting.add(work, command.subject());
-        if !rows.is_empty() {
-            self.spill.wait(&mut self.state.engine, number, rows);
+        if let Some(missing) = missing {
+            self.wait(number, missing);
         }
     }
 
-    /// What the partition was about to do by itself waits for rows, if it has missed some.
-    pub(crate) fn postpone_own(&mut self, rows: &[WantedRows]) -> bool {
-        if !rows.is_empty() {
-            let number = self.spill.waiting.add(Work::Own, None);
-            self.spill.wait(&mut self.state.engine, number, rows);
-        }
-        !rows.is_empty()
+    /// Suspends the work that the partition does without a command.
+    pub(crate) fn postpone_own(&mut self, missing: Missing) {
+        let number = self.spill.waiting.add(Work::Own, None);
+        self.wait(number, missing);
     }
 
     /// Adds what committed entries behind entry `index` are likely to need to the rows that it has missed.
@@ -56,31 +88,39 @@ impl Partition {
         self.state.engine.rows_ahead(missing, entries)
     }
 
-    /// Queries that have missed rows wait for them.
+    /// Queues the queries that have missed rows or a model.
     pub(crate) fn postpone_queries(&mut self) {
-        while let Some((query, rows)) = self.state.take_lacking_query() {
+        while let Some((query, missing)) = self.state.take_lacking_query() {
+            if matches!(missing, Missing::Model(_)) && !self.spill.waiting.has_capacity_for_compilation() {
+                self.state.refuse_overloaded(query.question().request_id, OVERLOADED, self.log.committed());
+                continue;
+            }
             let number = self.spill.waiting.add(Work::Query(query), None);
-            self.spill.wait(&mut self.state.engine, number, &rows);
+            self.wait(number, missing);
         }
     }
 
-    /// Goes on with what has got its rows.
+    /// Repeats the work that is ready.
     pub(crate) fn run_waiting(&mut self, now: Now, scratch: &mut [u8]) {
         while self.can_append()
             && let Some((number, work)) = self.spill.waiting.take_ready()
         {
-            let missing = match &work {
-                Work::Command(waiting) => {
-                    self.process_now(&waiting.command(), now, waiting.sent_ns, scratch).err()
-                }
-                Work::Query(query) => self.state.answer(query, self.log.last_index()),
-                Work::Look | Work::Own => None,
-            };
+            let missing =
+                self.after_rounds(self.spill.waiting.round_count(number), |partition| match &work {
+                    Work::Command(waiting) => {
+                        partition.state.engine.set_parsed_deployment(waiting.parsed.clone());
+                        let result = partition.process_now(&waiting.command(), now, waiting.sent_ns, scratch);
+                        partition.state.engine.set_parsed_deployment(None);
+                        result.err()
+                    }
+                    Work::Query(query) => partition.state.answer(query, partition.log.last_index()),
+                    Work::Look | Work::Own => None,
+                });
             match missing {
                 None => self.spill.waiting.done(number, &work),
-                Some(rows) => {
+                Some(missing) => {
                     self.spill.waiting.put_back(number, work);
-                    self.spill.wait(&mut self.state.engine, number, &rows);
+                    self.wait(number, missing);
                 }
             }
         }

@@ -32,7 +32,7 @@ const DEFERRED_BYTES_MAX: usize = LARGE_REQUESTS_BYTES_MAX;
 /// A command that has waited this long is refused, so that it is not processed after its client has timed out, ns.
 const DEFERRED_NS_MAX: u64 = 10_000_000_000;
 
-const OVERLOADED: Refusal =
+pub(crate) const OVERLOADED: Refusal =
     Refusal { message: "too many expensive commands are waiting; slow down and try again", transient: true };
 
 struct Deferred {
@@ -150,9 +150,12 @@ impl Partition {
         self.fairness.join(pause);
     }
 
-    /// The cost limit for a new command. Job activations evaluate nothing, and are large by design.
+    /// The cost limit for a new command. Job activations evaluate nothing, and are large by design. Large deployments
+    /// have already waited for the compiler.
     pub(crate) fn steps_max_for(&self, command: &Command<'_>) -> Option<u64> {
-        self.fairness.steps_max().filter(|_| command.value_type != ValueType::JobBatch)
+        self.fairness.steps_max().filter(|_| {
+            command.value_type != ValueType::JobBatch && !self.state.engine.is_large_deployment(command)
+        })
     }
 
     /// Queues a preempted command, or refuses it if the queue is full.
@@ -179,7 +182,7 @@ impl Partition {
             if let Some(refusal) = expired.or_else(|| self.refusal(&command, now)) {
                 self.state.refuse_overloaded(command.request_id, refusal, self.log.committed());
             } else if let Err(missing) = self.process_within(LEVELS[level], &command, now, sent_ns, scratch) {
-                self.postpone(&command, sent_ns, &missing);
+                self.postpone(&command, sent_ns, Some(missing));
             } else if self.state.engine.take_preempted() {
                 // The attempt counts in full, even if its size has ended it before its steps.
                 self.fairness.charge(STEPS_IN_BATCH_SOFT, 0, now.monotonic_ns);

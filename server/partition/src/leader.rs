@@ -3,7 +3,6 @@
 use tidemill_core::ids::{Index, Position};
 use tidemill_core::level::Level;
 use tidemill_core::time::Now;
-use tidemill_engine::table::WantedRows;
 use tidemill_engine::{Command, Effects, Engine, Pending, Processed};
 use tidemill_journal::LogPosition;
 use tidemill_raft::{Change, ConfigurationChange, EntryKind, EntryMeta, ProposeError, Transition};
@@ -12,6 +11,7 @@ use tidemill_record::value::{ClusterValue, JobValue};
 use tidemill_record::{ClusterIntent, JobIntent, SliceOut, ValueType};
 
 use crate::Partition;
+use crate::cold_work::Missing;
 use crate::consensus::steps_text;
 use crate::membership::{MemberStep, ReplicaState, changed};
 use crate::state_machine::lacks_room;
@@ -37,21 +37,24 @@ impl Partition {
     pub fn process(&mut self, command: &Command<'_>, now: Now, sent_ns: i64, scratch: &mut [u8]) {
         assert!(self.is_serving(), "only a leader that serves processes");
         if self.waits_behind(command) {
-            return self.postpone(command, sent_ns, &[]);
+            return self.postpone(command, sent_ns, None);
         }
         if let Err(missing) = self.process_now(command, now, sent_ns, scratch) {
-            self.postpone(command, sent_ns, &missing);
+            self.postpone(command, sent_ns, Some(missing));
         }
     }
 
-    /// Processes a command, or defers it if it is expensive. The error has the rows that have to be loaded first.
+    /// Processes a command, or defers it if it is expensive.
     pub(crate) fn process_now(
         &mut self,
         command: &Command<'_>,
         now: Now,
         sent_ns: i64,
         scratch: &mut [u8],
-    ) -> Result<(), Vec<WantedRows>> {
+    ) -> Result<(), Missing> {
+        if self.state.engine.needs_parsing(command) {
+            return Err(Missing::Parsing);
+        }
         self.process_within(self.steps_max_for(command), command, now, sent_ns, scratch)?;
         if self.state.engine.take_preempted() {
             self.defer(command, sent_ns, now.monotonic_ns);
@@ -67,16 +70,15 @@ impl Partition {
         now: Now,
         sent_ns: i64,
         scratch: &mut [u8],
-    ) -> Result<(), Vec<WantedRows>> {
+    ) -> Result<(), Missing> {
         self.state.engine.set_preemption(steps_max);
         let written = self.append(now, sent_ns, scratch, |engine, index, now_ms, out, effects| {
             engine.process(index, command, now_ms, out, effects)
         });
-        let missing = if written == 0 { self.state.engine.take_missing() } else { Vec::new() };
-        if missing.is_empty() { Ok(()) } else { Err(missing) }
+        if written == 0 { self.take_missing().map_or(Ok(()), Err) } else { Ok(()) }
     }
 
-    /// Makes an entry of the partition's own work. `None`: rows are missing, and all such work waits for them.
+    /// Makes an entry of the partition's own work. Returns `None` if all such work has to wait for rows or a model.
     fn append_own(
         &mut self,
         now: Now,
@@ -84,12 +86,13 @@ impl Partition {
         process: impl FnOnce(&mut Engine, u64, i64, &mut SliceOut<'_>, &mut Effects) -> Processed,
     ) -> Option<u32> {
         self.state.engine.set_preemption(self.fairness.steps_max());
-        let written = self.append(now, -1, scratch, process);
-        if written == 0 {
-            let missing = self.state.engine.take_missing();
-            if self.postpone_own(&missing) {
-                return None;
-            }
+        let round_count = self.spill.waiting.own_round_count();
+        let written = self.after_rounds(round_count, |partition| partition.append(now, -1, scratch, process));
+        if written == 0
+            && let Some(missing) = self.take_missing()
+        {
+            self.postpone_own(missing);
+            return None;
         }
         Some(written)
     }
@@ -98,6 +101,7 @@ impl Partition {
     /// streams that have credit again. At a follower: committed entries that wait to be applied. True when there is
     /// more at once.
     pub fn work(&mut self, now: Now, scratch: &mut [u8]) -> bool {
+        self.finish_compilation();
         let is_behind = self.catch_up() || self.consensus.waits_for_disk();
         self.fairness.advance(self.spill.is_eviction_behind(), now.monotonic_ns);
         if !self.can_append() {

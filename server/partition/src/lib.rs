@@ -43,6 +43,7 @@
 //! - The response to a query is sent only after all of the state that it reflects is committed.
 
 mod cold_work;
+mod compiler;
 mod consensus;
 mod consistency_check;
 mod fairness;

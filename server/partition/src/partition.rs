@@ -20,6 +20,7 @@ use tidemill_raft::message::{Body, Message};
 use tidemill_raft::{Configuration, Leadership, NodeId, SuspectTail, generation_of};
 use tidemill_record::frame::QueryFrame;
 
+use crate::compiler::Compiler;
 use crate::consensus::Consensus;
 use crate::consensus::hard_state_file::{CommitHints, HardStateFile};
 use crate::consistency_check::ConsistencyCheck;
@@ -113,6 +114,7 @@ pub struct Partition {
     /// Boxed, because a partition has to be small.
     pub(crate) spill: Box<Spill>,
     pub(crate) fairness: Box<Fairness>,
+    pub(crate) compiler: Box<Compiler>,
     pub(crate) compactor: tidemill_record::compact::Compactor,
     /// Counts what it writes; boxed, because a partition has to be small.
     pub(crate) records: Option<Box<RecordMetrics>>,
@@ -465,6 +467,7 @@ impl Partition {
         }
         self.spill.drive(io, &mut self.state.engine, now_ns);
         self.log.drive_rebuild(&*io);
+        self.start_compilation(&*io);
         self.end_if_overruled(&*io, now_ns);
         self.drive_transfers(now_ns);
         self.consensus.send_deferred(self.state.oldest_uncommitted_ns(), now_ns);
@@ -629,6 +632,11 @@ impl Partition {
         }
         self.consensus.step_without_entries(message);
         self.pump(now.monotonic_ns);
+    }
+
+    /// The broker of another replica is alive, but its messages are late because a connection is congested.
+    pub fn note_congestion(&mut self, peer: NodeId) {
+        self.consensus.raft.note_congestion(peer);
     }
 
     /// When [`Partition::on_tick`] wants to be called, monotonic nanoseconds; never in a group of one that leads itself

@@ -9,6 +9,7 @@ use tidemill_journal::ENTRY_HEADER_BYTES;
 use tidemill_raft::{Alarm, ConfigurationChange, EntryKind, LogOperation, Wanted};
 
 use crate::Partition;
+use crate::cold_work::Missing;
 use crate::consensus::alarm_text;
 use crate::log::entry_id;
 use crate::membership::{ReplicaState, take_configuration};
@@ -167,8 +168,8 @@ impl Partition {
             if is_done || bytes_left == 0 || self.consensus.has_failed() {
                 break;
             }
-            match self.apply_next() {
-                // Applying an entry can compile a large model, which takes as long as many entries.
+            match self.after_rounds(self.spill.waiting.own_round_count(), Self::apply_next) {
+                // Applying an entry can compile a model, which takes as long as many entries.
                 Ok(Some(_)) if start.steps_since() >= STEPS_IN_BATCH_SOFT => break,
                 Ok(Some(bytes)) => bytes_left = bytes_left.saturating_sub(bytes),
                 Ok(None) => break,
@@ -194,7 +195,11 @@ impl Partition {
             Ok(()) => self.spill.waiting.note_own_progress(),
             Err(ApplyError::Missing(rows)) => {
                 let rows = self.rows_ahead(index, rows);
-                self.postpone_own(&rows);
+                self.postpone_own(Missing::Rows(rows));
+                return Ok(None);
+            }
+            Err(ApplyError::MissingModel(key)) => {
+                self.postpone_own(Missing::Model(key));
                 return Ok(None);
             }
             Err(error) => return Err((ExitCode::Replay, error.to_string())),

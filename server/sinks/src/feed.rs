@@ -104,6 +104,8 @@ pub enum Next {
 /// Fills `batch` with what is committed behind `place`, up to entry `last` if there is such a bound.
 pub fn next(journal: &JournalHandle, place: Place, last: Option<u64>, batch: &mut Batch) -> Next {
     batch.bytes.clear();
+    // A batch grows to the size of the largest entry.
+    batch.bytes.shrink_to(2 * SINK_BATCH_BYTES);
     batch.last_entry = 0;
     batch.place = None;
     if journal.readable_index() <= place.index {

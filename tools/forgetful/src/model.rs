@@ -67,7 +67,7 @@ impl Content {
     fn change(&mut self, offset: usize, data: &[u8], length: usize) {
         let end = (offset + data.len()).min(self.bytes.len());
         let before = self.bytes.get(offset..end).unwrap_or_default().to_vec();
-        self.unflushed.push(Overwritten { offset, before, length_before: self.bytes.len() });
+        self.unflushed.push(Overwritten { offset: offset.min(end), before, length_before: self.bytes.len() });
         self.bytes.resize(length, 0);
         self.bytes[offset..offset + data.len()].copy_from_slice(data);
     }
@@ -236,10 +236,11 @@ mod tests {
         disk.flush(file).unwrap();
         disk.flush(ROOT).unwrap();
         disk.write(file, 8, b"abcd").unwrap();
+        disk.write(file, 20, b"after a hole").unwrap();
         disk.write(file, 0, b"x").unwrap();
         disk.resize(file, 3).unwrap();
         assert_eq!(bytes(&disk, file), b"x12");
-        assert_eq!(disk.forget(), Forgotten { writes: 3, names: 0 });
+        assert_eq!(disk.forget(), Forgotten { writes: 4, names: 0 });
         assert_eq!(bytes(&disk, file), b"0123456789");
     }
 

@@ -30,12 +30,12 @@ use super::sinks::SinkFolder;
 use super::site::{CLUSTER_ID, Site, address};
 use super::swarm::{MS_NS, Swarm};
 pub use process::{Process, ShardRun};
-use tidemill_broker::disk_space::DiskSpace;
-use tidemill_broker::reconciler::{Founding, Reconciler, ReplicaSpec, obsolete_partitions};
-use tidemill_broker::shard::{BrokerShard, Outbound};
-use tidemill_broker::start::wire_to;
 use tidemill_partition::snapshot::{Helper, LoadAhead, SnapshotSettings};
 use tidemill_partition::{ComparisonMetrics, LagMetrics, PartitionSettings, QueryMetrics, StoppedReplica};
+use tidemill_shard::disk_space::DiskSpace;
+use tidemill_shard::reconciler::{Founding, Reconciler, ReplicaSpec, obsolete_partitions};
+use tidemill_shard::wiring::wire_to;
+use tidemill_shard::{BrokerShard, Outbound};
 
 /// A variable with this name makes processing fail.
 pub const POISON: &str = "poison_pill";
@@ -233,7 +233,7 @@ fn gateway_config(swarm: &Swarm, view: &ClusterView, wall_ms: i64) -> SimulatedC
     }
 }
 
-fn links(mut sides: Vec<tidemill_broker::start::GatewaySide>, site: &Site) -> Vec<ShardLink> {
+fn links(mut sides: Vec<tidemill_shard::wiring::GatewaySide>, site: &Site) -> Vec<ShardLink> {
     let side = sides.pop().expect("one gateway thread");
     let map = site.map();
     let ends = side.producers.into_iter().zip(side.consumers).enumerate();
@@ -282,6 +282,7 @@ fn partition_settings(swarm: &Swarm, site: &Site, replica: ReplicaSpec, seed: u6
         engine: EngineConfig {
             max_commands_in_batch: swarm.max_commands_in_batch,
             is_restored: site.cluster_id != CLUSTER_ID,
+            inline_model_bytes_max: if swarm.defers_compilation { 0 } else { engine.inline_model_bytes_max },
             failing_on: Some(POISON.as_bytes()),
             #[cfg(feature = "sabotage")]
             repeats: tidemill_partition::sabotage::is_planted(

@@ -66,9 +66,6 @@ mod temporary_folder;
 mod trace;
 mod world;
 
-#[cfg(test)]
-mod tests;
-
 pub use report::{Counts, Shares};
 pub use scenarios::{CLUSTER_SCENARIOS, LOSS_SCENARIOS, SCENARIOS, cluster_scenarios};
 pub use swarm::FAULTS_SECONDS;

@@ -7,8 +7,8 @@ use tidemill_core::wake::waker_for_io;
 
 use super::rng::Rng;
 use super::swarm::{MS_NS, Swarm};
-use tidemill_broker::shard::PASSED_FRAME_KIND;
-use tidemill_broker::start::ShardSide;
+use tidemill_shard::PASSED_FRAME_KIND;
+use tidemill_shard::wiring::ShardSide;
 
 struct DelayedFrame {
     due_ns: u64,

@@ -11,12 +11,12 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tidemill_broker::start::WithStates;
 use tidemill_core::io::sim::SimDisk;
 use tidemill_core::time::Clock;
 use tidemill_history::{Contents, History, Masks, Mode, Settings};
 use tidemill_journal::JournalHandle;
 use tidemill_record::{ProcessInstanceIntent, RecordView, ValueType, records};
+use tidemill_shard::WithStates;
 use tidemill_sinks::{Batch, Failure, Gap, OnLag, OpenSink, Place, Present, Setup, Sink, SinkRunner};
 
 use crate::site::CLUSTER_ID;

@@ -14,11 +14,11 @@ use tidemill_net::gossip::{Member, MemberState};
 use tidemill_net::{Discovery, Handoff, HubSettings, ListenerSettings, PeerHub, PeerListener};
 
 use super::swarm::Swarm;
-use tidemill_broker::shard::{ClusterRequest, PeerRouting, ShardClusterState};
 use tidemill_cluster::{
     ClusterView, Distribution, GossipSettings, HostNames, HubMetrics, PartitionMap, Release,
     ReplicaPlacement, Topic,
 };
+use tidemill_shard::{ClusterRequest, PeerRouting, ShardClusterState};
 
 /// Id of the simulated cluster before any restore, and of a machine with an empty disk.
 pub const CLUSTER_ID: u64 = 77;

@@ -125,6 +125,8 @@ pub struct Swarm {
     pub damaged_permille: u32,
     /// An intentional bug: acknowledged writes are flushed half a second later.
     pub flushes_late: bool,
+    /// Whether every model is treated as large, so that work waits for its compilation.
+    pub defers_compilation: bool,
     pub job_timeout_ms: u64,
     pub request_timeout_ms: u64,
     pub mix: Mix,
@@ -233,6 +235,7 @@ impl Swarm {
             empty_disk_permille: 0,
             damaged_permille: 0,
             flushes_late: false,
+            defers_compilation: seed % 8 == 3,
             job_timeout_ms: rng.pick(&[500, 2_000, 10_000]),
             request_timeout_ms: rng.pick(&[1_000, 5_000, 15_000]),
             mix: Mix::of(&mut rng),

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper::{Method, Request};
+use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use tidemill_core::address::BrokerAddress;
@@ -55,7 +55,11 @@ impl RestClient {
             ));
         }
         let authorization = connector.authorization(address).map_err(LoadError::Option)?;
-        Ok(Self { address: address.clone(), authorization, idle: Rc::default() })
+        Ok(Self::new(address.clone(), authorization))
+    }
+
+    pub(super) fn new(address: BrokerAddress, authorization: Option<String>) -> Self {
+        Self { address, authorization, idle: Rc::default() }
     }
 
     async fn connect(&self) -> Result<Connection, Status> {
@@ -80,6 +84,17 @@ impl RestClient {
     }
 
     async fn send(&self, method: Method, path: &str, body: String) -> Result<Value, Status> {
+        let (status, response) = self.exchange(method, path, body).await?;
+        if status.is_success() { Ok(response) } else { Err(broken(&response["detail"])) }
+    }
+
+    /// Sends a request, and returns the response whatever its status is.
+    pub async fn exchange(
+        &self,
+        method: Method,
+        path: &str,
+        body: String,
+    ) -> Result<(StatusCode, Value), Status> {
         let known = self.idle.borrow_mut().pop().filter(|connection| !connection.is_closed());
         let mut connection = match known {
             Some(connection) => connection,
@@ -101,7 +116,7 @@ impl RestClient {
         self.idle.borrow_mut().push(connection);
         let answer =
             if text.is_empty() { Value::Null } else { serde_json::from_slice(&text).map_err(broken)? };
-        if status.is_success() { Ok(answer) } else { Err(broken(&answer["detail"])) }
+        Ok((status, answer))
     }
 
     /// Creates an instance, and waits for its end unless that is not wanted. `variables` is a JSON object.

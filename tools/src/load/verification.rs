@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use http::{Method, StatusCode};
 use serde_json::{Value, json};
 
 use super::options::Workload;
@@ -22,10 +23,10 @@ const ORDER_ITEMS: [(&str, usize, usize); 5] = [
     ("decision-instances", 1, 0),
     ("correlated-message-subscriptions", 1, 0),
 ];
-/// Searches wait a second for a history that lags, and are repeated this often.
+/// The maximal number of attempts of a search. Each waits a second for a history that lags.
 const ATTEMPTS_MAX: usize = 120;
-/// A search can time out on a busy machine.
-const RETRIES_MAX: usize = 5;
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+const PAGE_ITEMS: usize = 1_000;
 
 /// The instances of a run.
 pub struct Expected<'a> {
@@ -69,27 +70,73 @@ pub async fn catch_up(brokers: &[RestClient]) -> Result<(), String> {
     Ok(())
 }
 
-async fn search(client: &RestClient, entity: &str, filter: &Value, limit: usize) -> Result<Value, String> {
-    let (path, body) =
-        (format!("/v2/{entity}/search"), json!({"filter": filter, "page": {"limit": limit}}).to_string());
-    let mut failures = 0;
+fn is_complete(page: &Value) -> bool {
+    page["incompletePartitions"].is_null() && page["missingPartitions"].is_null()
+}
+
+/// Requests one page. It is requested again only if the broker reports that it is unavailable or that the page is incomplete.
+async fn search_page(
+    client: &RestClient,
+    entity: &str,
+    filter: &Value,
+    page: Value,
+) -> Result<Value, String> {
+    let (path, body) = (format!("/v2/{entity}/search"), json!({"filter": filter, "page": page}).to_string());
+    let mut reason = String::new();
     for _ in 0..ATTEMPTS_MAX {
-        match client.ask(&path, body.clone()).await {
-            Ok(response) if response["page"]["incompletePartitions"].is_null() => return Ok(response),
-            Ok(_) => {}
-            Err(status) if failures == RETRIES_MAX => return Err(status.message().to_owned()),
-            Err(_) => failures += 1,
+        let response = client.exchange(Method::POST, &path, body.clone()).await;
+        match response.map_err(|status| status.message().to_owned())? {
+            (StatusCode::OK, found) if is_complete(&found["page"]) => return Ok(found),
+            (StatusCode::OK, found) => {
+                reason = format!("it did not catch up with the log in time: {}", found["page"])
+            }
+            (status, problem) => {
+                reason = format!("a search for {entity} failed with {status}: {}", problem["detail"]);
+                if status != StatusCode::SERVICE_UNAVAILABLE {
+                    break;
+                }
+            }
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+    Err(reason)
+}
+
+async fn search(client: &RestClient, entity: &str, filter: &Value, limit: usize) -> Result<Value, String> {
+    search_page(client, entity, filter, json!({"limit": limit})).await
+}
+
+/// Counts the items of all pages, until there are more than `count_max`.
+async fn count_items(
+    client: &RestClient,
+    entity: &str,
+    filter: &Value,
+    count_max: usize,
+) -> Result<usize, String> {
+    let (mut count, mut page) = (0, json!({"limit": PAGE_ITEMS}));
+    loop {
+        let mut found = search_page(client, entity, filter, page.clone()).await?;
+        let length = found["items"].as_array().map_or(0, Vec::len);
+        count += length;
+        page["after"] = found["page"]["endCursor"].take();
+        if length == 0 || count > count_max || page["after"].is_null() {
+            return Ok(count);
         }
     }
-    Err("it did not catch up with the log in time".to_owned())
 }
 
 async fn expect_count(client: &RestClient, entity: &str, filter: &Value, count: usize) -> Result<(), String> {
     let page = search(client, entity, filter, 1).await?["page"].take();
-    if page["totalItems"] == count {
+    let mut found =
+        page["totalItems"].as_u64().ok_or_else(|| format!("a page has no total: {page}"))? as usize;
+    // The broker stops counting after a limited amount of work, and then reports a lower bound.
+    if page["hasMoreTotalItems"] == true && found <= count {
+        found = count_items(client, entity, filter, count).await?;
+    }
+    if found == count {
         return Ok(());
     }
-    let (found, first) = (&page["totalItems"], &filter["processInstanceKey"]["$in"][0]);
+    let first = &filter["processInstanceKey"]["$in"][0];
     Err(format!("it has {found} of {count} {entity}, starting at instance {first}: {page}"))
 }
 
@@ -132,24 +179,89 @@ async fn verify_batch(client: &RestClient, expected: &Expected<'_>, keys: &[i64]
 /// Returns the first difference.
 pub async fn verify(client: &RestClient, expected: &Expected<'_>) -> Result<(), String> {
     let batch = if expected.workload == Some(Workload::Order) { ORDER_BATCH } else { BATCH };
-    let mut pending: Vec<&[i64]> = expected.keys.chunks(batch).rev().collect();
-    while let Some(keys) = pending.pop() {
-        match verify_batch(client, expected, keys).await {
-            // The broker stops counting after a limited amount of work. Splitting also isolates a faulty instance.
-            Err(_) if keys.len() > 1 => pending.extend(keys.chunks(keys.len().div_ceil(2)).rev()),
-            outcome => outcome?,
-        }
+    for keys in expected.keys.chunks(batch) {
+        verify_batch(client, expected, keys).await?;
     }
     for key in expected.keys.iter().step_by(expected.keys.len().div_ceil(batch).max(1)) {
         let variable =
             search(client, "variables", &json!({"processInstanceKey": key, "name": "bench_id"}), 1).await?;
         let id = &variable["items"][0]["value"];
         let by_id = json!({"processDefinitionKey": expected.definition_key, "variables": [{"name": "bench_id", "value": id}]});
-        if search(client, "process-instances", &by_id, 1).await?["items"][0]["processInstanceKey"].as_str()
-            != Some(&key.to_string())
-        {
-            return Err(format!("a search for bench_id {id} does not find instance {key}"));
+        let items = search(client, "process-instances", &by_id, 2).await?["items"].take();
+        if items[0]["processInstanceKey"].as_str() != Some(&key.to_string()) || !items[1].is_null() {
+            return Err(format!(
+                "a search for bench_id {id} does not find exactly the instance {key}: {items}"
+            ));
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{BufRead, BufReader, Read, Write};
+    use std::net::TcpListener;
+
+    use tidemill_core::address::BrokerAddress;
+
+    use super::*;
+
+    /// Counts three instances at a server that sends these responses. All of them must be requested, and no more.
+    fn count_three(responses: &[(u16, Value)]) -> Result<(), String> {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = BrokerAddress::parse_http(&listener.local_addr().unwrap().to_string()).unwrap();
+        let responses = responses.to_vec();
+        let server = std::thread::spawn(move || {
+            let mut stream = BufReader::new(listener.accept().unwrap().0);
+            for (status, body) in responses {
+                let headers = stream.by_ref().lines().map(Result::unwrap).take_while(|line| !line.is_empty());
+                let length =
+                    headers.filter_map(|line| line.strip_prefix("content-length: ")?.parse().ok()).last();
+                stream.read_exact(&mut vec![0; length.expect("another request")]).unwrap();
+                let body = body.to_string();
+                write!(
+                    stream.get_mut(),
+                    "HTTP/1.1 {status} X\r\ncontent-length: {}\r\n\r\n{body}",
+                    body.len()
+                )
+                .unwrap();
+            }
+        });
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let result = tokio::task::LocalSet::new().block_on(&runtime, async {
+            expect_count(&RestClient::new(address, None), "process-instances", &json!({}), 3).await
+        });
+        server.join().unwrap();
+        result
+    }
+
+    fn total(count: usize, has_more: bool) -> (u16, Value) {
+        (200, json!({"page": {"totalItems": count, "hasMoreTotalItems": has_more}}))
+    }
+
+    fn items(count: usize) -> (u16, Value) {
+        (200, json!({"items": vec![0; count], "page": {"endCursor": "next"}}))
+    }
+
+    #[test]
+    fn a_wrong_response_fails_at_once() {
+        assert!(count_three(&[total(2, false)]).unwrap_err().contains("2 of 3"));
+        assert!(count_three(&[total(4, true)]).unwrap_err().contains("4 of 3"));
+        for status in [400, 500, 504] {
+            assert!(count_three(&[(status, json!({"detail": "cause"}))]).unwrap_err().contains("cause"));
+        }
+    }
+
+    #[test]
+    fn unavailable_and_incomplete_responses_are_retried() {
+        let lagging = (200, json!({"page": {"totalItems": 1, "incompletePartitions": [1]}}));
+        assert_eq!(count_three(&[(503, json!({})), lagging, total(3, false)]), Ok(()));
+    }
+
+    #[test]
+    fn a_lower_bound_is_checked_by_reading_all_pages() {
+        assert_eq!(count_three(&[total(1, true), items(2), items(1), items(0)]), Ok(()));
+        assert!(count_three(&[total(1, true), items(2), items(0)]).unwrap_err().contains("2 of 3"));
+        assert!(count_three(&[total(3, true), items(2), items(2)]).unwrap_err().contains("4 of 3"));
+    }
 }

@@ -33,9 +33,7 @@ fn is_path(word: &str) -> bool {
     let first = word.split('/').next().unwrap_or_default();
     is_plain
         && word.contains('/')
-        && !first.is_empty()
-        && first != "."
-        && first != "target"
+        && !["", ".", "..", ".cache", "target"].contains(&first)
         && root().join(first).exists()
 }
 

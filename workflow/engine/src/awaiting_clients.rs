@@ -11,7 +11,7 @@ use tidemill_record::ListBuffer;
 use crate::limits::AWAITED_RESULTS_MAX;
 
 /// A waiting client.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct AwaitingClient {
     /// The id of its request.
     pub request_id: i64,
@@ -20,6 +20,8 @@ pub struct AwaitingClient {
     /// For a distributed command: the encoded value of the answer. For a process instance result: the encoded
     /// [`LabelsRow`](crate::state::LabelsRow) of the instance, or nothing.
     pub value: Vec<u8>,
+    /// For a distributed command: the warnings of the response.
+    pub warnings: String,
 }
 
 /// The waiting clients by key of the process instance, distributed command or message.
@@ -108,7 +110,7 @@ mod tests {
     use super::*;
 
     fn waiting(request_id: i64) -> AwaitingClient {
-        AwaitingClient { request_id, fetch_variables: ListBuffer::default(), value: Vec::new() }
+        AwaitingClient { request_id, ..Default::default() }
     }
 
     #[test]

@@ -23,6 +23,8 @@ pub struct EngineConfig {
     pub max_message_bytes: usize,
     /// The size of the cache of compiled processes and decisions, bytes.
     pub compiled_bytes_max: usize,
+    /// The size above which deployments and models are large, bytes: see [`crate::Engine::defer_compilation`].
+    pub inline_model_bytes_max: usize,
     /// The time zone for `now()`, `today()`, cron expressions and durations of days. Events contain the evaluated
     /// times, so replicas can have different time zones.
     pub zone: Zone,
@@ -60,6 +62,7 @@ impl EngineConfig {
             max_commands_in_batch: limits::COMMANDS_IN_BATCH,
             max_message_bytes: limits::MESSAGE_BYTES,
             compiled_bytes_max: limits::COMPILED_BYTES,
+            inline_model_bytes_max: limits::INLINE_MODEL_BYTES,
             zone: Zone::UTC,
             level: AgreedLevel::default(),
             is_restored: false,

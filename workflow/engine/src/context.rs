@@ -17,7 +17,7 @@ use tidemill_record::frame::{AnswerFrame, FrameKind};
 use tidemill_record::value::{CommandDistributionValue, Value};
 use tidemill_record::{
     BatchOperationCreationIntent, BatchOperationLifecycleIntent, ClockIntent, DeploymentIntent,
-    HistoryDeletionIntent, Intent, ListBuffer, ProcessInstanceIntent, RejectionType, ResourceDeletionIntent,
+    HistoryDeletionIntent, Intent, ProcessInstanceIntent, RejectionType, ResourceDeletionIntent,
     SignalIntent, ValueType,
 };
 
@@ -103,6 +103,8 @@ pub struct Context<'e, 'b, 'm> {
     pub level: Level,
     /// Whether an event was written that some replicas cannot read. The command is then rolled back.
     pub exceeds_level: bool,
+    /// Warnings for the response to the current command, one per line.
+    pub warnings: String,
     /// The current command.
     pub header: CommandHeader,
     /// What the current command activates, if that is known without reading it.
@@ -330,8 +332,8 @@ impl Context<'_, '_, '_> {
         if let Some(record) = self.log.view(answer) {
             let value = value_for_client(record.header.value_type, record.body, &mut Vec::new()).to_vec();
             let request_id = self.header.request_id;
-            self.awaiting
-                .insert(key, AwaitingClient { request_id, fetch_variables: ListBuffer::default(), value });
+            let warnings = self.warnings.clone();
+            self.awaiting.insert(key, AwaitingClient { request_id, value, warnings, ..Default::default() });
         }
     }
 
@@ -359,6 +361,7 @@ impl Context<'_, '_, '_> {
             intent: i32::from(intent.0),
             key,
             value: &awaiting.value,
+            rejection_reason: &awaiting.warnings,
             ..AnswerFrame::default()
         };
         self.effects.frame(FrameKind::Answer, &frame);
@@ -378,6 +381,7 @@ impl Context<'_, '_, '_> {
             intent: i32::from(record.header.intent.0),
             key: record.header.key,
             value: value_for_client(record.header.value_type, record.body, &mut scratch),
+            rejection_reason: &self.warnings,
             ..AnswerFrame::default()
         };
         self.effects.frame(FrameKind::Answer, &frame);

@@ -39,6 +39,8 @@ pub mod table;
 
 pub use command::{Command, Processed};
 pub use config::EngineConfig;
+pub use definition::{CompiledModel, ModelSource};
+pub use deployment::ParsedDeployment;
 pub use effects::{Effect, Effects, SendFrame};
 pub use engine::{
     ApplyError, Engine, InstanceEvents, MemoryLimits, Pending, QueryError, QueryResult, Spilling, StateCheck,

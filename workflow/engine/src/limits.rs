@@ -6,6 +6,13 @@ pub const COMMANDS_IN_BATCH: usize = 100;
 pub const MESSAGE_BYTES: usize = 4 << 20;
 /// The default size of the cache of compiled processes and decisions, bytes.
 pub const COMPILED_BYTES: usize = 256 << 20;
+/// A deployment has the budget of one evaluation for each started block of this size, bytes.
+pub const DEPLOYED_BYTES_PER_BUDGET: usize = 256 << 10;
+/// The default size of the largest deployment or model that a partition compiles on its shard, bytes. Work on a shard
+/// never has more than one budget.
+pub const INLINE_MODEL_BYTES: usize = DEPLOYED_BYTES_PER_BUDGET;
+/// The length after which a warning of a deployment is abbreviated, characters.
+pub const WARNING_CHARS_MAX: usize = 500;
 /// The maximal number of records in a batch.
 pub const RECORDS_IN_BATCH_MAX: usize = 20_000;
 /// The number of records after which a batch starts no further command.

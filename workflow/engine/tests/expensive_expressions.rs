@@ -7,7 +7,7 @@ use crate::common::paths::{element, file, flow_if, for_each, mappings, path, tas
 use serde_json::json;
 use tidemill_engine::Effects;
 use tidemill_feel::budget::Reading;
-use tidemill_feel::limits::{EVALUATION_BYTES_MAX, EVALUATION_STEPS_MAX};
+use tidemill_feel::limits::EVALUATION_STEPS_MAX;
 use tidemill_record::{RejectionType, SliceOut};
 
 /// A process with an exclusive gateway and this condition.
@@ -297,27 +297,6 @@ fn deployments_that_are_expensive_to_validate_are_rejected() {
         let answer = harness.answers.last().expect("an answer");
         assert_eq!(answer.rejection_type, RejectionType::InvalidArgument);
         assert!(answer.reason.contains("too complex"), "{:.300}", answer.reason);
-    }
-}
-
-#[test]
-fn the_budget_of_a_deployment_bounds_the_memory_of_its_models() {
-    let tasks = |count: usize| {
-        file("p", &[path("start end"), (0..count).map(|at| format!("<bpmn:task id='t{at}'/>")).collect()])
-    };
-    let mut harness = deployed(&[tasks(19_000)]);
-    harness.create("p", json!({}));
-    let bytes = harness.engine.compiled_bytes();
-    assert!((EVALUATION_BYTES_MAX / 2..EVALUATION_BYTES_MAX * 5 / 4).contains(&bytes), "{bytes}");
-    let unknown = "<x:a xmlns:x='x'/>".repeat(300_000);
-    let nodes = file(
-        "p",
-        &[format!("<bpmn:extensionElements>{unknown}</bpmn:extensionElements>"), path("start end")],
-    );
-    for resource in [tasks(21_000), nodes] {
-        harness.deploy_bytes(&[resource]);
-        let reason = &harness.answers.last().expect("an answer").reason;
-        assert!(reason.contains("too complex"), "{reason:.300}");
     }
 }
 

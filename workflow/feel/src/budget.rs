@@ -78,6 +78,10 @@ struct Meter {
     held: Cell<usize>,
     /// The part of `held` that [`release`] cannot free.
     pinned: Cell<usize>,
+    /// The work that one call may do.
+    work_max: Cell<i64>,
+    /// The memory that one call may hold, bytes.
+    held_max: Cell<usize>,
 }
 
 thread_local! {
@@ -92,6 +96,8 @@ thread_local! {
             period: Cell::new(0),
             held: Cell::new(0),
             pinned: Cell::new(0),
+            work_max: Cell::new(WORK_MAX),
+            held_max: Cell::new(EVALUATION_BYTES_MAX),
         }
     };
 }
@@ -112,6 +118,30 @@ pub fn limited<T>(work: impl FnOnce() -> T) -> Result<T, Exceeded> {
     })
 }
 
+/// Like [`limited`], but with a budget of its own size, which is not taken from that of the current [`command`].
+pub fn limited_to<T>(steps: u64, bytes: usize, work: impl FnOnce() -> T) -> Result<T, Exceeded> {
+    struct Restore {
+        command_left: i64,
+    }
+    impl Drop for Restore {
+        fn drop(&mut self) {
+            METER.with(|meter| {
+                meter.command_left.set(self.command_left);
+                meter.work_max.set(WORK_MAX);
+                meter.held_max.set(EVALUATION_BYTES_MAX);
+                meter.period.set(meter.period.get() + 1);
+            });
+        }
+    }
+    let _restore = METER.with(|meter| {
+        assert!(meter.granted.get().is_none(), "a separate budget is not nested in another one");
+        meter.work_max.set(steps as i64 * STEP as i64);
+        meter.held_max.set(bytes);
+        Restore { command_left: meter.command_left.replace(UNLIMITED) }
+    });
+    limited(work)
+}
+
 #[inline]
 fn begin() -> bool {
     METER.with(|meter| {
@@ -121,7 +151,7 @@ fn begin() -> bool {
         if meter.command_left.get() == UNLIMITED {
             meter.period.set(meter.period.get() + 1);
         }
-        let budget = meter.command_left.get().min(WORK_MAX);
+        let budget = meter.command_left.get().min(meter.work_max.get());
         let granted = meter.preempt_at.get().saturating_sub(meter.total.get()).min(budget as u64) as i64;
         meter.is_reduced.set(granted < budget);
         meter.granted.set(Some(granted));
@@ -256,11 +286,11 @@ pub(crate) fn exceed(limit: Exceeded) {
 #[inline]
 pub fn allocate(bytes: usize) {
     charge(bytes / 4);
-    let held = METER.with(|meter| {
+    let is_exceeded = METER.with(|meter| {
         meter.held.set(meter.held.get().saturating_add(bytes));
-        meter.held.get()
+        meter.held.get() > meter.held_max.get()
     });
-    if held > EVALUATION_BYTES_MAX {
+    if is_exceeded {
         exceed(Exceeded::Memory);
     }
 }
@@ -324,6 +354,18 @@ mod tests {
         assert_eq!(reading.steps_since(), EVALUATION_STEPS_MAX);
         drop(guard);
         assert_eq!(limited(|| spend(ALL)), Ok(()));
+    }
+
+    #[test]
+    fn a_separate_budget_leaves_that_of_the_command_unchanged() {
+        let _guard = command();
+        let double = |work: fn()| limited_to(2 * ALL as u64, 2 * EVALUATION_BYTES_MAX, work);
+        assert_eq!(double(|| spend(2 * ALL)), Ok(()));
+        assert_eq!(double(|| spend(2 * ALL + 1)), Err(Exceeded::Steps));
+        assert_eq!(double(|| allocate(2 * EVALUATION_BYTES_MAX)), Ok(()));
+        assert_eq!(limited(|| allocate(EVALUATION_BYTES_MAX + 1)), Err(Exceeded::Memory));
+        assert_eq!(limited(|| spend(ALL / 2)), Ok(()));
+        assert_eq!(limited(|| spend(ALL / 2)), Err(Exceeded::CommandSteps));
     }
 
     #[test]

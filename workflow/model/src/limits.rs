@@ -27,6 +27,8 @@ pub const TASK_LISTENERS_MAX: usize = 100;
 pub const PROCESSES_MAX: usize = 1_000;
 /// The maximal number of violations that are reported for a resource.
 pub const VIOLATIONS_MAX: usize = 1_000;
+/// The maximal number of warnings that are reported for a deployment.
+pub const DEPLOYMENT_WARNINGS_MAX: usize = 20;
 /// The maximal length of a timer definition, bytes.
 pub const TIMER_TEXT_BYTES_MAX: usize = 1_024;
 /// The maximal length of a webhook's context, bytes.

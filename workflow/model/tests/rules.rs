@@ -1,4 +1,4 @@
-//! Small models, with the result of deploying them to Zeebe. Unlike Zeebe, Tidemill rejects unknown `zeebe:` attributes.
+//! Small models, with the result of deploying them to Zeebe.
 
 use tidemill_model::{read_bpmn, render};
 
@@ -168,11 +168,7 @@ fn structure_follows_the_schema() {
         "",
         "cvc-complex-type.3.2.2: Attribute 'colour' is not allowed",
     );
-    check(
-        "<endEvent id=\"e\" zeebe:colour=\"red\"/>",
-        "",
-        "The attribute 'zeebe:colour' of 'endEvent' is not supported",
-    );
+    check("<endEvent id=\"e\" zeebe:colour=\"red\"/>", "", "");
     check(&flow("f", "s", "nowhere"), "", "cvc-id.1: There is no ID/IDREF binding for IDREF 'nowhere'.");
     check(
         "<sequenceFlow id=\"f\" sourceRef=\"s\"/>",

@@ -1,4 +1,4 @@
-//! Extensions that the engine does not execute are rejected by name, but stored models that have them still load.
+//! Extensions that the engine does not execute are reported by name, and stored models that have them still load.
 
 use tidemill_model::{read_bpmn, read_deployed_bpmn, render};
 
@@ -29,25 +29,47 @@ fn input(attributes: &str) -> String {
     model("", &format!("<zeebe:ioMapping><zeebe:input target='a' {attributes}/></zeebe:ioMapping>"), "true")
 }
 
+fn warnings(xml: &str) -> Vec<String> {
+    let warnings = read_bpmn("p.bpmn", xml.as_bytes()).unwrap().warnings;
+    warnings.iter().map(|warning| format!("{}: {}", warning.kind, warning.message)).collect()
+}
+
 #[test]
-fn unknown_elements_and_attributes_are_named() {
-    check(&model("", "<zeebe:teleport/>", "true"), "t > extensionElements > teleport");
+fn unknown_elements_and_attributes_get_a_warning() {
+    for (xml, expected) in [
+        (
+            model("", "<zeebe:teleport/>", "true"),
+            "teleport: The unknown extension element 'zeebe:teleport' is ignored",
+        ),
+        (
+            model("zeebe:async='true'", "", "true"),
+            "serviceTask: The unknown attribute 'zeebe:async' of 'serviceTask' is ignored",
+        ),
+        (input("sorce='=1'"), "input: The unknown attribute 'sorce' of 'zeebe:input' is ignored"),
+        (
+            input("zeebe:source='=1'"),
+            "input: The unknown attribute 'zeebe:source' of 'zeebe:input' is ignored",
+        ),
+    ] {
+        assert_eq!(warnings(&xml), [expected]);
+    }
+}
+
+#[test]
+fn agent_definitions_are_rejected() {
     check(
         &model("", "<zeebe:agentDefinition agentType='a'/>", "true"),
         "'zeebe:agentDefinition' is not supported",
     );
-    check(
-        &model("zeebe:async='true'", "", "true"),
-        "The attribute 'zeebe:async' of 'serviceTask' is not supported",
-    );
-    check(&input("sorce='=1'"), "The attribute 'sorce' of 'zeebe:input' is not supported");
-    check(&input("zeebe:source='=1'"), "The attribute 'zeebe:source' of 'zeebe:input' is not supported");
 }
 
 #[test]
-fn extensions_of_tools_are_accepted() {
-    check(&model("zeebe:modelerTemplate='a' other:color='red'", "<other:note size='1'/>", "true"), "");
-    check(&input("source='=1' other:note='a' modelerConfigurationName='b'"), "");
+fn extensions_of_tools_get_no_warning() {
+    assert!(
+        warnings(&model("zeebe:modelerTemplate='a' other:color='red'", "<other:note size='1'/>", "true"))
+            .is_empty()
+    );
+    assert!(warnings(&input("source='=1' other:note='a' modelerConfigurationName='b'")).is_empty());
 }
 
 #[test]

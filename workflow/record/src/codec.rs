@@ -348,7 +348,12 @@ fn multi_byte_unsigned(bytes: &[u8]) -> (u64, usize) {
 /// Validates UTF-8. Most strings in records are empty, and these avoid the call.
 #[inline(always)]
 pub(crate) fn text(bytes: &[u8]) -> Option<&str> {
-    if bytes.is_empty() { Some("") } else { std::str::from_utf8(bytes).ok() }
+    if bytes.is_empty() { Some("") } else { nonempty_text(bytes) }
+}
+
+#[inline(never)]
+fn nonempty_text(bytes: &[u8]) -> Option<&str> {
+    tidemill_core::text::from_ascii(bytes).or_else(|| simdutf8::basic::from_utf8(bytes).ok())
 }
 
 /// A type that can be a field of a value.

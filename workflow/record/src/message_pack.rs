@@ -142,7 +142,7 @@ impl<'a> Reader<'a> {
 
     #[inline]
     fn text_of(&mut self, length: usize) -> Option<Token<'a>> {
-        simdutf8::basic::from_utf8(self.take(length)?).ok().map(Token::Text)
+        crate::codec::text(self.take(length)?).map(Token::Text)
     }
 
     /// Reads the length of a map.

@@ -18,11 +18,20 @@ pub struct Event {
     pub(crate) value: Vec<u8>,
     /// The tenant of the partition's topic; empty if it has none.
     pub(crate) tenant: String,
+    /// Warnings for the client, one per line.
+    pub(crate) warnings: String,
 }
 
 impl From<&AnswerFrame<'_>> for Event {
-    fn from(&AnswerFrame { key, value_type, intent, value, .. }: &AnswerFrame<'_>) -> Self {
-        Self { key, value_type, intent, value: value.to_vec(), tenant: String::new() }
+    fn from(&AnswerFrame { key, value_type, intent, value, rejection_reason, .. }: &AnswerFrame<'_>) -> Self {
+        Self {
+            key,
+            value_type,
+            intent,
+            value: value.to_vec(),
+            tenant: String::new(),
+            warnings: rejection_reason.to_owned(),
+        }
     }
 }
 
@@ -33,6 +42,11 @@ impl Event {
     /// INTERNAL if it is not a valid `V`.
     pub fn value<'a, V: Value<'a>>(&'a self) -> Result<V, ApiError> {
         V::take(&self.value).map_err(unreadable)
+    }
+
+    /// The parts of the request that were ignored. Only deployments have warnings.
+    pub fn warnings(&self) -> Vec<String> {
+        self.warnings.lines().map(str::to_owned).collect()
     }
 
     /// Whether the record has this intent.

@@ -94,6 +94,7 @@ pub(crate) fn deployment(event: &Event) -> Result<DeployResourceResponse, ApiErr
         resource_name: resource.resource_name.to_owned(),
     });
     Ok(DeployResourceResponse {
+        warnings: event.warnings(),
         resources: resources.collect(),
         key: event.key,
         deployments: all.map(|metadata| Deployment { metadata: Some(metadata) }).collect(),

@@ -1,5 +1,6 @@
 //! Serves the protocol over stateless Streamable HTTP.
 
+use std::pin::Pin;
 use std::sync::Arc;
 
 use axum::Router;
@@ -47,7 +48,16 @@ impl McpServer {
 
     /// Serves an authenticated request, which has its [`Client`](tidemill_auth::Client) as an extension. Tools send their
     /// requests to `router`.
-    pub async fn serve(&self, router: Router, request: Request<Bytes>) -> Response {
+    pub fn serve(
+        &self,
+        router: Router,
+        request: Request<Bytes>,
+    ) -> Pin<Box<dyn Future<Output = Response> + Send + '_>> {
+        // Without the box, rmcp's generic code would be compiled in the calling crate, at its optimization level.
+        Box::pin(self.respond(router, request))
+    }
+
+    async fn respond(&self, router: Router, request: Request<Bytes>) -> Response {
         let (head, message) = request.into_parts();
         let api = Api::new(router, &head);
         let (calls, mut received) = mpsc::channel(1);

@@ -1,5 +1,6 @@
 //! Runs blocking work on helper threads. Each kind of work has its own limit, so that none delays the others.
 
+use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -56,6 +57,16 @@ impl Helpers {
         work: Work,
         task: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ApiError> {
+        let result = self.run_erased(work, Box::new(|| Box::new(task()))).await?;
+        Ok(*result.downcast().expect("the task returns this type"))
+    }
+
+    /// This is not generic, because Tokio generates much code for each type of task.
+    async fn run_erased(
+        &self,
+        work: Work,
+        task: Box<dyn FnOnce() -> Box<dyn Any + Send> + Send>,
+    ) -> Result<Box<dyn Any + Send>, ApiError> {
         let (_, code, busy) = LIMITS[work as usize];
         let permit = tokio::time::timeout(QUEUE_TIMEOUT, self.0[work as usize].clone().acquire_owned()).await;
         let permit = permit.map_err(|_| ApiError::new(code, busy))?;

@@ -1,9 +1,11 @@
 //! Declares routes. A declaration has the method, path, permission, audit kind and handler.
 
+use std::pin::Pin;
 use std::sync::Arc;
 
-use axum::extract::{RawPathParams, State};
+use axum::extract::{RawPathParams, Request, State};
 use axum::handler::Handler;
+use axum::response::Response;
 use axum::routing::{MethodFilter, MethodRouter, on};
 use bytes::Bytes;
 use http::Method;
@@ -16,6 +18,20 @@ use crate::extract::{Caller, body_bytes};
 use crate::openapi::{DescribedHandler, Description};
 use crate::state::{AppState, RestState};
 use crate::{HttpResult, QueryParams, visibility};
+
+type ResponseFuture = Pin<Box<dyn Future<Output = Response> + Send>>;
+
+/// Any handler. With one type for all routes, axum's services are compiled only once.
+#[derive(Clone)]
+struct ErasedHandler(Arc<dyn Fn(Request, Arc<RestState>) -> ResponseFuture + Send + Sync>);
+
+impl Handler<(), Arc<RestState>> for ErasedHandler {
+    type Future = ResponseFuture;
+
+    fn call(self, request: Request, state: Arc<RestState>) -> ResponseFuture {
+        (self.0)(request, state)
+    }
+}
 
 /// A declared route.
 pub struct Route {
@@ -91,7 +107,7 @@ impl Routes {
         summary: &str,
     ) -> &mut Route
     where
-        H: Handler<T, Arc<RestState>> + DescribedHandler<A>,
+        H: Handler<T, Arc<RestState>, Future = ResponseFuture> + DescribedHandler<A>,
     {
         let description = Some(H::description(self.tag));
         let route = self.add_undocumented(route, requirement, handler, summary);
@@ -100,11 +116,22 @@ impl Routes {
     }
 
     /// Declares a route that is not in the OpenAPI document.
-    pub(crate) fn add_undocumented<T: 'static>(
+    pub(crate) fn add_undocumented<T>(
         &mut self,
         route: &str,
         requirement: Requirement,
-        handler: impl Handler<T, Arc<RestState>>,
+        handler: impl Handler<T, Arc<RestState>, Future = ResponseFuture>,
+        summary: &str,
+    ) -> &mut Route {
+        let handler = ErasedHandler(Arc::new(move |request, state| handler.clone().call(request, state)));
+        self.push(route, requirement, handler, summary)
+    }
+
+    fn push(
+        &mut self,
+        route: &str,
+        requirement: Requirement,
+        handler: ErasedHandler,
         summary: &str,
     ) -> &mut Route {
         let (method, path) = route.split_once(' ').expect("a route is a method and a path");
@@ -133,7 +160,18 @@ impl Routes {
         handler: impl Fn(&AdminRequest) -> HttpResult + Send + Sync + 'static,
         summary: &str,
     ) -> &mut Route {
-        let (handler, is_read) = (Arc::new(handler), route.starts_with("GET "));
+        self.add_shared_blocking(route, requirement, Arc::new(handler), summary)
+    }
+
+    /// This is not generic, so that axum's and Tokio's code is compiled once for all blocking routes.
+    fn add_shared_blocking(
+        &mut self,
+        route: &str,
+        requirement: Requirement,
+        handler: Arc<dyn Fn(&AdminRequest) -> HttpResult + Send + Sync>,
+        summary: &str,
+    ) -> &mut Route {
+        let is_read = route.starts_with("GET ");
         let serve = move |State(state): AppState, Caller(principal), path: RawPathParams, query, body| async move {
             let body = body_bytes(body).await;
             let parameter = path.iter().next().map_or("", |(_, value)| value).to_owned();

@@ -16,6 +16,7 @@
 //! 4. A topic's object is written before the piece that creates or deletes its partitions, so a listing shows every
 //!    partition that a restore needs.
 
+mod archiver;
 mod follow;
 mod piece;
 mod prune;
@@ -23,6 +24,7 @@ mod reach;
 mod ship;
 mod topic_change;
 
+pub use archiver::{ARCHIVE_INTERVAL, log_archiver};
 pub(crate) use follow::{Until, decode, follow};
 pub(crate) use piece::Piece;
 pub(crate) use prune::{prune, unneeded_log};

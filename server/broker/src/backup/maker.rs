@@ -4,14 +4,14 @@ use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use tidemill_backup::cut::{Brokers, ClusterCut, Cuts, cut};
 use tidemill_backup::{BackupError, BackupId, Begun, Creation, Cut, Overview};
+use tidemill_cluster::cut::{CLOCK_DIFFERENCE_MS_MAX, CutStep, Standing};
 use tidemill_cluster::peer_rpc::PeerRpc;
 use tidemill_cluster::{BrokerId, ClusterView};
 
 use super::BrokerPart;
-use super::cut::{ClusterCut, Cuts, cut};
 use super::messages::{BackupRequest, BackupResponse};
-use crate::shard::CLOCK_DIFFERENCE_MS_MAX;
 use crate::start::kept_topic;
 
 /// The timeout of requests to other brokers.
@@ -70,6 +70,29 @@ struct Turn(Arc<Maker>);
 impl Drop for Turn {
     fn drop(&mut self) {
         *self.0.busy.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    }
+}
+
+impl Brokers for &Maker {
+    fn view(&self) -> &ClusterView {
+        &self.view
+    }
+
+    fn step(&mut self, step: CutStep) -> Vec<(u32, Standing)> {
+        let mut all = Vec::new();
+        for (node, reply) in self.call_all(&self.nodes(), &BackupRequest::Step(step)) {
+            let Some(BackupResponse::Standings(standings)) = reply else { continue };
+            all.extend(standings.into_iter().map(|standing| (node, standing)));
+        }
+        all
+    }
+
+    fn now_ns(&self) -> u64 {
+        self.part.clock.monotonic_ns()
+    }
+
+    fn sleep(&mut self, time: Duration) {
+        std::thread::sleep(time);
     }
 }
 

@@ -2,9 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 use tidemill_backup::{BackupId, Cut};
+use tidemill_cluster::cut::{CutStep, Standing};
 use tidemill_cluster::peer_rpc::{PeerRequest, ServiceId};
-
-use crate::shard::{CutStep, Standing};
 
 /// A request. The variant names are part of the wire format.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -1,19 +1,17 @@
 //! Backups while the broker runs.
 //!
 //! ```text
-//! who is asked ── Hold, Mark, Release ──▶ all brokers: one consistent cut (cut.rs, shard/cut.rs)
+//! who is asked ── Hold, Mark, Release ──▶ all brokers: one consistent cut (tidemill_backup::cut)
 //!              ── Take ────────────────▶ leaders of partitions: they send what the store lacks (part.rs)
 //!              ── Look ────────────────▶ until all is there: then the backup is completed (maker.rs)
 //! ```
 //!
-//! With `--backup-log` each leader also sends its log behind the last backup (archiver.rs). A cluster starts backups
+//! With `--backup-log` each leader also sends its log behind the last backup. A cluster starts backups
 //! by itself after a restore, and with `--backup-interval-seconds` (automatic.rs).
 //!
 //! `docs/internals/backup.md` says why the cut is consistent.
 
-mod archiver;
 mod automatic;
-mod cut;
 mod history;
 mod maker;
 mod messages;
@@ -24,9 +22,6 @@ use std::sync::Arc;
 
 use tidemill_backup::{BackupError, Key, Location, Store};
 
-pub(crate) use archiver::ARCHIVE_INTERVAL;
-pub use archiver::log_archiver;
-pub use cut::{Brokers, ClusterCut, Cuts, cut};
 pub(crate) use history::{HistoryBackup, restore_history};
 pub(crate) use maker::{Maker, Refused};
 pub(crate) use part::BrokerPart;

@@ -9,16 +9,17 @@ use std::time::Duration;
 use tidemill_backup::{
     BackupError, BackupId, Cut, Progress, Source, Store, begun, earlier_manifest, keep_partition,
 };
+use tidemill_cluster::cut::{CutStep, Standing};
 use tidemill_cluster::peer_rpc::PeerRpc;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::io::{BackendChoice, Files, open_io};
 use tidemill_core::time::Clock;
+use tidemill_shard::ShardOrder;
 
 use super::messages::{BackupRequest, BackupResponse};
 use super::{HistoryBackup, StoreSettings};
 use crate::documents::{MaybeDocuments, back_up};
 use crate::http::Records;
-use crate::shard::{CutStep, ShardOrder, Standing};
 use crate::start::{DataDirectory, ShardWay};
 
 /// A shard that takes longer for a step has no part in the cut.

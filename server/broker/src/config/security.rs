@@ -12,11 +12,13 @@ use tidemill_core::time::Clock;
 use tidemill_dispatch::IdentityStore;
 use tidemill_gateway::Security;
 use tidemill_identity::access::Directory;
+use tidemill_identity::limits::PASSWORD_BYTES_MAX;
 use tidemill_identity::oidc::{ConsoleClient, OidcSettings};
 use tidemill_identity::replication::Replication;
 use tidemill_identity::tls::EndpointTlsError;
 use tidemill_identity::{
-    ClientCertificates, EndpointTls, EndpointTlsFiles, Identity, IdentityError, IdentitySettings, LoginMethod,
+    ClientCertificates, EndpointTls, EndpointTlsFiles, Identity, IdentityError, IdentitySettings,
+    LoginMethod, PasswordPolicy,
 };
 use tidemill_proxy::TrustedProxies;
 
@@ -53,6 +55,8 @@ pub struct SecurityConfig {
     pub tls: Option<EndpointTlsFiles>,
     /// Reverse proxies whose `X-Forwarded-*` headers are believed.
     pub trusted_proxies: TrustedProxies,
+    /// The requirements for new passwords.
+    pub password_policy: PasswordPolicy,
 }
 
 fn missing(setting: &'static str, range: &str) -> ConfigError {
@@ -87,7 +91,17 @@ impl SecurityConfig {
             let range = "an IP address or a range such as 10.0.0.0/8".into();
             ConfigError::OutOfRange { setting: "trusted-proxies", value, range }
         })?;
-        Ok(Self { logins, tls: tls(flags, file)?, trusted_proxies })
+        let length_min = flags.password_min_length.or(file.password_min_length);
+        if let Some(length) = length_min.filter(|length| !(1..=PASSWORD_BYTES_MAX).contains(length)) {
+            let (value, range) = (length.to_string(), format!("between 1 and {PASSWORD_BYTES_MAX}"));
+            return Err(ConfigError::OutOfRange { setting: "password-min-length", value, range });
+        }
+        Ok(Self {
+            logins,
+            tls: tls(flags, file)?,
+            trusted_proxies,
+            password_policy: PasswordPolicy { length_min },
+        })
     }
 
     /// How clients log in.
@@ -150,7 +164,10 @@ impl SecurityConfig {
         let tls = tls.map_err(|error| unusable_tls(&error))?;
         let identity =
             self.logins.clone().map(|settings| Identity::start_with(settings, replication, clock.clone()));
-        let identity = identity.transpose().map_err(|error| unusable(error.to_string()))?;
+        let mut identity = identity.transpose().map_err(|error| unusable(error.to_string()))?;
+        if let Some(identity) = &mut identity {
+            identity.password_policy = self.password_policy;
+        }
         Ok(Security { identity: identity.map(Into::into), tls })
     }
 }

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tidemill_core::time::Clock;
+use tidemill_shard::ClusterRequest;
 
 use serde_json::{Value, json};
 use tidemill_auth::declare::*;
@@ -14,7 +15,6 @@ use tidemill_net::gossip::MemberState;
 use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
 
 use super::members::CATALOG_PARTITION;
-use crate::shard::ClusterRequest;
 
 use tidemill_cluster::{ChangeRequest, ClusterView, ViewTopology};
 

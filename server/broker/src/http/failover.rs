@@ -8,11 +8,11 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tidemill_auth::declare::*;
 use tidemill_rest::{AdminRequest, HttpResponse, Routes};
+use tidemill_shard::{ClusterRequest, FailoverHandle, FailoverPhase, FailoverRequest};
 
 use super::ClusterRoutes;
 use super::cluster::respond;
 use super::members::Change;
-use crate::shard::{ClusterRequest, FailoverHandle, FailoverPhase, FailoverRequest};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The checks of a failover normally take 150 polls.

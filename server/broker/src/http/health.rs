@@ -7,10 +7,10 @@ use serde_json::json;
 use tidemill_cluster::topology::TopologySource;
 use tidemill_core::metrics::Registry;
 use tidemill_rest::{HealthStatus, TextSource};
+use tidemill_shard::disk_space::DiskGauges;
+use tidemill_shard::memory::MemoryGauges;
 
 use crate::config::Config;
-use crate::disk_space::DiskGauges;
-use crate::memory::MemoryGauges;
 use crate::start::loading::Loading;
 use crate::start::machine::Machine;
 use crate::start::{open_doors, plan};

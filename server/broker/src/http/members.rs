@@ -5,16 +5,18 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tidemill_cluster::{ChangeRequest, ClusterRow, ReplicaPlacement, Topic};
+use tidemill_cluster::{ChangeError, ChangeRequest, ClusterRow, ReplicaPlacement, Topic};
 use tidemill_core::time::Clock;
 use tidemill_dispatch::call_blocking;
 use tidemill_dispatch::commands::ExtendTopic;
+use tidemill_shard::ClusterRequest;
 
 use super::ClusterRoutes;
-use crate::shard::ClusterRequest;
 
 /// Timeout for the catalog to commit a change.
 const CHANGE_TIME: Duration = Duration::from_secs(10);
+/// How long a change waits for the brokers that it needs. Gossip takes a moment to report one that has just started.
+const REACHABLE_TIME: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// A change that is not committed is sent again, because it may have been lost or have raced with another one.
 const RESEND_INTERVAL: Duration = Duration::from_millis(300);
@@ -27,6 +29,20 @@ pub(super) struct Change {
     pub(super) after: ReplicaPlacement,
     /// The partitions that the change adds.
     pub(super) added: Option<Topic>,
+}
+
+/// Repeats the planning of a change while it is refused because a broker is unreachable.
+fn when_reachable<T>(mut plan: impl FnMut() -> Result<T, ChangeError>) -> Result<T, String> {
+    let clock = Clock::system();
+    let deadline_ns = clock.monotonic_ns() + REACHABLE_TIME.as_nanos() as u64;
+    loop {
+        match plan() {
+            Err(ChangeError::Unreachable(_)) if clock.monotonic_ns() < deadline_ns => {
+                std::thread::sleep(POLL_INTERVAL)
+            }
+            result => return result.map_err(|error| error.to_string()),
+        }
+    }
 }
 
 impl ClusterRoutes {
@@ -90,7 +106,7 @@ impl ClusterRoutes {
         }
         let plan = |placement: &ReplicaPlacement| self.view().plan_change(placement, request);
         let mut change = self.commit_planned(true, plan)?;
-        change.added = self.view().plan_growth(&change.after, request)?;
+        change.added = when_reachable(|| self.view().plan_growth(&change.after, request))?;
         if !request.dry_run {
             // New partitions are created on the new brokers, so they do not have to move.
             change.after = self.commit_planned(false, plan)?.after;
@@ -127,20 +143,23 @@ impl ClusterRoutes {
     pub(super) fn commit_planned(
         &self,
         dry_run: bool,
-        plan: impl Fn(&ReplicaPlacement) -> Result<Option<ClusterRow>, String>,
+        plan: impl Fn(&ReplicaPlacement) -> Result<Option<ClusterRow>, ChangeError>,
     ) -> Result<Change, String> {
         let (view, clock) = (self.view(), Clock::system());
-        let (before, began_ns) = (view.catalog().placement(), clock.monotonic_ns());
+        let (before, mut began_ns) = (view.catalog().placement(), None);
         let passed = |since_ns: u64| Duration::from_nanos(clock.monotonic_ns() - since_ns);
         let mut sent_ns: Option<u64> = None;
         loop {
-            let mut after = view.catalog().placement();
-            let Some(row) = plan(&after)? else { return Ok(Change { before, after, added: None }) };
+            let (row, mut after) = when_reachable(|| {
+                let placement = view.catalog().placement();
+                Ok((plan(&placement)?, placement))
+            })?;
+            let Some(row) = row else { return Ok(Change { before, after, added: None }) };
             if dry_run {
                 after.preview(row, view.catalog().next_partition());
                 return Ok(Change { before, after, added: None });
             }
-            if passed(began_ns) >= CHANGE_TIME {
+            if passed(*began_ns.get_or_insert_with(|| clock.monotonic_ns())) >= CHANGE_TIME {
                 return Err(format!(
                     "partition {CATALOG_PARTITION}, which stores the cluster membership, did not commit the change \
                      within {} s; run the same command again to continue",

@@ -55,7 +55,7 @@ pub(crate) fn declare(routes: &mut Routes, sinks: &Arc<Exporters>, history: &Opt
         )
         .audit(AuditKind::admin(Delete));
     routes
-        .add_blocking("POST /sinks/{name}", Full(SystemChange), with(add), "Add a sink to all brokers")
+        .add_blocking("POST /sinks/{name}", Full(SystemChange), with(add), "Add a sink")
         .audit(AuditKind::admin(Create));
     let sinks = Arc::clone(sinks);
     let test = move |request: &AdminRequest| -> HttpResult {

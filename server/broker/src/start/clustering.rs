@@ -10,12 +10,12 @@ use tidemill_net::gossip::{Member, MemberState};
 use tidemill_net::limits::{BACK_OFF_NS_MAX, CONNECT_NS_MAX, SILENCE_NS_MAX};
 use tidemill_net::{Discovery, Handoff, HubSettings, ListenerSettings, ListenerThread, PeerHub, PeerTls};
 use tidemill_partition::BOOTSTRAP_GRACE_NS;
+use tidemill_shard::wiring::ShardSide;
+use tidemill_shard::{ClusterRequest, PeerRouting, ShardClusterState};
 
 use super::data_directory::{DataDirectory, Identity};
-use super::wiring::ShardSide;
 use crate::config::Config;
 use crate::http::ShardControl;
-use crate::shard::{ClusterRequest, PeerRouting, ShardClusterState};
 use tidemill_cluster::peer_rpc::PeerRpc;
 use tidemill_cluster::{
     ClusterView, GossipSettings, HostNames, HubMetrics, PartitionMap, Release, cluster_id_of, members_file,

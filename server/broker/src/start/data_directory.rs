@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
+use tidemill_shard::partition_path;
 
 use tidemill_cluster::Topic;
 use tidemill_core::io::disable_copy_on_write;
@@ -27,7 +28,7 @@ use tidemill_cluster::{
 };
 
 pub(super) use folders::make_durable;
-pub use folders::{make_partitions, partition_path};
+pub use folders::make_partitions;
 
 use folders::flush_names;
 

@@ -13,12 +13,12 @@ use tidemill_gateway::{
 };
 use tidemill_rest::{Backends, Routes};
 use tidemill_search::scatter::{AuditSearch, HistorySearch};
+use tidemill_shard::wiring::GatewaySide;
 
 use super::loading::Loading;
 use super::machine::Machine;
 use super::no_thread;
 use super::sinks::Following;
-use super::wiring::GatewaySide;
 use crate::backup::{BrokerPart, Maker};
 use crate::config::{Config, ConnectorKind};
 use crate::history::BrokerHistory;

@@ -19,6 +19,7 @@ use tidemill_core::signal;
 use tidemill_core::time::Clock;
 use tidemill_partition::PartitionSettings;
 use tidemill_partition::snapshot::LoadAhead;
+use tidemill_shard::{OpenedLog, ShardOrder};
 
 use super::machine::Machine;
 use super::no_thread;
@@ -26,7 +27,6 @@ use super::sinks::Following;
 use super::topics::ShardWay;
 use crate::config::core_count;
 use crate::http::Records;
-use crate::shard::{OpenedLog, ShardOrder};
 
 /// A partition with larger snapshots is served later than the endpoints open. Less is loaded in a fraction of a second.
 const SMALL_BYTES: u64 = 64 << 20;

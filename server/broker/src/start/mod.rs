@@ -24,11 +24,9 @@ mod restore;
 mod running;
 mod sinks;
 mod standby;
-mod states;
 mod supervisor;
 mod survivor;
 mod topics;
-mod wiring;
 
 pub use bench_client::BenchClient;
 pub(crate) use data_directory::DataDirectory;
@@ -40,10 +38,8 @@ pub(crate) use logging::levels as log_levels;
 pub(crate) use restore::kept_topic;
 pub use restore::{Restore, Restored, verify_backup};
 pub(crate) use sinks::Following;
-pub use states::WithStates;
 pub use survivor::Survivor;
 pub(crate) use topics::ShardWay;
-pub use wiring::{GatewaySide, ShardSide, wire_to};
 
 use std::process::ExitCode as ProcessCode;
 use std::sync::Arc;

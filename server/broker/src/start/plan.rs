@@ -11,14 +11,14 @@ use tidemill_core::stages::StageHistograms;
 use tidemill_core::time::Clock;
 use tidemill_engine::EngineConfig;
 use tidemill_journal::{Identity, Options};
+use tidemill_shard::disk_space::disk_bytes;
+use tidemill_shard::memory::{HOT_ROWS_PART, MemoryBudget};
+use tidemill_shard::reconciler::ReplicaSpec;
 
 use super::clustering::HUB_TENANT;
 use super::data_directory::DataDirectory;
 use super::machine::Machine;
 use crate::config::Config;
-use crate::disk_space::disk_bytes;
-use crate::memory::{HOT_ROWS_PART, MemoryBudget};
-use crate::reconciler::ReplicaSpec;
 use tidemill_cluster::ClusterView;
 use tidemill_partition::snapshot::{CheckpointSettings, Helper, LoadAhead, SnapshotSettings};
 use tidemill_partition::{

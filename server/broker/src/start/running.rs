@@ -14,6 +14,11 @@ use tidemill_core::shard::{Shard, ShardConfig, ShardMetrics, StopHandle, allowed
 use tidemill_core::time::Clock;
 use tidemill_gateway::GatewayHandle;
 use tidemill_net::{Discovery, ListenerThread};
+use tidemill_shard::disk_space::{DiskGauges, DiskSpace};
+use tidemill_shard::memory::{MemoryBudget, MemoryWatch};
+use tidemill_shard::reconciler::Reconciler;
+use tidemill_shard::wiring::{GatewaySide, ShardSide, wire};
+use tidemill_shard::{BrokerShard, Outbound, ShardOrder, Workload};
 
 use super::clustering::Clustering;
 use super::data_directory::DataDirectory;
@@ -26,17 +31,12 @@ use super::plan::{Plan, settings};
 use super::sinks::Following;
 use super::supervisor::Pulse;
 use super::topics::{ShardWay, TopicStarter};
-use super::wiring::{GatewaySide, ShardSide, wire};
 use crate::http::{ClusterRoutes, Records};
 use tidemill_cluster::peer_rpc::PeerRpc;
 
 use crate::backup::{BrokerPart, HistoryBackup};
 use crate::config::{Config, core_count};
-use crate::disk_space::{DiskGauges, DiskSpace};
 use crate::history::HistoryPeers;
-use crate::memory::{MemoryBudget, MemoryWatch};
-use crate::reconciler::Reconciler;
-use crate::shard::{BrokerShard, Outbound, ShardOrder, Workload};
 use tidemill_cluster::ClusterView;
 use tidemill_partition::JobTypes;
 use tidemill_partition::snapshot::Helper;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tidemill_backup::{ARCHIVE_INTERVAL, log_archiver};
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::io::{BackendChoice, open_io};
 use tidemill_core::metrics::Registry;
@@ -13,15 +14,14 @@ use tidemill_history::limits::HISTORY_DISK_DIVISOR;
 use tidemill_history::{History, Settings};
 use tidemill_journal::JournalHandle;
 use tidemill_search::scatter::{AuditReplication, PeerClient};
+use tidemill_shard::WithStates;
+use tidemill_shard::disk_space::disk_bytes;
 use tidemill_sinks::limits::SINK_LOG_BYTES_MAX;
 use tidemill_sinks::{OnLag, Setup, Sinks};
 
 use super::data_directory::DataDirectory;
 use super::no_thread;
-use super::states::WithStates;
-use crate::backup::{ARCHIVE_INTERVAL, log_archiver};
 use crate::config::{Config, HISTORY_BYTES_MIN, HistoryChoice};
-use crate::disk_space::disk_bytes;
 use crate::history::{AUDIT, HISTORY, HistoryPeers, choose_mode, serve_copies};
 
 /// The history is written at this pace while there are no searches. An instance that ends sooner costs little.
@@ -68,7 +68,8 @@ impl Following {
         let history = choice.mode().map(|mode| {
             let default_bytes = (disk_bytes(&config.data_dir) / HISTORY_DISK_DIVISOR).max(HISTORY_BYTES_MIN);
             let (folder, bytes) = (config.data_dir.join(HISTORY), wanted.bytes.unwrap_or(default_bytes));
-            let settings = Settings::new(&folder, mode, bytes, wanted.days, wanted.masks.clone());
+            let mut settings = Settings::new(&folder, mode, bytes, wanted.days, wanted.masks.clone());
+            settings.memory_bytes = config.memory_bytes;
             settings.set_partition_count(held_count as u64);
             History::new(settings, clock.clone()).with_cluster(Arc::new(peers.clone()))
         });

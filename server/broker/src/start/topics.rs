@@ -10,13 +10,13 @@ use tidemill_core::level::Level;
 use tidemill_core::wake::Waker;
 use tidemill_journal::JournalHandle;
 use tidemill_partition::PartitionSettings;
+use tidemill_shard::ShardOrder;
+use tidemill_shard::reconciler::{Environment, Founding, Progress, Reconciler, ReplicaSpec};
 
 use super::data_directory::{DataDirectory, make_partitions};
 use super::loading::Receivers;
 use super::no_thread;
 use super::plan::{Plan, settings};
-use crate::reconciler::{Environment, Founding, Progress, Reconciler, ReplicaSpec};
-use crate::shard::ShardOrder;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);

@@ -8,7 +8,7 @@ import { Dialog, Field, tell } from "./parts";
 import { changePassword } from "./session";
 import { text } from "./text";
 
-const PASSWORD_LENGTH_MIN = 8;
+const PASSWORD_LENGTH_RECOMMENDED = 8;
 
 export function ChangePassword({ onClose }: { onClose: () => void }) {
   const [refusal, setRefusal] = useState("");
@@ -43,12 +43,12 @@ export function ChangePassword({ onClose }: { onClose: () => void }) {
           <input name="current" type="password" required autofocus autocomplete="current-password" />
         </Field>
         <Field label={text.password.next}>
-          <input name="next" type="password" required minLength={PASSWORD_LENGTH_MIN} autocomplete="new-password" />
+          <input name="next" type="password" required autocomplete="new-password" />
         </Field>
         <Field label={text.password.repeated}>
           <input name="repeated" type="password" required autocomplete="new-password" />
         </Field>
-        <p class="hint">{text.password.hint(PASSWORD_LENGTH_MIN)}</p>
+        <p class="hint">{text.password.hint(PASSWORD_LENGTH_RECOMMENDED)}</p>
         <p class="actions end">
           <button type="button" onClick={onClose}>
             {text.common.close}

@@ -10,11 +10,10 @@
 //! All numbers are zigzag varints. Column 0 is the position in the log at which the row was archived. The table's own
 //! columns follow; those that were added later are missing and read as 0 or empty.
 
-use std::io::{Read, Write};
+use std::io::Read;
 
-use flate2::Compression;
 use flate2::bufread::ZlibDecoder;
-use flate2::write::ZlibEncoder;
+use libdeflater::{CompressionLvl, Compressor};
 use rusqlite::types::ValueRef;
 
 use crate::database::corruption;
@@ -150,8 +149,12 @@ impl Chunk {
                 }
             }
         }
-        let mut encoder = ZlibEncoder::new(Vec::new(), Compression::fast());
-        encoder.write_all(&plain).and_then(|()| encoder.finish()).expect("a vector takes all bytes")
+        // For a whole buffer, libdeflate's first level is faster than that of flate2, and its output is a quarter smaller.
+        let mut compressor = Compressor::new(CompressionLvl::new(1).expect("the level is valid"));
+        let mut stored = vec![0; compressor.zlib_compress_bound(plain.len())];
+        let length = compressor.zlib_compress(&plain, &mut stored).expect("the buffer has the maximal size");
+        stored.truncate(length);
+        stored
     }
 
     /// Reads the stored form.

@@ -46,6 +46,8 @@ pub struct Archive {
     /// The number of the next segment.
     next_number: i64,
     tail: Option<Tail>,
+    /// The size of the tail's page cache.
+    cache_bytes: usize,
     /// The numbers of the first and the last segment, and the size of all before the last.
     earlier_bytes: Cell<Option<((i64, i64), u64)>>,
     /// The segment that was the last one at the previous commit. Searches read it, so its transaction waits for the next.
@@ -68,11 +70,12 @@ struct Tail {
 
 impl Archive {
     /// Opens the archive. `first_number` is the lowest number for a new segment.
-    pub fn open(files: &Files, first_number: i64) -> rusqlite::Result<Self> {
+    pub fn open(files: &Files, first_number: i64, cache_bytes: usize) -> rusqlite::Result<Self> {
         let segments: Vec<_> = summaries(files)?.into_iter().map(Arc::new).collect();
         let next_number = segments.last().map_or(0, |last| last.number + 1).max(first_number);
         Ok(Self {
             files: files.clone(),
+            cache_bytes,
             segments,
             next_number,
             tail: None,
@@ -110,7 +113,7 @@ impl Archive {
         if self.tail.is_none()
             && let Some(last) = self.segments.last()
         {
-            self.tail = Some(Tail::open(&self.files, last, false)?);
+            self.tail = Some(Tail::open(&self.files, last, false, self.cache_bytes)?);
         }
         if self.tail.as_ref().is_some_and(Tail::is_block_full) {
             self.write_block()?;
@@ -153,7 +156,7 @@ impl Archive {
             None => {}
         }
         let summary = Summary { number: self.next_number, bounds: vec![Bounds::default(); TABLES.len()] };
-        self.tail = Some(Tail::open(&self.files, &summary, true)?);
+        self.tail = Some(Tail::open(&self.files, &summary, true, self.cache_bytes)?);
         self.segments.push(Arc::new(summary));
         self.next_number += 1;
         self.files.sync().map_err(io_error)
@@ -297,8 +300,9 @@ fn close(connection: Connection) -> rusqlite::Result<()> {
 }
 
 impl Tail {
-    fn open(files: &Files, summary: &Summary, is_new: bool) -> rusqlite::Result<Self> {
+    fn open(files: &Files, summary: &Summary, is_new: bool, cache_bytes: usize) -> rusqlite::Result<Self> {
         let connection = database::open(&files.segment(summary.number))?;
+        database::limit_cache(&connection, cache_bytes)?;
         let (segment, transaction) = (Segment(&connection), connection.unchecked_transaction()?);
         segment.create()?;
         let number = segment.last_block()?;

@@ -22,7 +22,7 @@ use tidemill_record::{
 use twox_hash::XxHash3_64;
 
 use crate::draft::{Draft, Stored};
-use crate::limits::{HISTORY_BYTES_PENDING_MAX, HISTORY_ROWS_PENDING_MAX};
+use crate::limits::HISTORY_ROWS_PENDING_MAX;
 use crate::masks::Masks;
 use crate::row::Text;
 use crate::sampling::Budget;
@@ -65,8 +65,8 @@ impl Projector {
     }
 
     /// Whether the draft should be written to free its memory.
-    pub fn is_full(&self) -> bool {
-        self.draft.row_count() > HISTORY_ROWS_PENDING_MAX || self.pending_bytes > HISTORY_BYTES_PENDING_MAX
+    pub fn is_full(&self, bytes_max: usize) -> bool {
+        self.draft.row_count() > HISTORY_ROWS_PENDING_MAX || self.pending_bytes > bytes_max
     }
 
     /// Returns the draft and starts a new one.

@@ -31,7 +31,7 @@ pub fn write(connection: &mut Connection, new: &Definitions) -> rusqlite::Result
         let mut statement =
             transaction.prepare_cached("INSERT OR IGNORE INTO main.element_name VALUES (?, ?, ?)")?;
         for (element_id, name) in names {
-            statement.execute(params![process.key, element_id, name])?;
+            statement.execute(params![process.key, element_id.as_str(), name.as_str()])?;
         }
     }
     put_all(&transaction, &new.decisions)?;

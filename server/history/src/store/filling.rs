@@ -38,7 +38,7 @@ impl Store {
                 return Err(self.failed(&error));
             }
             count += 1;
-            if self.projector.is_full() {
+            if self.projector.is_full(self.history.settings.buffer_bytes()) {
                 self.write().map_err(|error| self.failed(&error))?;
             }
         }

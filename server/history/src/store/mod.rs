@@ -105,11 +105,14 @@ impl Store {
         }
         let definitions = database::open(&files.definitions())?;
         definitions::create(&definitions)?;
+        let cache_bytes = history.settings.buffer_bytes() / 2;
+        database::limit_cache(&running, cache_bytes)?;
+        database::limit_cache(&definitions, cache_bytes)?;
         let mut store = Self {
             partition,
             history: history.clone(),
             gate: Arc::clone(gate),
-            archive: Archive::open(&files, marks.first_segment)?,
+            archive: Archive::open(&files, marks.first_segment, cache_bytes)?,
             projector: Projector::new(partition, &history.settings),
             durable: marks.place(),
             files,
@@ -295,7 +298,7 @@ impl Sink for Store {
 
     fn deliver(&mut self, batch: &Batch) -> Result<(), Failure> {
         self.project(batch).map_err(|error| self.failed(&error))?;
-        if self.projector.is_full() { self.flush() } else { Ok(()) }
+        if self.projector.is_full(self.history.settings.buffer_bytes()) { self.flush() } else { Ok(()) }
     }
 
     fn flush(&mut self) -> Result<(), Failure> {

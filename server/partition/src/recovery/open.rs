@@ -122,6 +122,7 @@ impl Partition {
             id,
             spill: Box::new(spill),
             fairness: Box::default(),
+            compiler: Box::default(),
             compactor: Default::default(),
             log: ReplicaLog::new(id, journal, committed, base, helper.clone()),
             consensus: Consensus::new(id, raft, consensus.tick_ns, settings.lag),
@@ -146,6 +147,7 @@ impl Partition {
             lacks_streams: false,
         };
         partition.membership.note_failover_entry(&mut partition.consensus.raft);
+        partition.state.engine.defer_compilation(true);
         partition.pump(0);
         Ok(partition)
     }

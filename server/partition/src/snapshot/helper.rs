@@ -1,4 +1,4 @@
-//! Blocking work off the shard: two threads for all partitions, each in the order asked for. The simulator does it at once.
+//! Blocking work off the shard: three threads for all partitions, each with a FIFO queue. The simulator runs it inline.
 
 use std::sync::{Arc, mpsc};
 
@@ -17,6 +17,7 @@ const WAITING_COUNT_MAX: usize = 1024;
 pub struct Helper {
     usual: Option<Jobs>,
     lengthy: Option<Jobs>,
+    compiler: Option<Jobs>,
 }
 
 /// Work that the helper does.
@@ -77,12 +78,16 @@ impl Helper {
     /// No thread to be had.
     pub fn start() -> Result<Self, Fatal> {
         let (usual, lengthy) = (start_thread("helper")?, start_thread("helper-lengthy")?);
-        Ok(Self { usual: Some(usual), lengthy: Some(lengthy) })
+        Ok(Self {
+            usual: Some(usual),
+            lengthy: Some(lengthy),
+            compiler: Some(start_thread("helper-compiler")?),
+        })
     }
 
     /// Does all work at once, on the calling thread.
     pub fn inline() -> Self {
-        Self { usual: None, lengthy: None }
+        Self { usual: None, lengthy: None, compiler: None }
     }
 
     /// Hands `work` to the helper; `waker` wakes the shard when it is done.
@@ -100,5 +105,14 @@ impl Helper {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Task<T> {
         run_on(self.lengthy.as_ref(), waker, work)
+    }
+
+    /// Compiles a model on a third thread, so that clients do not wait for the verification of a snapshot.
+    pub(crate) fn run_compilation<T: Send + 'static>(
+        &self,
+        waker: Waker,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Task<T> {
+        run_on(self.compiler.as_ref(), waker, work)
     }
 }

@@ -1,8 +1,9 @@
-//! Work that waits for rows. Commands for the same entity keep their order.
+//! Work that waits for rows or for a compilation. Commands for the same entity keep their order.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use tidemill_engine::Command;
+use tidemill_engine::{Command, ParsedDeployment};
 use tidemill_record::{Intent, ValueType};
 
 use crate::state_machine::PendingQuery;
@@ -22,12 +23,23 @@ pub(crate) struct WaitingCommand {
     value: Vec<u8>,
     /// When it left the gateway, -1 when that is unknown.
     pub(crate) sent_ns: i64,
+    /// The resources of a large deployment, once they are parsed.
+    pub(crate) parsed: Option<Arc<ParsedDeployment>>,
 }
 
 impl WaitingCommand {
     pub(crate) fn new(command: &Command<'_>, sent_ns: i64) -> Self {
         let Command { value_type, intent, key, operation_reference, request_id, value } = *command;
-        Self { value_type, intent, key, operation_reference, request_id, value: value.to_vec(), sent_ns }
+        Self {
+            value_type,
+            intent,
+            key,
+            operation_reference,
+            request_id,
+            value: value.to_vec(),
+            sent_ns,
+            parsed: None,
+        }
     }
 
     pub(crate) fn command(&self) -> Command<'_> {
@@ -101,6 +113,32 @@ impl WaitingWork {
         self.waiters.len() < WAITING_COUNT_MAX && self.byte_count < WAITING_BYTES_MAX
     }
 
+    /// Whether a request may wait for the compiler. Half of the capacity is reserved for other work.
+    pub(crate) fn has_capacity_for_compilation(&self) -> bool {
+        self.waiters.len() < WAITING_COUNT_MAX / 2 && self.byte_count < WAITING_BYTES_MAX / 2
+    }
+
+    pub(crate) fn contains(&self, number: u64) -> bool {
+        self.waiters.contains_key(&number)
+    }
+
+    pub(crate) fn command_mut(&mut self, number: u64) -> Option<&mut WaitingCommand> {
+        match &mut self.waiters.get_mut(&number)?.work {
+            Work::Command(command) => Some(command),
+            _ => None,
+        }
+    }
+
+    /// How often the work with this number has waited.
+    pub(crate) fn round_count(&self, number: u64) -> u32 {
+        self.waiters[&number].round_count
+    }
+
+    /// How often the partition's own work has waited since it last made progress.
+    pub(crate) fn own_round_count(&self) -> u32 {
+        self.own_round_count
+    }
+
     /// Whether the partition's own work waits.
     pub(crate) fn has_own(&self) -> bool {
         self.waiters.values().any(|waiter| matches!(waiter.work, Work::Own))
@@ -150,13 +188,13 @@ impl WaitingWork {
         }
     }
 
-    /// So many reads bring what this work needs.
-    pub(super) fn expect_reads(&mut self, number: u64, count: usize) {
+    /// Makes work wait for this many more reads or compilations.
+    pub(crate) fn expect_reads(&mut self, number: u64, count: usize) {
         self.waiters.get_mut(&number).expect("it was added").read_count += count;
     }
 
     /// One of them has ended. The partition's own work needs no turn of its own after the last one.
-    pub(super) fn on_read(&mut self, number: u64) {
+    pub(crate) fn on_read(&mut self, number: u64) {
         let Some(waiter) = self.waiters.get_mut(&number) else { return };
         assert!(waiter.read_count > 0, "a read ends once");
         waiter.read_count -= 1;

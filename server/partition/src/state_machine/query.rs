@@ -5,12 +5,12 @@ use std::collections::VecDeque;
 
 use tidemill_core::metrics::{Counter, Labels, Registry};
 use tidemill_engine::QueryError;
-use tidemill_engine::table::WantedRows;
 use tidemill_raft::{Raft, ReadAnswer, RequestId};
 use tidemill_record::frame::{FrameKind, QueryFrame, RefusalFrame, encoded};
 use tidemill_record::value::Value;
 
 use super::{EffectKind, StateMachine};
+use crate::cold_work::Missing;
 
 /// gRPC's UNAVAILABLE: a query may be sent again.
 const UNAVAILABLE: i32 = 14;
@@ -40,7 +40,7 @@ pub(crate) struct PendingQuery {
 }
 
 impl PendingQuery {
-    fn question(&self) -> QueryFrame<'_> {
+    pub(crate) fn question(&self) -> QueryFrame<'_> {
         QueryFrame::take(&self.frame).expect("encoded when it came")
     }
 }
@@ -49,7 +49,7 @@ impl PendingQuery {
 pub(super) struct Queries {
     pending: VecDeque<PendingQuery>,
     /// Queries that need rows which are not in memory.
-    lacking: Vec<(PendingQuery, Vec<WantedRows>)>,
+    lacking: Vec<(PendingQuery, Missing)>,
     count: u64,
     metrics: QueryMetrics,
 }
@@ -88,8 +88,8 @@ impl StateMachine {
         }
     }
 
-    /// A query that has to wait for these rows.
-    pub(crate) fn take_lacking_query(&mut self) -> Option<(PendingQuery, Vec<WantedRows>)> {
+    /// A query that has to wait, and the reason.
+    pub(crate) fn take_lacking_query(&mut self) -> Option<(PendingQuery, Missing)> {
         self.queries.lacking.pop()
     }
 
@@ -125,15 +125,16 @@ impl StateMachine {
         }
     }
 
-    /// Answers a query, or gives the rows that have to be in memory before.
-    pub(crate) fn answer(&mut self, query: &PendingQuery, index: u64) -> Option<Vec<WantedRows>> {
+    /// Answers a query, or returns why it has to wait.
+    pub(crate) fn answer(&mut self, query: &PendingQuery, index: u64) -> Option<Missing> {
         let question = query.question();
         match self.engine.query(&question) {
             Ok(told) => {
                 let bytes = encoded(&told.frame(question.request_id));
                 self.pending.push(index, EffectKind::Frame(FrameKind::QueryAnswer as u32), &bytes);
             }
-            Err(QueryError::Missing(rows)) => return Some(rows),
+            Err(QueryError::Missing(rows)) => return Some(Missing::Rows(rows)),
+            Err(QueryError::MissingModel(key)) => return Some(Missing::Model(key)),
             Err(error) => {
                 self.queries.metrics.failed.increment();
                 let (partition, name, key) = (self.partition(), question.question, question.key);

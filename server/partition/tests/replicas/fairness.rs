@@ -1,7 +1,7 @@
 //! Expensive commands do not delay cheap ones. Work is measured in evaluation steps, and time is simulated.
 
 use tidemill_engine::Reading;
-use tidemill_engine::limits::NS_PER_STEP;
+use tidemill_engine::limits::{INLINE_MODEL_BYTES, NS_PER_STEP};
 use tidemill_record::frame::{FrameKind, RefusalFrame, encoded};
 use tidemill_record::value::{DeploymentResource, DeploymentValue, ProcessInstanceCreationValue, Value};
 use tidemill_record::{DeploymentIntent, ListBuffer, ProcessInstanceCreationIntent, ValueType};
@@ -33,8 +33,8 @@ fn submit(world: &mut World, value_type: ValueType, intent: tidemill_record::Int
     request
 }
 
-/// Deploys a process with one script task.
-fn deploy(world: &mut World, id: &str, expression: &str, content: &str) {
+/// Submits the deployment of a process with one script task.
+fn submit_deployment(world: &mut World, id: &str, expression: &str, content: &str) -> i64 {
     let text = format!(
         r#"<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" xmlns:z="http://camunda.org/schema/zeebe/1.0"
         targetNamespace="t"><process id="{id}" isExecutable="true"><startEvent id="s"/><scriptTask id="t">
@@ -44,7 +44,11 @@ fn deploy(world: &mut World, id: &str, expression: &str, content: &str) {
     let mut resources = ListBuffer::default();
     resources.push(&DeploymentResource { resource_name: "p.bpmn", resource: text.as_bytes() });
     let value = encoded(&DeploymentValue { resources: resources.as_list(), ..DeploymentValue::default() });
-    let request = submit(world, ValueType::Deployment, DeploymentIntent::Create.into(), &value);
+    submit(world, ValueType::Deployment, DeploymentIntent::Create.into(), &value)
+}
+
+fn deploy(world: &mut World, id: &str, expression: &str, content: &str) {
+    let request = submit_deployment(world, id, expression, content);
     world.heal();
     assert!(world.clients.done.contains(&request), "{id} is deployed");
 }
@@ -73,8 +77,12 @@ fn evaluations(world: &mut World, work: impl FnOnce(&mut World)) -> u64 {
 
 /// Creates an instance that is expected to be refused.
 fn create_refused(world: &mut World) {
+    submit_refused(world, |world| create(world, "expensive"));
+}
+
+fn submit_refused(world: &mut World, submit: impl FnOnce(&mut World) -> i64) {
     world.clients.questions.insert(world.clients.next + 1);
-    let request = create(world, "expensive");
+    let request = submit(world);
     world.clients.open.remove(&request);
 }
 
@@ -171,8 +179,8 @@ fn deferred_commands_are_refused_when_the_queue_is_full_they_expire_or_the_broke
 }
 
 #[test]
-fn a_follower_that_catches_up_compiles_one_large_model_at_a_time() {
-    const MODEL_BYTES: usize = 310_000;
+fn a_follower_that_catches_up_compiles_a_limited_amount_at_a_time() {
+    const MODEL_BYTES: usize = 200_000;
     let mut world = deployed(3);
     let ids = ["a", "b", "c", "d", "e"];
     ids.iter().for_each(|id| deploy(&mut world, id, "1", &" ".repeat(MODEL_BYTES)));
@@ -197,5 +205,50 @@ fn a_follower_that_catches_up_compiles_one_large_model_at_a_time() {
         }
     }
     counts.retain(|count| *count > 0);
-    assert_eq!(counts, [1; 5]);
+    assert_eq!(counts, [2, 2, 1]);
+}
+
+#[test]
+fn large_models_are_not_compiled_on_the_shard() {
+    let mut world = deployed(3);
+    let last_index = |world: &World| partition(world, world.leader().unwrap()).journal().last_index();
+    let (before, padding) = (last_index(&world), " ".repeat(INLINE_MODEL_BYTES));
+    let deployment = submit_deployment(&mut world, "large", "1", &padding);
+    assert_eq!(last_index(&world), before, "the deployment waits");
+    create(&mut world, "cheap");
+    assert_eq!(last_index(&world), before.next(), "another command overtakes it");
+    run_until(&mut world, |world| world.clients.done.contains(&deployment));
+
+    // The new leader and its follower have not compiled the model. Only a compilation on the shard is charged.
+    world.heal();
+    world.crash(world.leader().unwrap());
+    let reading = Reading::now();
+    let requests = [create(&mut world, "large"), create(&mut world, "large")];
+    run_until(&mut world, |world| requests.iter().all(|it| world.clients.done.contains(it)));
+    (0..20).for_each(|_| world.calm_round());
+    assert!(reading.steps_since() < INLINE_MODEL_BYTES as u64, "{}", reading.steps_since());
+    world.heal();
+}
+
+#[test]
+fn waiting_deployments_leave_capacity_for_other_commands() {
+    let mut world = deployed(1);
+    let padding = " ".repeat(3 << 20);
+    let submit = |world: &mut World| submit_deployment(world, "large", "1", &padding);
+    (0..6).for_each(|_| _ = submit(&mut world));
+    (0..2).for_each(|_| submit_refused(&mut world, submit));
+    assert!(partition(&world, 0).has_room());
+    world.turn(0);
+    assert_eq!(refusal_codes(&world), [tidemill_partition::RESOURCE_EXHAUSTED; 2]);
+}
+
+#[test]
+fn commands_that_wait_for_a_model_leave_capacity_for_other_commands() {
+    let mut world = deployed(3);
+    deploy(&mut world, "large", "1", &" ".repeat(INLINE_MODEL_BYTES));
+    world.crash(world.leader().unwrap());
+    let requests: Vec<i64> = (0..128).map(|_| create(&mut world, "large")).collect();
+    submit_refused(&mut world, |world| create(world, "large"));
+    run_until(&mut world, |world| requests.iter().all(|it| world.clients.done.contains(it)));
+    assert_eq!(refusal_codes(&world), [tidemill_partition::RESOURCE_EXHAUSTED]);
 }

@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::sync::mpsc::{TryRecvError, channel};
 use std::time::Duration;
 
+use tidemill_backup::cut::{Brokers, Cuts, cut};
 use tidemill_backup::{
     BackupError, BackupId, Begun, Creation, FORMAT, Progress, Source, earlier_manifest, keep_partition,
     upload,
 };
-use tidemill_broker::backup::{Brokers, Cuts, cut};
-use tidemill_broker::shard::{CutStep, ShardOrder, Standing};
 use tidemill_cluster::ClusterView;
+use tidemill_cluster::cut::{CutStep, Standing};
+use tidemill_shard::ShardOrder;
 
 use super::{Backups, committed, failed};
 use crate::host::directory_of;

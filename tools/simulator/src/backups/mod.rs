@@ -16,8 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use tidemill_backup::log_archiver;
 use tidemill_backup::{BackupId, Location, Moment, Store, Wanted, delete};
-use tidemill_broker::backup::log_archiver;
 use tidemill_core::metrics::Registry;
 use tidemill_sinks::SinkRunner;
 

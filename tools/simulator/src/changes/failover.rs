@@ -7,11 +7,11 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use tidemill_broker::shard::{ClusterRequest, FailoverHandle, FailoverPhase, FailoverRequest};
 use tidemill_cluster::ChangeRequest;
 use tidemill_core::ids::Term;
 use tidemill_partition::Partition;
 use tidemill_raft::generation_of;
+use tidemill_shard::{ClusterRequest, FailoverHandle, FailoverPhase, FailoverRequest};
 
 use super::operator::Operator;
 use super::topics;
@@ -274,7 +274,9 @@ impl Outage<'_, '_> {
             }
             let host = it.world.rng.pick(survivors);
             let view = &it.world.hosts[host].process.as_ref().ok_or("the broker is down")?.view;
-            if let Some(row) = view.plan_failback(&view.catalog().placement(), zone)? {
+            if let Some(row) =
+                view.plan_failback(&view.catalog().placement(), zone).map_err(|error| error.to_string())?
+            {
                 it.submit(host, ClusterRequest::Change(row))?;
             }
             Err("the failback is not committed".to_owned())

@@ -1,8 +1,8 @@
 //! The actions that operations consist of. Aimed faults are injected whenever the operator lets time pass.
 
-use tidemill_broker::shard::ClusterRequest;
 use tidemill_cluster::{ChangeRequest, ClusterView};
 use tidemill_dispatch::simulated::ClientCall;
+use tidemill_shard::ClusterRequest;
 
 use super::aimed_faults::AimedFaults;
 use super::expected::Expected;
@@ -119,7 +119,7 @@ impl<'w> Operator<'w> {
         let process = world.hosts[host].process.as_mut().ok_or("the broker is down")?;
         let (view, catalog) = (&process.view, &world.oracle.catalog);
         let placement = view.catalog().placement();
-        let Some(row) = view.plan_change(&placement, request)? else {
+        let Some(row) = view.plan_change(&placement, request).map_err(|error| error.to_string())? else {
             let is_current = placement.change() == catalog.placement.change()
                 && view.catalog().len() == catalog.rows.len();
             return if is_current { Ok(()) } else { Err(format!("machine {host} has an old catalog")) };

@@ -101,8 +101,10 @@ fn extend(operator: &mut Operator<'_>, name: &str) -> Result<(), String> {
     };
     operator.send_until(
         |view| {
-            let added =
-                view.plan_growth(&view.catalog().placement(), &request)?.ok_or("nothing is planned")?;
+            let added = view
+                .plan_growth(&view.catalog().placement(), &request)
+                .map_err(|error| error.to_string())?
+                .ok_or("nothing is planned")?;
             let default_factor = view.map().distribution().replication_factor();
             Ok(ExtendTopic { name: added.name, tenant: added.tenant, partition_count, default_factor }.into())
         },

@@ -1,12 +1,12 @@
 //! Drives the broker's reconciler on a simulated machine.
 
-use tidemill_broker::reconciler::{Environment, Progress, ReplicaSpec};
-use tidemill_broker::shard::ShardOrder;
 use tidemill_cluster::{ReplicaPlacement, Topic};
 use tidemill_core::io::sim::SimDisk;
 use tidemill_core::level::Level;
 use tidemill_journal::JournalHandle;
 use tidemill_partition::PartitionSettings;
+use tidemill_shard::ShardOrder;
+use tidemill_shard::reconciler::{Environment, Progress, ReplicaSpec};
 
 use super::{Host, ShardRun, partition_settings, remove_replica};
 use crate::site::Site;

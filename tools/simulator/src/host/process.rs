@@ -19,9 +19,9 @@ use crate::rng::Rng;
 use crate::shard_mailbox::ShardMailbox;
 use crate::sinks::SinkRun;
 use crate::site::Membership;
-use tidemill_broker::reconciler::{Reconciler, engine_config};
-use tidemill_broker::shard::{BrokerShard, ShardOrder};
 use tidemill_partition::Partition;
+use tidemill_shard::reconciler::{Reconciler, engine_config};
+use tidemill_shard::{BrokerShard, ShardOrder};
 use tidemill_sinks::SinkRunner;
 
 /// One shard of a process.

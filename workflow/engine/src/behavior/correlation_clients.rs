@@ -3,7 +3,7 @@
 use tidemill_record::frame::{AnswerFrame, FrameKind};
 use tidemill_record::value::{MessageCorrelationValue, Value};
 use tidemill_record::{
-    Document, ListBuffer, MessageCorrelationIntent as Intent, RejectionType, ValueType, partition_of_key,
+    Document, MessageCorrelationIntent as Intent, RejectionType, ValueType, partition_of_key,
 };
 
 use crate::awaiting_clients::AwaitingClient;
@@ -15,7 +15,7 @@ pub fn begin(context: &mut Context<'_, '_, '_>, value: &MessageCorrelationValue<
     context.event(value.message_key, ValueType::MessageCorrelation, Intent::Correlating, value);
     let request_id = context.header.request_id;
     if request_id >= 0 {
-        let client = AwaitingClient { request_id, fetch_variables: ListBuffer::default(), value: Vec::new() };
+        let client = AwaitingClient { request_id, ..Default::default() };
         context.awaiting.insert(value.message_key, client);
     }
 }

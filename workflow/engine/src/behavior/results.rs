@@ -33,7 +33,10 @@ pub fn prepare(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> Pr
         let mut value = Vec::new();
         labels.put(&mut value);
         let (request_id, fetch_variables) = (awaiting.request_id, ListBuffer::default());
-        return Some((Arc::new(AwaitingClient { request_id, fetch_variables, value }), variables));
+        return Some((
+            Arc::new(AwaitingClient { request_id, fetch_variables, value, ..Default::default() }),
+            variables,
+        ));
     }
     Some((awaiting, variables))
 }

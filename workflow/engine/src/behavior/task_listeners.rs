@@ -71,7 +71,7 @@ fn write(context: &mut Context<'_, '_, '_>, intent: Intent, task: &UserTaskValue
 pub fn await_end(context: &mut Context<'_, '_, '_>, user_task_key: i64) {
     let request_id = context.header.request_id;
     if request_id >= 0 {
-        let client = AwaitingClient { request_id, fetch_variables: ListBuffer::default(), value: Vec::new() };
+        let client = AwaitingClient { request_id, ..Default::default() };
         context.awaiting.insert(user_task_key, client);
     }
 }

@@ -12,6 +12,8 @@ pub struct Cache<T> {
     bytes_max: usize,
     /// The number of insertions so far.
     count: u64,
+    /// The key of a value that is not evicted.
+    pub pinned: Option<i64>,
 }
 
 #[derive(Debug)]
@@ -27,7 +29,7 @@ struct Entry<T> {
 impl<T: Clone> Cache<T> {
     /// Creates a cache of `bytes_max` bytes. The latest value stays even if it is larger.
     pub fn new(bytes_max: usize) -> Self {
-        Self { entries: HashMap::new(), bytes: 0, bytes_max, count: 0 }
+        Self { entries: HashMap::new(), bytes: 0, bytes_max, count: 0, pinned: None }
     }
 
     /// The size of all values, bytes.
@@ -54,10 +56,12 @@ impl<T: Clone> Cache<T> {
         self.bytes += bytes;
         let entry = Entry { value, bytes, number: self.count, used_at: self.count };
         assert!(self.entries.insert(key, entry).is_none(), "the key is not in the cache");
-        while self.bytes > self.bytes_max && self.entries.len() > 1 {
-            let others = self.entries.iter().filter(|(other, _)| **other != key);
-            let oldest = others.min_by_key(|(_, entry)| (entry.used_at, entry.number));
-            let oldest = *oldest.expect("there are others").0;
+        while self.bytes > self.bytes_max {
+            let others =
+                self.entries.iter().filter(|(other, _)| **other != key && Some(**other) != self.pinned);
+            let Some((&oldest, _)) = others.min_by_key(|(_, entry)| (entry.used_at, entry.number)) else {
+                break;
+            };
             self.remove(oldest);
         }
     }
@@ -105,6 +109,10 @@ mod tests {
         assert_eq!(keys(&cache), [1, 4, 5]);
         cache.insert(6, 60, 1_000);
         assert_eq!(keys(&cache), [6], "what is needed stays");
+        cache.pinned = Some(6);
+        cache.insert(8, 80, 100);
+        assert_eq!(keys(&cache), [6, 8]);
+        cache.pinned = None;
         cache.insert(7, 70, 1);
         assert_eq!(keys(&cache), [7]);
         cache.remove(7);

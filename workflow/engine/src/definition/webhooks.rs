@@ -8,7 +8,7 @@ use tidemill_model::read_deployed_bpmn;
 use tidemill_model::webhook::{self, Declaration};
 use tidemill_record::value::{ProcessValue, Value};
 
-use super::announce_compilation;
+use super::definitions::{Definitions, announce_compilation};
 use crate::limits::SEARCHED_PER_COMPILED_BYTE;
 use crate::state::State;
 use crate::table::AnyTable;
@@ -83,13 +83,22 @@ impl Candidate {
 
     /// Parses the resource if that is necessary to find webhooks with one of these contexts; an empty one stands for
     /// all. Returns the number of bytes that were parsed.
-    pub fn parse<'c>(&mut self, state: &State, mut contexts: impl Iterator<Item = &'c str>) -> usize {
+    pub fn parse<'c>(
+        &mut self,
+        state: &State,
+        definitions: &Definitions,
+        mut contexts: impl Iterator<Item = &'c str>,
+    ) -> usize {
         if self.declarations.is_some() {
             return 0;
         }
         let process = state.process(self.key).expect("the index is up to date");
         if !contexts.any(|context| may_declare(&process, context)) {
             return 0;
+        }
+        if let Some(definition) = definitions.cached(state, self.key) {
+            self.declarations = Some(webhook::declarations(&definition.process));
+            return process.resource.len();
         }
         announce_compilation(process.resource);
         let file = read_deployed_bpmn(process.resource_name, process.resource)

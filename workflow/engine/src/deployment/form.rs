@@ -6,7 +6,7 @@ use tidemill_model::encoding;
 use tidemill_record::serde_json::{self, Deserializer};
 
 /// The properties of a form.
-#[derive(Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Form {
     /// The id.
     pub id: String,

@@ -2,6 +2,7 @@
 
 mod decisions;
 mod form;
+mod level;
 mod plan;
 mod planned_form;
 mod read;
@@ -9,5 +10,5 @@ mod resource;
 pub mod webhooks;
 
 pub use decisions::PlannedDecisions;
-pub use plan::{Planned, checksum, metadata, plan};
-pub use read::{ReadResource, read_all};
+pub use plan::{metadata, plan};
+pub use read::{ParsedDeployment, ReadResource, checksum, read_all, read_distributed};

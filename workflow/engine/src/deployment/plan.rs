@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use md5::{Digest, Md5};
 use tidemill_model::Process;
 use tidemill_model::graph::Binding;
 use tidemill_record::ListBuffer;
@@ -21,7 +20,7 @@ pub struct PlannedProcess<'r> {
     /// MD5 of the file.
     pub checksum: [u8; 16],
     /// The process.
-    pub process: Process,
+    pub process: &'r Process,
     /// The key.
     pub key: i64,
     /// The version.
@@ -78,17 +77,6 @@ impl Planned<'_> {
         })
     }
 
-    /// Whether this is a process with task listeners.
-    pub fn has_task_listeners(&self) -> bool {
-        let Self::Process(planned) = self else { return false };
-        planned
-            .process
-            .elements
-            .iter()
-            .flat_map(|element| &element.user_task)
-            .any(|task| !task.task_listeners.is_empty())
-    }
-
     /// Replaces a duplicate by a new version.
     fn make_new_version(&mut self, context: &mut Context<'_, '_, '_>) {
         match self {
@@ -103,32 +91,31 @@ impl Planned<'_> {
     }
 }
 
-/// MD5 of a resource.
-pub fn checksum(resource: &DeploymentResource<'_>) -> [u8; 16] {
-    Md5::digest(resource.resource).into()
-}
-
 /// Determines keys and versions. A resource with the same name and content as the latest version is a duplicate and
 /// keeps its key and version. If any resource is new, all of them get a new version. The same applies if a process
 /// refers to resources of its deployment, but the duplicates were deployed separately.
 pub fn plan<'r>(context: &mut Context<'_, '_, '_>, read: Vec<ReadResource<'r>>) -> Vec<Planned<'r>> {
     let mut planned: Vec<Planned<'r>> = Vec::new();
-    for (resource, content) in read {
-        let checksum = checksum(&resource);
+    for (resource, checksum, content) in read {
         match content {
-            Content::Processes(definitions) => {
-                for process in definitions.processes.into_iter().filter(|process| process.is_executable) {
+            Content::Processes(processes) => {
+                for process in processes.iter().map(|compiled| &*compiled.process) {
                     planned.push(Planned::Process(plan_process(context, resource, checksum, process)));
                 }
             }
             Content::Decisions(graph) => {
-                planned.push(Planned::Decisions(decisions::plan(context, resource, checksum, graph)));
+                planned.push(Planned::Decisions(decisions::plan(context, resource, checksum, graph.clone())));
             }
             Content::Resource(stored) => {
-                planned.push(Planned::Resource(PlannedResource::new(context, resource, checksum, stored)));
+                planned.push(Planned::Resource(PlannedResource::new(
+                    context,
+                    resource,
+                    checksum,
+                    stored.clone(),
+                )));
             }
             Content::Form(form) => {
-                planned.push(Planned::Form(planned_form::plan(context, resource, checksum, form)));
+                planned.push(Planned::Form(planned_form::plan(context, resource, checksum, form.clone())));
             }
         }
     }
@@ -151,7 +138,7 @@ fn plan_process<'r>(
     context: &mut Context<'_, '_, '_>,
     resource: DeploymentResource<'r>,
     checksum: [u8; 16],
-    process: Process,
+    process: &'r Process,
 ) -> PlannedProcess<'r> {
     let latest = context.state.latest_process(&process.id);
     let latest = latest.map(|latest| (latest.version, latest.process_definition_key));

@@ -1,23 +1,29 @@
 //! Reads the resources of a deployment and describes their errors.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
-use tidemill_feel::budget;
 
-use tidemill_model::graph::ListenerEvent;
+use md5::{Digest, Md5};
+use tidemill_core::level::Level;
+use tidemill_feel::budget::{self, Exceeded};
+use tidemill_feel::limits::{EVALUATION_BYTES_MAX, EVALUATION_STEPS_MAX};
+use tidemill_model::limits::DEPLOYMENT_WARNINGS_MAX;
 use tidemill_model::{
-    DecisionRequirements, Definitions, Element, Violation, read_bpmn, read_dmn, render, supported,
+    DecisionRequirements, Process, Violation, read_bpmn, read_deployed_bpmn, read_dmn, render, supported,
 };
 use tidemill_record::value::{DeploymentResource, DeploymentValue};
 
 use super::form::{Form, read_form};
+use super::level::required_level;
 use super::resource::{Resource, read_generic, read_rpa};
-use crate::definition::Definition;
+use crate::definition::CompiledProcess;
+use crate::limits::{DEPLOYED_BYTES_PER_BUDGET, WARNING_CHARS_MAX};
 
 /// The content of a resource.
+#[derive(Debug)]
 pub enum Content {
-    /// Processes.
-    Processes(Definitions),
+    /// The executable processes.
+    Processes(Vec<CompiledProcess>),
     /// Decisions.
     Decisions(Arc<DecisionRequirements>),
     /// A form.
@@ -26,67 +32,60 @@ pub enum Content {
     Resource(Resource),
 }
 
-impl Content {
-    /// Whether an input mapping has no source. Releases before 0.3 take an empty source for an empty string.
-    pub fn has_inputs_without_source(&self) -> bool {
-        let Self::Processes(definitions) = self else { return false };
-        let elements = definitions.executable_processes().flat_map(|process| process.elements.iter());
-        elements.flat_map(|element| element.inputs.iter()).any(|input| input.source.is_none())
-    }
+/// A resource of a deployment, with its checksum and content.
+pub type ReadResource<'r> = (DeploymentResource<'r>, [u8; 16], &'r Content);
 
-    /// Whether a call has a business id or a computed version tag, which releases before 0.3 ignore.
-    pub fn has_call_expressions(&self) -> bool {
-        let Self::Processes(definitions) = self else { return false };
-        definitions.executable_processes().flat_map(|process| process.elements.iter()).any(|element| {
-            element.called_element.as_ref().is_some_and(|called| called.business_id.is_some())
-                || element.called_decision.as_ref().is_some_and(|called| called.version_tag.is_some())
-        })
-    }
-
-    /// Whether an executable process has conditional events.
-    pub fn has_conditional_events(&self) -> bool {
-        matches!(self, Self::Processes(all) if all.executable_processes().any(|process| process.has_conditional_events()))
-    }
-}
-
-/// A resource and its content.
-pub type ReadResource<'r> = (DeploymentResource<'r>, Content);
-
-/// The result of reading the resources.
-pub struct Read<'r> {
-    /// The valid resources.
-    pub resources: Vec<ReadResource<'r>>,
+/// The result of parsing, validating and compiling the resources of a deployment. It does not depend on the state.
+#[derive(Debug, Default)]
+pub struct ParsedDeployment {
+    /// The checksum and content of each resource in order, or `None` for an invalid one.
+    contents: Vec<Option<([u8; 16], Content)>>,
+    /// The checksum of the resource of each process, and the process, by ID.
+    processes: HashMap<Arc<str>, ([u8; 16], CompiledProcess)>,
+    /// The feature level that all brokers must support, if the first release cannot execute the resources.
+    pub(crate) level: Option<Level>,
+    /// Messages for the client, each a single line.
+    pub(crate) warnings: Vec<String>,
     /// The error, if the deployment is rejected.
-    pub error: Option<DeploymentError>,
+    pub(crate) error: Option<DeploymentError>,
 }
 
-impl Read<'_> {
-    /// Whether an element of an executable process fulfills the predicate.
-    pub fn has_element(&self, predicate: impl Fn(&tidemill_model::Element) -> bool) -> bool {
-        self.resources.iter().any(|(_, content)| match content {
-            Content::Processes(file) => {
-                file.executable_processes().flat_map(|it| &it.elements).any(&predicate)
-            }
-            _ => false,
-        })
+impl ParsedDeployment {
+    fn rejected(reason: String) -> Self {
+        Self {
+            error: Some(DeploymentError { answered: reason.clone(), recorded: reason }),
+            ..Self::default()
+        }
     }
 
-    /// Whether a valid deployment has job priorities, linked resources or execution listeners that release 0.2 lacks.
-    pub fn uses_new_job_features(&self) -> bool {
-        let is_new = |element: &Element| {
-            let mut listeners = element.start_listeners.iter().chain(&element.end_listeners);
-            element.job_priority.is_some()
-                || !element.linked_resources.is_empty()
-                || !element.cancel_listeners.is_empty()
-                || listeners.any(|listener| {
-                    listener.event == ListenerEvent::BeforeAll || !listener.headers.is_empty()
-                })
-        };
-        self.error.is_none() && self.has_element(is_new)
+    /// The valid resources of the deployment that was parsed.
+    pub(crate) fn resources<'r>(&'r self, value: &DeploymentValue<'r>) -> Vec<ReadResource<'r>> {
+        let all = value.resources.iter().zip(&self.contents);
+        all.filter_map(|(resource, parsed)| parsed.as_ref().map(|(sum, content)| (resource, *sum, content)))
+            .collect()
     }
+
+    /// The process with this ID, if it is from the resource with this checksum.
+    pub(crate) fn process(&self, checksum: &[u8], id: &str) -> Option<&CompiledProcess> {
+        self.processes.get(id).filter(|(own, _)| own == checksum).map(|(_, process)| process)
+    }
+
+    fn push(&mut self, resource: &DeploymentResource<'_>, content: Option<Content>) {
+        let checksum = checksum(resource);
+        if let Some(Content::Processes(processes)) = &content {
+            self.processes.extend(processes.iter().map(|it| (it.process.id.clone(), (checksum, it.clone()))));
+        }
+        self.contents.push(content.map(|content| (checksum, content)));
+    }
+}
+
+/// MD5 of a resource.
+pub fn checksum(resource: &DeploymentResource<'_>) -> [u8; 16] {
+    Md5::digest(resource.resource).into()
 }
 
 /// The error of a rejected deployment.
+#[derive(Clone, Debug)]
 pub struct DeploymentError {
     /// The message of Zeebe, which is part of the record. For decisions it often contains neither the element nor the
     /// cause.
@@ -105,47 +104,82 @@ struct DeploymentIds<'r> {
     resources: HashMap<String, &'r str>,
 }
 
-/// Reads all resources. Parsing and validating them has the budget of one evaluation. That also bounds the time to
-/// compile them later, which cannot fail.
-pub fn read_all<'r>(value: &DeploymentValue<'r>) -> Read<'r> {
-    budget::limited(|| read_resources(value)).unwrap_or_else(|limit| {
-        let recorded = format!(
-            "Expected to deploy new resources, but they are too complex to parse and validate in one deployment: {limit}"
-        );
-        Read { resources: Vec::new(), error: Some(DeploymentError { answered: recorded.clone(), recorded }) }
+/// Reads all resources within a budget that grows with their size. That also bounds the cost of compiling them again
+/// later, which cannot fail.
+pub fn read_all(value: &DeploymentValue<'_>, free_memory_bytes: usize) -> ParsedDeployment {
+    let bytes: usize = value.resources.iter().map(|it| it.resource.len()).sum();
+    let budget_count = bytes.div_ceil(DEPLOYED_BYTES_PER_BUDGET).max(1);
+    let (steps, bytes_max) =
+        (budget_count as u64 * EVALUATION_STEPS_MAX, budget_count * EVALUATION_BYTES_MAX);
+    let granted_bytes = free_memory_bytes.clamp(EVALUATION_BYTES_MAX, bytes_max);
+    budget::limited_to(steps, granted_bytes, || read_resources(value)).unwrap_or_else(|limit| {
+        let cause = match limit {
+            Exceeded::Steps | Exceeded::CommandSteps => format!("The evaluation takes more than {steps} steps"),
+            Exceeded::Memory => {
+                let hint = if granted_bytes < bytes_max { ", and the partition's share has no more; raise --memory" } else { "" };
+                format!("The evaluation needs more than {} MiB of memory{hint}", granted_bytes >> 20)
+            }
+            Exceeded::Nesting => limit.to_string(),
+        };
+        ParsedDeployment::rejected(format!(
+            "Expected to deploy new resources, but they are too complex to parse and validate in one deployment: {cause}"
+        ))
     })
 }
 
-fn read_resources<'r>(value: &DeploymentValue<'r>) -> Read<'r> {
-    let mut resources: Vec<ReadResource<'r>> = Vec::new();
+/// Compiles the new processes of a deployment that another partition has validated.
+pub fn read_distributed(value: &DeploymentValue<'_>) -> ParsedDeployment {
+    let new = value.processes_metadata.iter().filter(|it| !it.is_duplicate);
+    let names: HashSet<&str> = new.map(|it| it.resource_name).collect();
+    let mut parsed = ParsedDeployment::default();
+    for resource in value.resources.iter() {
+        let name = resource.resource_name;
+        let file = names.contains(name).then(|| read_deployed_bpmn(name, resource.resource).ok()).flatten();
+        parsed.push(&resource, file.map(|file| Content::Processes(compile(file.processes))));
+    }
+    parsed
+}
+
+fn compile(processes: Vec<Process>) -> Vec<CompiledProcess> {
+    processes.into_iter().filter(|process| process.is_executable).map(CompiledProcess::new).collect()
+}
+
+fn read_resources(value: &DeploymentValue<'_>) -> ParsedDeployment {
     if value.resources.is_empty() {
-        let recorded = "Expected to deploy at least one resource, but none given".to_owned();
-        return Read { resources, error: Some(DeploymentError { answered: recorded.clone(), recorded }) };
+        return ParsedDeployment::rejected(
+            "Expected to deploy at least one resource, but none given".to_owned(),
+        );
     }
     let (mut problems, mut details) = (String::new(), String::new());
-    let mut ids = DeploymentIds::default();
+    let (mut parsed, mut ids) = (ParsedDeployment::default(), DeploymentIds::default());
     for resource in value.resources.iter() {
         budget::spend(100);
-        match read_one(&resource, &mut ids, &mut details) {
-            Ok(content) => resources.push((resource, content)),
+        let content = read_one(&resource, &mut ids, &mut details, &mut parsed.warnings);
+        match &content {
+            Ok(content) => parsed.level = parsed.level.max(required_level(resource.resource, content)),
             Err(error) => {
                 budget::allocate(4 * error.len());
                 problems.push('\n');
-                problems.push_str(&error);
+                problems.push_str(error);
             }
         }
+        parsed.push(&resource, content.ok());
     }
-    let error = (!problems.is_empty()).then(|| {
+    if parsed.warnings.len() > DEPLOYMENT_WARNINGS_MAX {
+        parsed.warnings.truncate(DEPLOYMENT_WARNINGS_MAX);
+        parsed.warnings.push("Further warnings are omitted".to_owned());
+    }
+    parsed.error = (!problems.is_empty()).then(|| {
         let recorded =
             format!("Expected to deploy new resources, but encountered the following errors:{problems}");
         DeploymentError { answered: format!("{recorded}{details}"), recorded }
     });
-    Read { resources, error }
+    parsed
 }
 
 impl<'r> DeploymentIds<'r> {
-    fn processes(&mut self, name: &'r str, definitions: &Definitions) -> Result<(), String> {
-        for process in definitions.executable_processes() {
+    fn processes(&mut self, name: &'r str, processes: &[CompiledProcess]) -> Result<(), String> {
+        for CompiledProcess { process, .. } in processes {
             if let Some(first) = self.processes.insert(process.id.to_string(), name) {
                 return Err(format!("Duplicated process id in resources '{first}' and '{name}'"));
             }
@@ -185,14 +219,15 @@ fn read_one<'r>(
     resource: &DeploymentResource<'r>,
     ids: &mut DeploymentIds<'r>,
     details: &mut String,
+    warnings: &mut Vec<String>,
 ) -> Result<Content, String> {
     let name = resource.resource_name;
     // Some systems write file names in capitals.
     let kind = name.rsplit_once('.').map_or_else(String::new, |(_, kind)| kind.to_ascii_lowercase());
     if kind == "bpmn" || kind == "xml" {
-        let definitions = read_processes(resource)?;
-        ids.processes(name, &definitions)?;
-        return Ok(Content::Processes(definitions));
+        let processes = read_processes(resource, warnings)?;
+        ids.processes(name, &processes)?;
+        return Ok(Content::Processes(processes));
     }
     if kind == "dmn" {
         let graph = read_dmn(name, resource.resource).map_err(|violations| {
@@ -223,15 +258,30 @@ fn read_one<'r>(
     }
 }
 
-fn read_processes(resource: &DeploymentResource<'_>) -> Result<Definitions, String> {
+fn read_processes(
+    resource: &DeploymentResource<'_>,
+    warnings: &mut Vec<String>,
+) -> Result<Vec<CompiledProcess>, String> {
     let name = resource.resource_name;
-    let definitions = read_bpmn(name, resource.resource).map_err(|violations| render(name, &violations))?;
-    let mut violations: Vec<Violation> = Vec::new();
-    for process in definitions.executable_processes() {
-        violations.extend(supported::unsupported_elements(process));
-        violations.extend(Definition::parse_errors(process));
+    let file = read_bpmn(name, resource.resource).map_err(|violations| render(name, &violations))?;
+    if warnings.len() <= DEPLOYMENT_WARNINGS_MAX {
+        warnings.extend(file.warnings.iter().map(|warning| warning_line(name, warning)));
     }
-    if violations.is_empty() { Ok(definitions) } else { Err(render(name, &violations)) }
+    let (processes, mut violations) = (compile(file.processes), Vec::new());
+    for compiled in &processes {
+        violations.extend(supported::unsupported_elements(&compiled.process));
+        violations.extend(compiled.parse_errors());
+    }
+    if violations.is_empty() { Ok(processes) } else { Err(render(name, &violations)) }
+}
+
+fn warning_line(resource_name: &str, warning: &Violation) -> String {
+    let line = format!("'{resource_name}', element '{}': {}", warning.element, warning.message);
+    let line = line.replace(char::is_control, " ");
+    match line.char_indices().nth(WARNING_CHARS_MAX) {
+        Some((end, _)) => format!("{}...", &line[..end]),
+        None => line,
+    }
 }
 
 /// The message of the first violation, like Zeebe.

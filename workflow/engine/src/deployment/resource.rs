@@ -9,6 +9,7 @@ use crate::context::Context;
 const BPMN_NAMESPACE: &str = "http://www.omg.org/spec/BPMN/20100524/MODEL";
 
 /// The identity of a resource.
+#[derive(Clone, Debug)]
 pub struct Resource {
     /// The id.
     pub id: String,

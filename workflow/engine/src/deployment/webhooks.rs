@@ -44,10 +44,10 @@ fn collect_claims<'r>(
     deployed: &mut HashSet<Arc<str>>,
 ) -> Result<Claims<'r>, String> {
     let mut claims = Claims::new();
-    for (resource, content) in resources {
-        let Content::Processes(file) = content else { continue };
+    for (resource, _, content) in resources {
+        let Content::Processes(processes) = content else { continue };
         let (resource_name, mut violations) = (resource.resource_name, Vec::new());
-        for process in file.executable_processes() {
+        for process in processes.iter().map(|compiled| &*compiled.process) {
             deployed.insert(process.id.clone());
             let declarations = webhook::declarations(process);
             violations.extend(webhook::violations(&declarations));
@@ -88,7 +88,7 @@ fn check_addresses(
         return Ok(());
     }
     let (state, mut unlimited) = (&*context.state, usize::MAX);
-    let index = context.definitions.webhooks.get_mut();
+    let mut index = context.definitions.webhooks.borrow_mut();
     for candidate in index.candidates(state, &mut unlimited).expect("the work is not limited") {
         let stays_latest = candidate.is_latest(state) && !deployed.contains(&*candidate.process_id);
         // This partition does not know the instances of the others.
@@ -99,7 +99,11 @@ fn check_addresses(
         }
         let process_id = candidate.process_id.clone();
         let is_foreign = |claim: &&Claim<'_>| *claim.process_id != *process_id;
-        candidate.parse(state, claims.values().filter(is_foreign).map(|claim| &*claim.declaration.context));
+        candidate.parse(
+            state,
+            context.definitions,
+            claims.values().filter(is_foreign).map(|claim| &*claim.declaration.context),
+        );
         let held = candidate.declarations().unwrap_or_default().iter();
         for declaration in held.filter(|it| stays_latest || it.trigger == Trigger::Catch) {
             if let Some(claim) = claims.get(&declaration.context).filter(is_foreign) {

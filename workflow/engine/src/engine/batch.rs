@@ -14,6 +14,7 @@ use tidemill_record::{ErrorIntent, RecordView, RejectionType, ValueType};
 use super::Engine;
 use super::preemption::CommandLimit;
 use crate::context::{CommandHeader, Context, FollowUp, Rejected};
+use crate::definition::MissingModel;
 use crate::effects::{Effects, EffectsSavepoint};
 use crate::keys::KeyGenerator;
 use crate::limits::{
@@ -187,8 +188,8 @@ impl Engine {
                 CommandResult::Overflow
             }
             Ok(_) => CommandResult::Done,
-            // The whole entry waits for the row (missing_rows.rs).
-            Err(panic) if panic.is::<MissingRows>() => resume_unwind(panic),
+            // The whole entry waits for the row or the model (missing_rows.rs).
+            Err(panic) if panic.is::<MissingRows>() || panic.is::<MissingModel>() => resume_unwind(panic),
             Err(panic) => CommandResult::Panicked(panic_message(panic.as_ref())),
         };
         self.current = current;
@@ -320,6 +321,7 @@ impl Engine {
             free_memory_bytes: self.memory_limits.free_bytes,
             level: self.level,
             exceeds_level: false,
+            warnings: String::new(),
             header,
             target: self.target,
             input_branches: None,

@@ -6,6 +6,7 @@
 //!
 //! All rows that the entry is likely to need are wanted together (`wanted_rows.rs`).
 
+use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use tidemill_feel::budget::Preempted;
@@ -15,6 +16,7 @@ use super::Engine;
 use super::due::UnprocessedDue;
 use super::wanted_rows::Wanted;
 use crate::command::Processed;
+use crate::definition::MissingModel;
 use crate::effects::{Effects, EffectsSavepoint};
 use crate::limits::SCOPES_WANTED_BY_QUERY_MAX;
 use crate::state::{BytesRow, State, StateSavepoint};
@@ -52,7 +54,7 @@ impl Engine {
         })
     }
 
-    /// Processes an entry. If it misses a cold row or is preempted, it has no record and does not change the state.
+    /// Processes an entry. If it misses a cold row or a model, or is preempted, it has no records and no effect.
     #[inline]
     pub(super) fn attempt(
         &mut self,
@@ -61,10 +63,10 @@ impl Engine {
         effects: &mut Effects,
         process: impl FnOnce(&mut Self, &mut SliceOut<'_>, &mut Effects) -> Processed,
     ) -> Processed {
-        if !self.state.undo.has_cold_rows() && self.preemption.steps_max.is_none() {
-            return process(self, out, effects);
-        }
-        assert!(self.missing.is_empty(), "missing rows are taken before the next entry");
+        assert!(
+            self.missing.is_empty() && self.missing_model.is_none(),
+            "missing rows and models are taken before the next entry"
+        );
         let savepoint = EntrySavepoint {
             effects: effects.savepoint(),
             state: self.state.savepoint(),
@@ -77,19 +79,20 @@ impl Engine {
         };
         match catch_unwind(AssertUnwindSafe(|| process(self, out, effects))) {
             Ok(processed) => processed,
-            Err(panic) => match panic.downcast::<MissingRows>() {
-                Ok(missing) => self.abandon(Some(&missing), &savepoint, out, effects),
-                Err(panic) if panic.is::<Preempted>() => self.abandon(None, &savepoint, out, effects),
-                Err(panic) => resume_unwind(panic),
-            },
+            Err(cause)
+                if cause.is::<MissingRows>() || cause.is::<MissingModel>() || cause.is::<Preempted>() =>
+            {
+                self.abandon(&*cause, &savepoint, out, effects)
+            }
+            Err(panic) => resume_unwind(panic),
         }
     }
 
-    /// Rolls the entry back. Without missing rows, it was preempted.
+    /// Rolls the entry back. `cause` is the payload with which it has unwound.
     #[cold]
     fn abandon(
         &mut self,
-        missing: Option<&MissingRows>,
+        cause: &(dyn Any + Send),
         savepoint: &EntrySavepoint,
         out: &mut SliceOut<'_>,
         effects: &mut Effects,
@@ -106,7 +109,9 @@ impl Engine {
         self.unprocessed_due = savepoint.unprocessed_due;
         (self.resend_at_ms, self.resend_from) = savepoint.resend;
         self.chain_lengths.abandon(savepoint.first_position, savepoint.resumed);
-        match (missing, savepoint.resumed) {
+        self.missing_model = cause.downcast_ref::<MissingModel>().map(|model| model.key);
+        match (cause.downcast_ref::<MissingRows>(), savepoint.resumed) {
+            _ if self.missing_model.is_some() => {}
             (Some(missing), resumed) => self.missing = self.rows_for_entry(missing, resumed, out.bytes()),
             (None, Some(position)) => self.backlog.throttle(position),
             (None, None) => self.preemption.has_abandoned = true,

@@ -3,6 +3,7 @@
 mod batch;
 mod batch_items;
 mod batch_operations;
+mod compilation;
 mod counters;
 mod due;
 mod leftovers;
@@ -91,6 +92,9 @@ pub enum ApplyError {
     /// These rows have to come back into memory before. The state is unchanged.
     #[error("the rows of {} key ranges are not in memory", .0.len())]
     Missing(Vec<WantedRows>),
+    /// The large model with this key has to be compiled first. The state is unchanged.
+    #[error("model {0} is not compiled")]
+    MissingModel(i64),
 }
 
 /// The engine of one partition.
@@ -145,6 +149,8 @@ pub struct Engine {
     growth_at_ms: i64,
     /// The cold rows that the last entry has missed.
     missing: Vec<WantedRows>,
+    /// The key of the large model that the last entry needed.
+    missing_model: Option<i64>,
 }
 
 impl Engine {
@@ -188,14 +194,15 @@ impl Engine {
             redistribute_from: (0, 0),
             growth_at_ms: 0,
             missing: Vec::new(),
+            missing_model: None,
         }
     }
 
     /// Processes a command and its follow-ups in one entry. `entry_index` has to increase with each call. `out` has to
     /// be empty and receives the records. The caller has to hold back `effects` until the entry is committed.
     ///
-    /// Without a record, the command was refused, has missed cold rows or was preempted: see [`Self::take_missing`] and
-    /// [`Self::take_preempted`].
+    /// Without a record, the command was refused, has missed cold rows or a model, or was preempted: see
+    /// [`Self::take_missing`], [`Self::take_missing_model`] and [`Self::take_preempted`].
     pub fn process(
         &mut self,
         entry_index: u64,

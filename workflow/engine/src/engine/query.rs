@@ -26,6 +26,7 @@ use tidemill_record::{List, message_pack_to_json};
 
 use super::Engine;
 use super::batch::panic_message;
+use crate::definition::MissingModel;
 use crate::state::{Counter, ShownTime, VariableCollector};
 use crate::table::{MissingRows, WantedRows};
 
@@ -67,6 +68,9 @@ pub enum QueryError {
     /// These rows have to come back into memory before.
     #[error("the rows of {} key ranges are not in memory", .0.len())]
     Missing(Vec<WantedRows>),
+    /// The large model with this key has to be compiled first.
+    #[error("model {0} is not compiled")]
+    MissingModel(i64),
 }
 
 impl Engine {
@@ -112,9 +116,12 @@ impl Engine {
     pub fn query(&self, question: &QueryFrame<'_>) -> Result<QueryResult, QueryError> {
         // Reading uses only shared borrows. A panic cannot leave a partial change.
         let result = catch_unwind(AssertUnwindSafe(|| self.answer(question)));
-        result.map_err(|panic| match panic.downcast_ref::<MissingRows>() {
-            Some(missing) => QueryError::Missing(self.rows_for_query(missing, question.key)),
-            None => QueryError::Failed(panic_message(panic.as_ref())),
+        result.map_err(|panic| {
+            match (panic.downcast_ref::<MissingRows>(), panic.downcast_ref::<MissingModel>()) {
+                (Some(missing), _) => QueryError::Missing(self.rows_for_query(missing, question.key)),
+                (_, Some(model)) => QueryError::MissingModel(model.key),
+                _ => QueryError::Failed(panic_message(panic.as_ref())),
+            }
         })
     }
 

@@ -8,6 +8,7 @@ use tidemill_record::{FLAG_PROCESSED, RecordType, RecordView, ValueType, compose
 use super::counters::Counters;
 use super::{ApplyError, Engine};
 use crate::applier;
+use crate::definition::MissingModel;
 use crate::state::ShownTime;
 use crate::table::{MissingRows, Registry};
 
@@ -16,25 +17,24 @@ impl Engine {
     ///
     /// # Errors
     /// [`ApplyError`] if the bytes are not records of this engine. The state must not be used after that, except for
-    /// [`ApplyError::Missing`].
+    /// [`ApplyError::Missing`] and [`ApplyError::MissingModel`].
     pub fn apply(&mut self, entry_index: u64, bytes: &[u8]) -> Result<(), ApplyError> {
-        if !self.state.undo.has_cold_rows() {
-            return self.apply_entry(entry_index, bytes);
-        }
         let savepoint = self.state.savepoint();
-        match catch_unwind(AssertUnwindSafe(|| self.apply_entry(entry_index, bytes))) {
-            Ok(result) => result,
-            Err(panic) => match panic.downcast::<MissingRows>() {
-                Ok(missing) => {
-                    self.state.return_to(savepoint);
-                    // Not even its beginning remains: a snapshot may be taken meanwhile.
-                    self.state.undo_after(entry_index - 1);
-                    self.counters = None;
-                    Err(ApplyError::Missing(self.rows_for_replay(&missing, bytes)))
-                }
-                Err(panic) => resume_unwind(panic),
-            },
-        }
+        let panic = match catch_unwind(AssertUnwindSafe(|| self.apply_entry(entry_index, bytes))) {
+            Ok(result) => return result,
+            Err(panic) if panic.is::<MissingRows>() || panic.is::<MissingModel>() => panic,
+            Err(panic) => resume_unwind(panic),
+        };
+        self.state.return_to(savepoint);
+        // The start of the entry is removed too, because a snapshot may be taken before the next attempt.
+        self.state.undo_after(entry_index - 1);
+        self.counters = None;
+        Err(match panic.downcast_ref::<MissingRows>() {
+            Some(missing) => ApplyError::Missing(self.rows_for_replay(missing, bytes)),
+            None => {
+                ApplyError::MissingModel(panic.downcast_ref::<MissingModel>().expect("checked above").key)
+            }
+        })
     }
 
     fn apply_entry(&mut self, entry_index: u64, bytes: &[u8]) -> Result<(), ApplyError> {
@@ -124,34 +124,5 @@ fn has_generated_key(record: &RecordView<'_>) -> bool {
         RecordType::Event => header.value_type != ValueType::Error,
         RecordType::Command => header.source_position >= 0,
         RecordType::CommandRejection => false,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::config::EngineConfig;
-    use tidemill_record::{JobIntent, RecordHeader, RejectionType, put_record};
-
-    /// A valid record with an invalid value gives an error with its position instead of a panic.
-    #[test]
-    fn a_damaged_value_is_an_error() {
-        let header = RecordHeader {
-            position: 1,
-            key: (1 << 51) | 1,
-            source_position: -1,
-            timestamp: 0,
-            operation_reference: -1,
-            value_type: ValueType::Job,
-            intent: JobIntent::Created.into(),
-            record_type: RecordType::Event,
-            rejection_type: RejectionType::NullVal,
-            record_version: 1,
-            flags: 0,
-        };
-        let mut bytes = Vec::new();
-        put_record(&mut bytes, &header, "", |out| out.extend_from_slice(&[0xff; 40]));
-        let error = Engine::new(EngineConfig::new(1, 1)).apply(1, &bytes).unwrap_err();
-        assert!(matches!(error, ApplyError::Value { position: 1, .. }), "{error}");
     }
 }

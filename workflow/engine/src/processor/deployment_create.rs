@@ -3,10 +3,8 @@
 
 use std::collections::{HashMap, HashSet};
 use std::hash::Hash;
+use std::sync::Arc;
 
-use tidemill_core::level::Level;
-use tidemill_model::encoding;
-use tidemill_model::{Element, secret_inputs};
 use tidemill_record::value::{
     DecisionRequirementsMetadata, DecisionRequirementsValue, DeploymentResource, DeploymentValue,
     FormMetadata, FormValue, ProcessMetadata, ProcessValue, ResourceValue, Value,
@@ -20,39 +18,41 @@ use super::decode;
 use crate::behavior::start_events::VersionChange;
 use crate::behavior::{distribute, start_events};
 use crate::context::{Context, Outcome, Rejected};
-use crate::deployment::{Planned, checksum, metadata, plan, read_all, webhooks};
+use crate::deployment::{checksum, metadata, plan, read_all, webhooks};
+use crate::state::State;
+
+/// Whether a deployment with this key comes from another partition.
+pub fn is_distributed(key: i64, partition_id: u32) -> bool {
+    let from = partition_of_key(key);
+    from > 0 && from != i64::from(partition_id)
+}
+
+/// Whether a distributed deployment has already been created on this partition.
+pub fn is_known(state: &State, value: &DeploymentValue<'_>) -> bool {
+    let mut processes = value.processes_metadata.iter().filter(|it| !it.is_duplicate);
+    let mut graphs = value.decision_requirements_metadata.iter().filter(|it| !it.is_duplicate);
+    let mut forms = value.form_metadata.iter().filter(|it| !it.is_duplicate);
+    let mut resources = value.resource_metadata.iter().filter(|it| !it.is_duplicate);
+    processes.any(|it| state.process(it.process_definition_key).is_some())
+        || graphs.any(|it| state.requirements(it.decision_requirements_key).is_some())
+        || forms.any(|it| state.form(it.form_key).is_some())
+        || resources.any(|it| state.resource(it.resource_key).is_some())
+}
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: DeploymentValue<'_> = decode(context, body)?;
-    let from = partition_of_key(context.header.key);
-    if from > 0 && from != i64::from(context.config.partition_id) {
+    if is_distributed(context.header.key, context.config.partition_id) {
         return create_distributed(context, &value, body);
     }
-    let mut read = read_all(&value);
-    if context.config.checks_webhooks && read.error.is_none() {
-        read.error = webhooks::check(context, &read.resources).err();
+    let parse = || Arc::new(read_all(&value, context.free_memory_bytes));
+    let parsed = context.definitions.deployment.clone().unwrap_or_else(parse);
+    let (resources, mut error) = (parsed.resources(&value), parsed.error.clone());
+    if context.config.checks_webhooks && error.is_none() {
+        error = webhooks::check(context, &resources).err();
     }
-    if read.resources.iter().any(|(_, content)| content.has_call_expressions()) {
-        context.require(Level::RELEASE_0_3);
-    }
-    if read.error.is_none() && read.has_element(|element| element.ad_hoc.is_some()) {
-        context.require(Level::RELEASE_0_3);
-    }
-    // The gateways of earlier releases would pass the placeholders to workers.
-    let has_secrets = |element: &Element| {
-        element.task_headers.pairs().iter().any(|(key, _)| &**key == secret_inputs::HEADER)
-    };
-    if read.error.is_none() && read.has_element(has_secrets) {
-        context.require(Level::RELEASE_0_3);
-    }
-    let has_inputs_without_source = read.resources.iter().any(|(_, it)| it.has_inputs_without_source());
-    let has_conditions = read.resources.iter().any(|(_, content)| content.has_conditional_events());
     let keys = *context.keys;
     let deployment_key = context.next_key();
-    if read.uses_new_job_features() {
-        context.require(Level::RELEASE_0_3);
-    }
-    let planned = plan(context, read.resources);
+    let planned = plan(context, resources);
     let lists = metadata(&planned, deployment_key);
     let decided = DeploymentValue {
         processes_metadata: lists.processes.as_list(),
@@ -63,7 +63,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         deployment_key,
         ..value
     };
-    if let Some(error) = read.error {
+    if let Some(error) = error {
         // The rejection contains the planned versions. Their keys are released.
         *context.keys = keys;
         let mut encoded = context.buffers.take();
@@ -73,15 +73,10 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         context.buffers.give(encoded);
         return outcome;
     }
-    if !value.resources.iter().all(|resource| encoding::is_known_to_release_0_1(resource.resource)) {
-        context.require(Level::RELEASE_0_2);
+    if let Some(level) = parsed.level {
+        context.require(level);
     }
-    if planned.iter().any(Planned::has_task_listeners) || has_conditions {
-        context.require(Level::RELEASE_0_3);
-    }
-    if has_inputs_without_source {
-        context.require(Level::RELEASE_0_3);
-    }
+    context.warnings = parsed.warnings.join("\n");
     let start = context.log.end();
     let changes = create_resources(context, &decided);
     // Each process stores a copy of its resource, so this can be many times the size that admission control has seen.
@@ -233,18 +228,7 @@ fn create_distributed(
     body: &[u8],
 ) -> Outcome {
     let key = context.header.key;
-    let mut new = value.processes_metadata.iter().filter(|metadata| !metadata.is_duplicate);
-    let mut new_graphs =
-        value.decision_requirements_metadata.iter().filter(|metadata| !metadata.is_duplicate);
-    let mut new_forms = value.form_metadata.iter().filter(|metadata| !metadata.is_duplicate);
-    let is_known = new.any(|metadata| context.state.process(metadata.process_definition_key).is_some())
-        || new_graphs.any(|new| context.state.requirements(new.decision_requirements_key).is_some())
-        || new_forms.any(|new| context.state.form(new.form_key).is_some())
-        || value
-            .resource_metadata
-            .iter()
-            .any(|it| !it.is_duplicate && context.state.resource(it.resource_key).is_some());
-    if is_known {
+    if is_known(context.state, value) {
         distribute::acknowledge(context, key);
         let reason = format!("Expected to create deployment with key '{key}', but it exists already");
         return context.reject(RejectionType::AlreadyExists, &reason, body);

@@ -13,7 +13,7 @@ mod cluster_variable;
 mod command_distribution_acknowledge;
 mod conditional;
 mod decision_evaluate;
-mod deployment_create;
+pub mod deployment_create;
 mod element;
 mod global_listener;
 mod history_delete;

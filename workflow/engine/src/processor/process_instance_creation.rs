@@ -40,9 +40,10 @@ pub fn create_with_awaiting_result(context: &mut Context<'_, '_, '_>, body: &[u8
             LabelsRow { tags: value.tags, business_id: value.business_id, ..LabelsRow::default() }
                 .put(&mut labels);
         }
-        context
-            .awaiting
-            .insert(process_instance_key, AwaitingClient { request_id, fetch_variables, value: labels });
+        context.awaiting.insert(
+            process_instance_key,
+            AwaitingClient { request_id, fetch_variables, value: labels, ..Default::default() },
+        );
     }
     Ok(())
 }

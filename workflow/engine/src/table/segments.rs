@@ -98,7 +98,6 @@ pub struct ColdSegments {
     files: BTreeMap<u32, u64>,
     /// Unused elements of `segments`.
     free: VecDeque<SegmentId>,
-    cold_bytes: u64,
     /// The bytes of parts that are cold or copied.
     live_bytes: u64,
     /// The memory of the parts of all segments.
@@ -114,12 +113,6 @@ pub struct ColdSegments {
 }
 
 impl ColdSegments {
-    /// Whether there are cold rows.
-    #[inline]
-    pub(super) fn has_rows(&self) -> bool {
-        self.cold_bytes > 0
-    }
-
     pub(super) fn files(&self) -> &BTreeMap<u32, u64> {
         &self.files
     }
@@ -172,7 +165,6 @@ impl ColdSegments {
                 self.copied.insert(part.range);
             } else {
                 segment.cold_count += 1;
-                self.cold_bytes += u64::from(part.length);
             }
         }
         segment.live_count = parts.len() as u32;
@@ -243,7 +235,6 @@ impl ColdSegments {
         assert!(self.by_range.remove(&(part.range, id, number)), "it is cold or copied");
         if part.state == PartState::Cold {
             segment.cold_count -= 1;
-            self.cold_bytes -= u64::from(part.length);
         }
         segment.live_bytes -= part.length;
         self.live_bytes -= u64::from(part.length);
@@ -338,7 +329,6 @@ impl ColdSegments {
         assert_eq!(part.hash, hash, "the copy is what was in memory");
         (part.state, part.cold_since) = (PartState::Cold, cold_since);
         segment.cold_count += 1;
-        self.cold_bytes += u64::from(part.length);
     }
 }
 

@@ -276,12 +276,6 @@ impl Undo {
         self.released_index.unwrap_or(0)
     }
 
-    /// Whether there are cold rows.
-    #[inline]
-    pub(crate) fn has_cold_rows(&self) -> bool {
-        self.cold.has_rows()
-    }
-
     /// The cold rows of a range.
     pub(crate) fn cold_rows_of(&self, range: KeyRange) -> impl Iterator<Item = WantedRows> {
         self.cold.of_range(range)

@@ -24,6 +24,9 @@ pub struct Definitions {
     pub resource_name: Arc<str>,
     /// All processes in document order, including those that are not executable.
     pub processes: Vec<Process>,
+    /// The ignored parts of the resource. If there are more than [`crate::limits::DEPLOYMENT_WARNINGS_MAX`], the list is
+    /// incomplete.
+    pub warnings: Vec<Violation>,
 }
 
 impl Definitions {
@@ -40,10 +43,7 @@ impl Definitions {
 pub fn read_bpmn(resource_name: &str, bytes: &[u8]) -> Result<Definitions, Vec<Violation>> {
     let document = read_document(bytes).map_err(|error| vec![Violation::resource(error.to_string())])?;
     let model = Model::new(&document);
-    let violations = rules::check(&model);
-    if !violations.is_empty() {
-        return Err(violations);
-    }
+    let warnings = rules::check(&model)?;
     let processes = build::processes(&model)?;
     let executable = || processes.iter().filter(|process| process.is_executable);
     let mut straight_through: Vec<Violation> = executable().filter_map(straight_through::find).collect();
@@ -53,7 +53,7 @@ pub fn read_bpmn(resource_name: &str, bytes: &[u8]) -> Result<Definitions, Vec<V
     if !straight_through.is_empty() {
         return Err(straight_through);
     }
-    Ok(Definitions { resource_name: resource_name.into(), processes })
+    Ok(Definitions { resource_name: resource_name.into(), processes, warnings })
 }
 
 /// Parses a document and checks it against the schema. A schema violation in front of a syntax error is reported first.
@@ -70,7 +70,7 @@ fn read_document(bytes: &[u8]) -> Result<Document, XmlError> {
 pub fn read_deployed_bpmn(resource_name: &str, bytes: &[u8]) -> Result<Definitions, Vec<Violation>> {
     let document = xml::parse(bytes).map_err(|error| vec![Violation::resource(error.to_string())])?;
     let processes = build::processes(&Model::new(&document))?;
-    Ok(Definitions { resource_name: resource_name.into(), processes })
+    Ok(Definitions { resource_name: resource_name.into(), processes, warnings: Vec::new() })
 }
 
 /// Finds executable processes with the same id in one deployment. Returns a message for each duplicate.

@@ -93,11 +93,6 @@ impl ElementTemplate {
         Self { bytes: bytes.into(), id_start, types_start }
     }
 
-    /// Its size, bytes.
-    pub fn byte_count(&self) -> usize {
-        self.bytes.len()
-    }
-
     /// Appends the encoded value of an instance. `caller` has the keys of the calling process instance and of its call
     /// activity.
     #[inline]

@@ -40,6 +40,10 @@ impl PendingRequests {
             return self.finish(request_id, Err(Failure::Failed(error::rejection(answer))));
         }
         let mut event = Event::from(answer);
+        // Camunda's clients do not show the warnings of a response.
+        for warning in event.warnings.lines() {
+            tracing::warn!(deployment = event.key, "{warning}");
+        }
         let Some(open) = self.open.slab.get_mut(request_id).filter(|open| open.outcome.is_none()) else {
             self.metrics.unclaimed.increment();
             return self.yield_jobs(&event.job_keys());

@@ -95,7 +95,8 @@ impl PendingRequests {
             jobs: jobs.as_list(),
             ..JobBatchValue::default()
         });
-        let event = Event { value, tenant: batch.event.tenant.clone(), ..batch.event };
+        let event =
+            Event { value, tenant: batch.event.tenant.clone(), warnings: String::new(), ..batch.event };
         (!keys.is_empty()).then_some(JobBatch { keys, event })
     }
 }

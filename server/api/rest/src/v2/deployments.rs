@@ -71,6 +71,9 @@ struct DeploymentResponse {
     deployment_key: Key,
     tenant_id: String,
     deployments: Vec<Deployed>,
+    /// A Tidemill extension: the parts of the models that are ignored. It is absent if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 /// Exactly one field is set; the others are `null`.
@@ -198,6 +201,7 @@ async fn deploy(Context(context): Context, Files(files): Files) -> ApiResult<Jso
         deployment_key: Key(event.key),
         tenant_id: event.tenant_id().to_owned(),
         deployments: deployed(&event)?,
+        warnings: event.warnings(),
     }))
 }
 

@@ -2,9 +2,10 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use tidemill_core::io::disable_copy_on_write;
+use tidemill_shard::partition_path;
 
 use super::{DataDirectoryError, unusable};
 
@@ -31,11 +32,6 @@ pub(in crate::start) fn make_durable(path: &Path) -> io::Result<()> {
 /// Makes the names in a folder durable.
 pub(super) fn flush_names(folder: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()
-}
-
-/// Where a partition's files lie below a data directory.
-pub fn partition_path(directory: &Path, partition_id: u32) -> PathBuf {
-    directory.join("partitions").join(partition_id.to_string())
 }
 
 /// Makes the folders of partitions, each name durable, those of an earlier start that was killed as well.

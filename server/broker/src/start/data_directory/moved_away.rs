@@ -7,7 +7,7 @@ use super::DataDirectory;
 impl DataDirectory {
     /// Removes what partitions left behind that have moved away: the others have it, and said so before they let go.
     pub(super) fn remove_moved(&self) {
-        for partition in crate::reconciler::obsolete_partitions(&self.map()) {
+        for partition in tidemill_shard::reconciler::obsolete_partitions(&self.map()) {
             let folder = self.partition_path(partition);
             match fs::remove_dir_all(&folder) {
                 Ok(()) => tracing::info!(

@@ -7,10 +7,10 @@ use std::time::Duration;
 use tidemill_backup::standby::{Layout, Mirror, Promotion, RecoveryPoint, Status, Updater};
 use tidemill_backup::{BackupError, Moment, Progress, Store, time_text};
 use tidemill_core::time::Clock;
+use tidemill_shard::disk_space::free_bytes;
 
 use crate::backup::StoreSettings;
 use crate::config::Config;
-use crate::disk_space::free_bytes;
 use crate::start::Restore;
 use crate::start::restore::require_empty;
 

@@ -67,7 +67,7 @@ impl Engine {
             if compiled_bytes >= COMPILED_FOR_ANSWER_BYTES {
                 return i64::from(index);
             }
-            let definition = self.definitions.cached(key).or_else(|| {
+            let definition = self.definitions.cached(&self.state, key).or_else(|| {
                 compiled_bytes += ProcessValue::take(row).map_or(0, |process| process.resource.len());
                 compiled.get(&self.state, key)
             });

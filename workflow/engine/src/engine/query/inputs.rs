@@ -12,8 +12,10 @@ impl Engine {
     pub(super) fn query_inputs(&self, job_key: i64) -> QueryResult {
         let Some(row) = self.state.job(job_key) else { return QueryResult::not_found() };
         let key = row.job.process_definition_key;
-        let definition =
-            self.definitions.cached(key).or_else(|| Definitions::default().get(&self.state, key));
+        let definition = self
+            .definitions
+            .cached(&self.state, key)
+            .or_else(|| Definitions::default().get(&self.state, key));
         let Some(definition) = definition else { return QueryResult::not_found() };
         // A multi-instance activity and its body have the same id.
         let elements =

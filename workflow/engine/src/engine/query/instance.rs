@@ -40,8 +40,11 @@ impl DefinitionLookup<'_> {
     /// requested instance.
     pub(super) fn of(&mut self, row: &ElementRow) -> Arc<Definition> {
         let key = row.process_definition_key;
-        let found =
-            self.engine.definitions.cached(key).or_else(|| self.compiled.get(&self.engine.state, key));
+        let found = self
+            .engine
+            .definitions
+            .cached(&self.engine.state, key)
+            .or_else(|| self.compiled.get(&self.engine.state, key));
         found.expect("the definition of an instance exists")
     }
 }

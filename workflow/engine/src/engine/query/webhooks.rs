@@ -34,7 +34,8 @@ impl Engine {
             if candidate.declarations().is_none() && bytes_left == 0 {
                 return unfinished;
             }
-            bytes_left = bytes_left.saturating_sub(candidate.parse(state, std::iter::once("")));
+            bytes_left =
+                bytes_left.saturating_sub(candidate.parse(state, &self.definitions, std::iter::once("")));
             let candidate = &*candidate;
             let all = candidate.declarations().unwrap_or_default().iter();
             let in_use = all.filter(|it| is_match(it) && (is_latest || it.trigger == Trigger::Catch));

@@ -99,7 +99,6 @@ impl Spilled {
             self.vacate(state, file);
         }
         assert_eq!(cold_count(state), 0, "every cold row is in a segment");
-        assert!(!state.undo.has_cold_rows());
     }
 
     /// Gives the open snapshot the segment that it waits for.

@@ -19,21 +19,23 @@ mod throw_events;
 mod unsupported;
 
 use super::Model;
-use crate::limits::VIOLATIONS_MAX;
+use crate::limits::{DEPLOYMENT_WARNINGS_MAX, VIOLATIONS_MAX};
 use crate::violation::Violation;
 use crate::xml::{Namespace, NodeId};
 use std::collections::{HashMap, HashSet};
 
-/// Checks all elements. Returns no violations if the resource is valid.
-pub(super) fn check(model: &Model<'_>) -> Vec<Violation> {
+/// Checks all elements. Returns the warnings of a valid resource, or the violations.
+pub(super) fn check(model: &Model<'_>) -> Result<Vec<Violation>, Vec<Violation>> {
     let mut checker = Checker::new(model);
     checker.visit(model.root());
     if let Some(id) = checker.unknown_flow_id {
         // Zeebe stops there and reports no other violations.
-        return vec![Violation::resource(format!("Unable to find a model element instance for id {id}"))];
+        return Err(vec![Violation::resource(format!(
+            "Unable to find a model element instance for id {id}"
+        ))]);
     }
     checker.violations.truncate(VIOLATIONS_MAX);
-    checker.violations
+    if checker.violations.is_empty() { Ok(checker.warnings) } else { Err(checker.violations) }
 }
 
 /// The elements that list sequence flows.
@@ -43,6 +45,7 @@ const INCOMING: &str = "incoming";
 struct Checker<'a> {
     model: &'a Model<'a>,
     violations: Vec<Violation>,
+    warnings: Vec<Violation>,
     /// The sequence flows that an element lists as `outgoing`. Zeebe counts these, and not the flows whose source is
     /// the element.
     outgoing: HashMap<NodeId, Vec<NodeId>>,
@@ -98,6 +101,7 @@ impl<'a> Checker<'a> {
         Self {
             model,
             violations: Vec::new(),
+            warnings: Vec::new(),
             outgoing,
             incoming,
             unresolved_flows,
@@ -113,6 +117,12 @@ impl<'a> Checker<'a> {
         if self.violations.len() <= VIOLATIONS_MAX {
             let violation = self.model.violation(node, message);
             self.violations.push(violation);
+        }
+    }
+
+    fn warn(&mut self, node: NodeId, message: String) {
+        if self.warnings.len() <= DEPLOYMENT_WARNINGS_MAX {
+            self.warnings.push(self.model.violation(node, message));
         }
     }
 

@@ -1,5 +1,6 @@
-//! Rejects the Camunda extensions that the engine would otherwise ignore: unknown `zeebe:` elements and attributes, agent
-//! definitions, and references to secrets that would not be resolved. Zeebe has no such rules.
+//! Reports the Camunda extensions that the engine would otherwise ignore silently. Unknown `zeebe:` elements and attributes
+//! get a warning, because Zeebe ignores them too. Agent definitions and references to secrets that would not be resolved
+//! are rejected.
 
 use super::Checker;
 use crate::xml::{Attribute, Namespace, NodeId};
@@ -63,14 +64,13 @@ impl Checker<'_> {
         let name = &*node.name;
         let known = match KNOWN.iter().find(|(known, _)| is_extension && *known == name) {
             Some((_, attributes)) => *attributes,
+            None if is_extension && name == "agentDefinition" => {
+                let message = "The extension element 'zeebe:agentDefinition' is not supported, because agents are not \
+                               tracked. Remove it to run the element as an ordinary job";
+                return self.report(id, message);
+            }
             None if is_extension => {
-                let hint = if name == "agentDefinition" {
-                    ", because agents are not tracked. Remove it to run the element as an ordinary job"
-                } else {
-                    ""
-                };
-                return self
-                    .report(id, format!("The extension element 'zeebe:{name}' is not supported{hint}"));
+                return self.warn(id, format!("The unknown extension element 'zeebe:{name}' is ignored"));
             }
             None => &[],
         };
@@ -81,7 +81,7 @@ impl Checker<'_> {
             };
             if is_unknown {
                 let (attribute, element) = (&attribute.written, &node.written);
-                self.report(id, format!("The attribute '{attribute}' of '{element}' is not supported"));
+                self.warn(id, format!("The unknown attribute '{attribute}' of '{element}' is ignored"));
             }
         }
         if let Some(reason) = self.unresolved_secret(id) {

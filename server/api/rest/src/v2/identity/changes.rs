@@ -95,8 +95,11 @@ impl Users {
 
     /// Hashes a new password on a helper thread.
     pub(super) async fn hash(&self, password: String) -> ApiResult<HashedPassword> {
-        self.identity()?;
-        Ok(self.state.helpers.run(Work::Password, move || HashedPassword::new(&password)).await?)
+        let policy = self.identity()?.password_policy;
+        if let Some(warning) = policy.warning(&password) {
+            tracing::warn!("{warning}; set --password-min-length to refuse such passwords");
+        }
+        Ok(self.state.helpers.run(Work::Password, move || policy.hash(&password)).await?)
     }
 
     pub(super) async fn hash_optional(&self, password: Option<String>) -> ApiResult<Option<HashedPassword>> {

@@ -3,12 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tidemill_backup::Cut;
+use tidemill_cluster::cut::{CutStep, Standing};
 use tidemill_cluster::{ClusterView, ReplicaPlacement, Topic};
 
-use super::Maker;
-use super::messages::{BackupRequest, BackupResponse};
-use crate::shard::{CutStep, Standing};
+use crate::Cut;
 
 /// Tries of a cut: an election, a move of a partition or a change of the topics spoils one.
 const TRY_COUNT_MAX: u32 = 20;
@@ -44,29 +42,6 @@ pub trait Brokers {
     fn now_ns(&self) -> u64;
     /// Lets time pass.
     fn sleep(&mut self, time: Duration);
-}
-
-impl Brokers for &Maker {
-    fn view(&self) -> &ClusterView {
-        &self.view
-    }
-
-    fn step(&mut self, step: CutStep) -> Vec<(u32, Standing)> {
-        let mut all = Vec::new();
-        for (node, reply) in self.call_all(&self.nodes(), &BackupRequest::Step(step)) {
-            let Some(BackupResponse::Standings(standings)) = reply else { continue };
-            all.extend(standings.into_iter().map(|standing| (node, standing)));
-        }
-        all
-    }
-
-    fn now_ns(&self) -> u64 {
-        self.part.clock.monotonic_ns()
-    }
-
-    fn sleep(&mut self, time: Duration) {
-        std::thread::sleep(time);
-    }
 }
 
 /// Cuts all partitions.

@@ -12,7 +12,7 @@ use tidemill_record::frame::FrameKind;
 
 use super::peer_routing::replica_frame;
 use super::{BrokerShard, RequestOrigin};
-use tidemill_cluster::peer_frames::{PeerFrameKind, open_envelope};
+use tidemill_cluster::peer_frames::{CONGESTION, PeerFrameKind, open_envelope};
 use tidemill_partition::Partition;
 use tidemill_raft::NodeId;
 
@@ -146,7 +146,8 @@ impl BrokerShard {
                 }
             }
             PeerFrameKind::TakeOver => self.take_over(partition, context.now.monotonic_ns),
-            PeerFrameKind::Preconnect => {}
+            PeerFrameKind::Ping if body == CONGESTION => self.on_congestion(from),
+            PeerFrameKind::Ping => {}
             PeerFrameKind::Topics => self.on_topics(from, partition, body),
             PeerFrameKind::ClusterChange => self.on_cluster_change(context, from, body),
             PeerFrameKind::Failover => self.on_failover_message(context, from, partition, body),

@@ -4,12 +4,13 @@
 use std::sync::mpsc::{Receiver, Sender};
 
 use tidemill_cluster::Topic;
+use tidemill_cluster::cut::{CutStep, Standing};
 use tidemill_core::exit::Fatal;
 use tidemill_core::level::Level;
 use tidemill_core::shard::Context;
 use tidemill_journal::{JournalHandle, LogHold};
 
-use super::{BrokerShard, CutStep, Standing};
+use super::BrokerShard;
 use tidemill_cluster::peer_frames::PeerFrameKind;
 use tidemill_cluster::{Catalog, ClusterRow};
 use tidemill_partition::{Partition, PartitionSettings};

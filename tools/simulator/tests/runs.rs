@@ -1,6 +1,6 @@
 //! Tests of the simulator: runs are clean and repeatable, and it detects intentional bugs.
 
-use super::*;
+use tidemill_simulator::{Counts, Outcome, Plan, SCENARIOS, Trace, note_panics};
 
 fn plan(seed: u64, seconds: u64) -> Plan {
     Plan::of_seed(seed, seconds)

@@ -75,7 +75,7 @@ impl ShardClusterState {
     }
 
     /// Makes this the shard that carries peer requests.
-    pub(crate) fn with_rpc_port(mut self, port: PeerRpcPort) -> Self {
+    pub fn with_rpc_port(mut self, port: PeerRpcPort) -> Self {
         self.rpc_port = Some(port);
         self
     }
@@ -169,6 +169,7 @@ impl BrokerShard {
         part.metrics.look(&remote.hub, now_ns);
         remote.preconnect();
         remote.take_lost(now_ns, &mut part.lost);
+        self.report_congestion();
         self.refuse_lost_requests();
         self.start_transfers(now_ns);
         self.refresh_streams(now_ns);

@@ -21,6 +21,11 @@ const INTERVAL_NEAR_NS: u64 = 50_000_000;
 const RESERVE_PERCENT: u64 = 10;
 /// The part of the budget that running instances may take at most, before those that wait leave memory: one in so many bytes.
 pub const HOT_ROWS_PART: u64 = 4;
+/// Rows are also evicted to keep the total below this percentage of the budget, which is less than the limit for new
+/// instances.
+const EVICTION_PERCENT: u64 = 80;
+/// Rows may always take the budget divided by this.
+const HOT_ROWS_DIVISOR_MAX: u64 = 16;
 /// So much more has to be free, in percent, before the broker tells that there is memory again: instances that come and go
 /// at the limit are no news.
 const RELIEF_PERCENT: u64 = 5;
@@ -165,7 +170,9 @@ fn taken_by_process() -> u64 {
 }
 
 /// What each of `partition_count` partitions may take of a budget: for new instances, and for what runs beyond that.
-fn room(budget: u64, taken: u64, partition_count: u64) -> MemoryRoom {
+/// `row_bytes` is the part of `taken` that is used by rows.
+fn room(budget: u64, taken: u64, row_bytes: u64, partition_count: u64) -> MemoryRoom {
+    let for_rows = (budget / 100 * EVICTION_PERCENT).saturating_sub(taken.saturating_sub(row_bytes));
     let for_new = budget / 100 * (100 - RESERVE_PERCENT);
     let share = |bytes: u64| usize::try_from(bytes / partition_count.max(1)).unwrap_or(usize::MAX);
     MemoryRoom {
@@ -173,7 +180,7 @@ fn room(budget: u64, taken: u64, partition_count: u64) -> MemoryRoom {
         beyond: share(budget.saturating_sub(taken.max(for_new))),
         for_running: share((budget / 100).saturating_mul(EXHAUSTED_PERCENT).saturating_sub(taken)),
         for_instance: usize::try_from(budget / INSTANCE_PART).unwrap_or(usize::MAX),
-        hot_rows: share(budget / HOT_ROWS_PART),
+        hot_rows: share(for_rows.clamp(budget / HOT_ROWS_DIVISOR_MAX, budget / HOT_ROWS_PART)),
     }
 }
 
@@ -226,7 +233,7 @@ impl MemoryWatch {
         let budget = &*self.budget;
         self.tell(partitions);
         let taken = budget.taken(by_process);
-        let room = room(budget.bytes, taken, partition_count as u64);
+        let room = room(budget.bytes, taken, budget.sum(|shard| &shard.by_use[0]), partition_count as u64);
         partitions.iter_mut().for_each(|partition| partition.set_memory_room(room));
         let is_near = taken > budget.bytes / 2;
         self.next_look_ns = now_ns + if is_near { INTERVAL_NEAR_NS } else { INTERVAL_NS };
@@ -320,17 +327,23 @@ mod tests {
     use super::*;
 
     #[test]
+    fn rows_are_evicted_when_other_uses_fill_the_budget() {
+        let hot_rows = |other: u64| room(1_600, other + 400, 400, 1).hot_rows;
+        assert_eq!([0, 880, 1_080, 1_500].map(hot_rows), [400, 400, 200, 100]);
+    }
+
+    #[test]
     fn new_instances_leave_a_part_of_the_budget_to_what_runs() {
         let check = |taken, for_new, beyond, for_running| {
             let expected = MemoryRoom { for_new, beyond, for_running, for_instance: 125, hot_rows: 125 };
-            assert_eq!(room(1_000, taken, 2), expected, "{taken} are taken");
+            assert_eq!(room(1_000, taken, taken, 2), expected, "{taken} are taken");
         };
         check(0, 450, 50, 525);
         check(800, 50, 50, 125);
         check(900, 0, 50, 75);
         check(960, 0, 20, 45);
         check(2_000, 0, 0, 0);
-        assert_eq!(room(1_000, 0, 0), room(1_000, 0, 1), "a broker without partitions");
+        assert_eq!(room(1_000, 0, 0, 0), room(1_000, 0, 0, 1), "a broker without partitions");
         assert_eq!([899, 900].map(|taken| is_full(1_000, taken, false)), [false, true]);
         assert_eq!([849, 850].map(|taken| is_full(1_000, taken, true)), [false, true]);
     }

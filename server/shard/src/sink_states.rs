@@ -9,7 +9,7 @@ use tidemill_partition::ColdFileSettings;
 use tidemill_partition::snapshot::{StoredState, next_on_disk};
 use tidemill_sinks::{Failure, OpenSink, Place, Present, Sink, TakeRecord};
 
-use super::data_directory::partition_path;
+use crate::partition_path;
 
 /// Rows of instances beyond so many bytes are not kept in memory while a state is told.
 const HOT_BYTES_MAX: usize = 32 << 20;

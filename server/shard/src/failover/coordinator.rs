@@ -11,7 +11,7 @@ use tidemill_partition::{FailoverVerdict, ReplicaReport, judge_failover};
 
 use super::status::{PartitionAction, PartitionPlan};
 use super::{CATALOG_PARTITION, FailoverHandle, FailoverPhase, FailoverStatus, Message, QueryId};
-use crate::shard::partition_moves::POLL_INTERVAL_NS;
+use crate::partition_moves::POLL_INTERVAL_NS;
 
 /// The lost zone must be silent for this many rounds. A report counts for as long.
 const SILENT_ROUND_COUNT: u32 = 30;
@@ -22,7 +22,7 @@ const ROUND_COUNT_MAX: u32 = 600;
 
 /// One failover.
 #[derive(Debug)]
-pub(in crate::shard) struct Coordinator {
+pub(crate) struct Coordinator {
     id: u64,
     handle: FailoverHandle,
     round: u32,
@@ -88,7 +88,7 @@ impl Coordinator {
         queries: &mut Vec<(u32, u32, Message)>,
     ) -> Result<Option<ClusterRow>, String> {
         let (placement, zone) = (view.catalog().placement(), status.request.lost_zone.clone());
-        let row = view.plan_failover(&placement, &zone)?;
+        let row = view.plan_failover(&placement, &zone).map_err(|error| error.to_string())?;
         let lost = placement.brokers_in_zone(&zone);
         if let Some(broker) = self.responding.first() {
             return Err(format!("the zone '{zone}' is not lost: broker {broker} is responding"));

@@ -1,28 +1,35 @@
-//! What runs on a shard: its partitions, frames in, frames out.
+//! The work of a shard, which the broker and the simulator share. [`BrokerShard`] drives the shard's partitions and routes
+//! their frames, and the [`reconciler`] decides which partitions each shard has.
 //!
-//! Rings into a shard: first one from each gateway thread, then one from each shard (itself included) for commands
-//! between partitions. Frames for partitions that are led elsewhere go on to their leaders' brokers, and the same
-//! frames come from there.
+//! A shard reads one ring from each gateway thread, and then one from each shard, including itself, for commands between
+//! partitions. A frame for a partition that another broker leads is forwarded to that broker.
 
 mod cluster;
 mod coalesced_heartbeats;
+mod congestion;
 mod cut;
 mod deletions;
+pub mod disk_space;
 mod failover;
 mod forwarded_requests;
 mod job_streams;
+pub mod memory;
 mod outbound;
 mod overflow_queue;
 mod partition_moves;
 mod peer_inbox;
 mod peer_routing;
 mod preferred_leaders;
+pub mod reconciler;
 mod scratch;
+mod sink_states;
 mod stream_credits;
 mod topics;
+pub mod wiring;
 mod workload;
 
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 
@@ -41,13 +48,13 @@ use crate::disk_space::DiskSpace;
 use crate::memory::MemoryWatch;
 pub use cluster::ShardClusterState;
 use cut::not_before;
-pub use cut::{CLOCK_DIFFERENCE_MS_MAX, CutStep, Standing};
 pub use failover::{FailoverHandle, FailoverPhase, FailoverRequest, FailoverStatus};
 pub use outbound::{Outbound, PASSED_FRAME_KIND, RequestOrigin, SEND_FRAME_KIND};
 pub use partition_moves::ClusterRequest;
 use peer_routing::ForwardError;
 pub use peer_routing::PeerRouting;
 use scratch::Scratch;
+pub use sink_states::WithStates;
 use stream_credits::StreamCredits;
 use tidemill_cluster::ClusterView;
 use tidemill_partition::{
@@ -60,6 +67,11 @@ pub use workload::Workload;
 const UNAVAILABLE: i32 = 14;
 /// gRPC's INTERNAL.
 const INTERNAL: i32 = 13;
+
+/// The directory of a partition within a data directory.
+pub fn partition_path(directory: &Path, partition_id: u32) -> PathBuf {
+    directory.join("partitions").join(partition_id.to_string())
+}
 
 /// One shard's application.
 pub struct BrokerShard {
@@ -193,9 +205,10 @@ impl BrokerShard {
     fn refuse_unavailable(&mut self, origin: RequestOrigin, partition_id: i32, request_id: i64) {
         let why = self.place_of(i64::from(partition_id));
         let why = why.and_then(|place| self.partitions[place].unavailable());
+        let is_loading = self.awaited.iter().any(|awaited| i64::from(*awaited) == i64::from(partition_id));
         let message = match why {
             Some(unavailable) => unavailable.to_string(),
-            None if self.awaited.iter().any(|awaited| i64::from(*awaited) == i64::from(partition_id)) => {
+            None if is_loading => {
                 format!(
                     "partition {partition_id} is still loading after a restart; see /health for its progress"
                 )
@@ -204,8 +217,8 @@ impl BrokerShard {
                 "partition {partition_id} is hosted by other brokers, and this broker cannot reach its leader"
             ),
         };
-        // A replica is here, so the partition has a leader again soon, unless too few others are there.
-        let transient = why.is_some();
+        // An election or a new connection takes a moment, whether or not this broker has a replica.
+        let transient = !is_loading;
         let frame = RefusalFrame { request_id, code: UNAVAILABLE, message: &message, transient, moved_to: 0 };
         self.refuse(origin, partition_id, &frame);
     }

@@ -7,18 +7,18 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tidemill_backup::limits::ARCHIVE_LOG_BYTES_MAX;
-use tidemill_backup::{BackupError, LogStream, Mark, Progress, Store, Stored, keep_marks, marks_of};
 use tidemill_cluster::ClusterView;
+use tidemill_cluster::cut::CLOCK_DIFFERENCE_MS_MAX;
 use tidemill_core::metrics::{Gauge, Registry};
 use tidemill_core::time::Clock;
 use tidemill_journal::JournalHandle;
 use tidemill_sinks::{Duty, Failure, JournalSink, OnLag, OpenSink, Place, Setup, Sink, place_after};
 
-use crate::shard::CLOCK_DIFFERENCE_MS_MAX;
+use crate::limits::ARCHIVE_LOG_BYTES_MAX;
+use crate::{BackupError, LogStream, Mark, Progress, Store, Stored, keep_marks, marks_of};
 
 /// The length of a round. If a cluster is destroyed, this much of its log may be lost.
-pub(crate) const ARCHIVE_INTERVAL: Duration = Duration::from_secs(5);
+pub const ARCHIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// The maximum age of a listing of the store, and the longest pause after a failure, in milliseconds.
 const REFRESH_MS: u64 = 60_000;
 /// The lack of a backup is logged when it has lasted this long, in milliseconds.

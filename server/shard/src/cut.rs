@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use serde::{Deserialize, Serialize};
+use tidemill_cluster::cut::{CLOCK_DIFFERENCE_MS_MAX, CutStep, Standing};
 use tidemill_core::shard::Context;
 use tidemill_core::time::{Now, Timestamp};
 use tidemill_record::TopicStage;
@@ -18,10 +18,6 @@ const HELD_COUNT_MAX: usize = 4096;
 /// Bytes of those commands.
 const HELD_BYTES_MAX: usize = 16 << 20;
 
-/// Clocks of brokers may differ by so much, ms. Beyond that, a restore to a moment may find a command of another partition
-/// that was never sent there.
-pub const CLOCK_DIFFERENCE_MS_MAX: i64 = 1000;
-
 /// The time at which a command of another partition is processed: not before it was sent. So whoever cuts the logs of all
 /// partitions at one time finds no command without the entry that has sent it.
 pub(super) fn not_before(now: Now, sent_ms: i64) -> Now {
@@ -29,37 +25,6 @@ pub(super) fn not_before(now: Now, sent_ms: i64) -> Now {
     // A clock that is further ahead is wrong, or was set by a test.
     let is_near = (1..=CLOCK_DIFFERENCE_MS_MAX).contains(&ahead_ms);
     if is_near { Now { wall: Timestamp(sent_ms), ..now } } else { now }
-}
-
-/// A step of a cut. The number tells one cut from another.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum CutStep {
-    /// From now on commands of other partitions wait.
-    Hold(u64),
-    /// While they have waited ever since, each partition that is led here marks its log.
-    Mark(u64),
-    /// They need not wait any longer.
-    Release(u64),
-}
-
-/// How a partition that is led here stands after a step.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Standing {
-    /// The partition.
-    pub partition: u32,
-    /// Its leader's term.
-    pub term: u64,
-    /// The mark; 0 without one.
-    pub index: u64,
-    /// The mark's chain value.
-    pub chain: u64,
-    /// Up to where the log is committed.
-    pub committed: u64,
-    /// How often the catalog has created or deleted a range of partitions, and the last change of the cluster. Only
-    /// partition 1 has this.
-    pub catalog: Option<(u64, u64)>,
 }
 
 /// Commands that wait.

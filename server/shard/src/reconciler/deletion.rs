@@ -6,7 +6,7 @@ use std::sync::mpsc::{Receiver, TryRecvError, channel};
 use tidemill_cluster::Topic;
 
 use super::{Environment, Reconciler};
-use crate::shard::ShardOrder;
+use crate::ShardOrder;
 
 fn deleted_partitions(topics: &[Topic]) -> impl Iterator<Item = u32> {
     topics.iter().filter(|topic| topic.is_deleted()).flat_map(Topic::range)

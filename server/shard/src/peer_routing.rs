@@ -136,7 +136,7 @@ impl PeerRouting {
     pub fn preconnect(&mut self) {
         for node in &self.reachable {
             if !self.hub.is_connected(*node) && self.hub.waiting_bytes(*node) == 0 {
-                let _ = self.hub.send(*node, 0, PeerFrameKind::Preconnect.number(), &[]);
+                let _ = self.hub.send(*node, 0, PeerFrameKind::Ping.number(), &[]);
             }
         }
     }

@@ -21,7 +21,7 @@ use tidemill_engine::EngineConfig;
 use tidemill_journal::JournalHandle;
 use tidemill_partition::{ConsensusSettings, PartitionSettings};
 
-use crate::shard::{OpenedLog, ShardOrder};
+use crate::{OpenedLog, ShardOrder};
 pub use founding::Founding;
 
 /// The storage, shards and log consumers of a broker. An error is a reason for the operator, and the call is repeated.

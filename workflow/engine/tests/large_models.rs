@@ -1,0 +1,74 @@
+//! The budget of a deployment grows with its size, and warnings reach its client.
+
+use serde_json::json;
+use tidemill_engine::limits::INLINE_MODEL_BYTES;
+use tidemill_engine::{Command, MemoryLimits};
+use tidemill_feel::limits::EVALUATION_BYTES_MAX;
+use tidemill_record::{RecordView, RejectionType};
+
+use crate::common::cluster::Cluster;
+use crate::common::harness::Harness;
+use crate::common::paths::{file, path};
+
+/// Deploys a process with this many tasks, and returns the response.
+fn deploy(harness: &mut Harness, count: usize, attributes: &str) -> (RejectionType, String) {
+    let tasks = (0..count).map(|at| format!("<bpmn:task id='t{at}' {attributes}/>")).collect();
+    harness.deploy_bytes(&[file("p", &[path("start end"), tasks])]);
+    let response = harness.answers.last().expect("a response");
+    (response.rejection_type, response.reason.clone())
+}
+
+#[test]
+fn a_process_with_the_maximal_number_of_elements_runs() {
+    let mut harness = Harness::new();
+    assert_eq!(deploy(&mut harness, 99_990, ""), (RejectionType::NullVal, String::new()));
+    let instance = harness.create("p", json!({}));
+    assert!(harness.is_completed(instance));
+}
+
+#[test]
+fn free_memory_bounds_the_models_of_a_deployment() {
+    let mut harness = Harness::new();
+    harness.engine.set_memory_limits(MemoryLimits { free_bytes: 10 << 20, ..MemoryLimits::NONE });
+    assert_eq!(deploy(&mut harness, 19_000, "").0, RejectionType::NullVal);
+    let bytes = harness.engine.compiled_bytes();
+    assert!((EVALUATION_BYTES_MAX / 2..EVALUATION_BYTES_MAX * 5 / 4).contains(&bytes), "{bytes}");
+    let (rejection, reason) = deploy(&mut harness, 21_000, "");
+    assert!(
+        rejection == RejectionType::InvalidArgument && reason.ends_with("raise --memory"),
+        "{reason:.300}"
+    );
+}
+
+#[test]
+fn the_response_has_a_limited_number_of_warnings() {
+    let (rejection, warnings) = deploy(&mut Harness::new(), 30, "zeebe:colour='red'");
+    let lines: Vec<&str> = warnings.lines().collect();
+    assert_eq!(
+        (rejection, lines.len(), lines[20]),
+        (RejectionType::NullVal, 21, "Further warnings are omitted")
+    );
+    assert_eq!(
+        lines[0],
+        "'p.bpmn', element 't0': The unknown attribute 'zeebe:colour' of 'bpmn:task' is ignored"
+    );
+}
+
+/// If it waited, the deletion of its process could overtake it.
+#[test]
+fn a_resent_deployment_does_not_wait_for_the_compiler() {
+    let mut cluster = Cluster::new(2, 1);
+    cluster.partitions[0].deploy_bytes(&[file("p", &[path("start end"), " ".repeat(INLINE_MODEL_BYTES)])]);
+    let (_, bytes) = cluster.partitions[0].sent[0].clone();
+    let (record, _) = RecordView::read(&bytes).unwrap();
+    let waits = |cluster: &mut Cluster| {
+        let engine = &mut cluster.partitions[1].engine;
+        engine.defer_compilation(true);
+        let waits = engine.needs_parsing(&Command::from_record(&record));
+        engine.defer_compilation(false);
+        waits
+    };
+    assert!(waits(&mut cluster));
+    cluster.deliver();
+    assert!(!waits(&mut cluster));
+}
