@@ -25,12 +25,14 @@ def processor_of(file: pathlib.Path) -> str:
     return MACHINES[machine]
 
 
-def build(release: Release, processor: str, profile: str) -> pathlib.Path:
+def build(release: Release, processor: str, profile: str, flags: list[str]) -> pathlib.Path:
     """Builds the binary, which says of which commit it is also where the source has no history."""
     target = TARGETS[processor]
     is_native = run("rustc", "-vV").split("host: ")[1].split()[0] == target
     command = [release.root / "build", profile, *([] if is_native else [target])]
-    if subprocess.run(command, env={**os.environ, "TIDEMILL_COMMIT": release.commit}).returncode != 0:
+    encoded = "\x1f".join([*os.environ.get("RUSTFLAGS", "").split(), *flags])
+    environment = {**os.environ, "TIDEMILL_COMMIT": release.commit, "CARGO_ENCODED_RUSTFLAGS": encoded}
+    if subprocess.run(command, env=environment).returncode != 0:
         fail(f"the build for {target} failed")
     folder = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", release.root / "target"))
     return folder / (profile if is_native else f"{target}/{profile}/packed") / "tidemill"
