@@ -7,9 +7,10 @@ import sys
 import tempfile
 
 from tests.harness import Suite, expect
-from tests.runner.main import matching, summarize, with_dependencies
+from tests.runner import rotation
+from tests.runner.main import matching, summarize
 from tests.runner.scheduler import Scheduler
-from tests.runner.step import Step, Tier
+from tests.runner.step import Step, Tier, with_dependencies
 from tests.runner.steps import all_steps
 
 suite = Suite("runner")
@@ -19,17 +20,17 @@ def shell(script, name="step", **fields):
     return Step(name, Tier.QUICK, ["sh", "-c", script], **fields)
 
 
-def run(*steps, is_ci=False):
+def run(*steps, is_ci=False, has_shared=True):
     """The exit code and the output lines of a run."""
     output = io.StringIO()
     with tempfile.TemporaryDirectory() as logs, contextlib.redirect_stdout(output):
         results = Scheduler(pathlib.Path(logs), cores=2).run(steps)
-        code = summarize(results, {step.name for step in steps}, is_ci)
+        code = summarize(results, {step.name for step in steps}, is_ci, has_shared)
     return code, output.getvalue().splitlines()
 
 
-def check(steps, code, totals, is_ci=False):
-    found, lines = run(*steps, is_ci=is_ci)
+def check(steps, code, totals, is_ci=False, has_shared=True):
+    found, lines = run(*steps, is_ci=is_ci, has_shared=has_shared)
     expect((found, lines[-1]) == (code, totals), repr((found, lines)))
 
 
@@ -67,6 +68,23 @@ def skips():
     ]
     check(steps, 0, "2 passed, 0 failed, 5 skipped")
     check(steps, 1, "2 passed, 5 failed, 0 skipped", is_ci=True)
+
+
+@suite.check("CI accepts a skip for the optional test data only if that data is absent")
+def optional_data():
+    corpus = shell("echo 'SKIP a test: needs ../shared/conformance'")
+    check([corpus], 0, "0 passed, 0 failed, 1 skipped", is_ci=True, has_shared=False)
+    check([corpus], 1, "0 passed, 1 failed, 0 skipped", is_ci=True)
+    check([shell("true", needs=["no-such-program"])], 1, "0 passed, 1 failed, 0 skipped", is_ci=True, has_shared=False)
+
+
+@suite.check("consecutive rotations run every step, and each runs the crash tests and the stored data")
+def rotations():
+    steps = all_steps()
+    always, count = matching(steps, ["all"]), max(len(rotation.shares(steps)), len(matching(steps, ["fuzz"])))
+    rotated = {name for number in range(1000, 1000 + count) for name in rotation.select(steps, number)}
+    expect(always | rotated == matching(steps, ["release"]), matching(steps, ["release"]) - always - rotated)
+    expect(matching(steps, ["kills", "crash", "compat"]) <= always, "a crash or compatibility step is rotated")
 
 
 @suite.check("a failed seed is printed last")

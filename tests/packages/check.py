@@ -276,7 +276,8 @@ def emulated(out, processor):
 
 def main(out, binary=None):
     """Runs all checks, of the binary if there is one; the exit code."""
-    checks = (archive, deb, rpm, service, image, emulated)
+    # The packages of a single binary have no other architecture to emulate.
+    checks = (archive, deb, rpm, service, image, *([] if binary else [emulated]))
     tools = ["debootstrap", *(["go"] if binary else [])]
     if os.geteuid() != 0 or not all(map(shutil.which, tools)):
         print(f"packages: 0 passed, 0 failed, {len(checks)} skipped (they need root, {' and '.join(tools)})")

@@ -1,6 +1,6 @@
 """Builds and runs the Rust test programs.
 
-All commands select the same features as `./build dev`, so nothing is compiled twice. The programs run without Cargo,
+All commands select the same features as `./build test`, so nothing is compiled twice. The programs run without Cargo,
 which would wait for its lock while another step builds.
 
   python3 -m tests.runner.cargo build

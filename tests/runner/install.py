@@ -16,6 +16,8 @@ from pathlib import Path
 from .step import ROOT, TARGET
 
 TOOLS = TARGET / "tools"
+# The commits of all releases, oldest first.
+RELEASES = {"0.1": "0f8f9bc", "0.2": "c77c8da", "0.3": "1361f0b"}
 LINTERS = TOOLS / "linters"
 # The runner appends these to the PATH.
 PROGRAM_DIRECTORIES = [TOOLS / name / "bin" for name in ("moto", "deny", "helm", "prometheus/usr")]
@@ -169,15 +171,19 @@ def mcp_clients() -> None:
     (prefix / "installed").touch()
 
 
+def check_out(commit: str, directory: Path) -> None:
+    archive = subprocess.run(["git", "archive", commit], cwd=ROOT, stdout=subprocess.PIPE, check=True)
+    # With the current time on all files, Cargo does not reuse another release's crates.
+    subprocess.run(["tar", "-x", "--touch", "-C", directory], input=archive.stdout, check=True)
+
+
 def release(commit: str) -> None:
     """Builds an earlier release from the repository's history, without optimisation."""
     binary, build = TOOLS / "releases" / commit, TOOLS / "releases" / "build"
     if binary.exists():
         return
     with tempfile.TemporaryDirectory() as source:
-        archive = subprocess.run(["git", "archive", commit], cwd=ROOT, stdout=subprocess.PIPE, check=True)
-        # With the current time on all files, Cargo does not reuse another release's crates.
-        subprocess.run(["tar", "-x", "--touch", "-C", source], input=archive.stdout, check=True)
+        check_out(commit, Path(source))
         settings = {"CARGO_TARGET_DIR": str(build), "CARGO_PROFILE_DEV_DEBUG": "false", "CARGO_INCREMENTAL": "0"}
         command = ["cargo", "build", "--locked", "--workspace", "--bin", "tidemill"]
         subprocess.run(command, cwd=source, env={**os.environ, **settings}, check=True)

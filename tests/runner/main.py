@@ -2,12 +2,13 @@
 
   ./test                  one build, all crates' tests with few seeds, and a real client against a real broker
   ./test all              adds linters, all clients, the browser, clusters, the simulator, loom and compatibility
-  ./test release          adds the optimised build, instruction counts, packages and upgrades from earlier releases
+  ./test release          adds slow steps, fuzzing, the optimised build, packages and upgrades from earlier releases
+  ./test ci               `all`, and the share of `release` that the current commit selects
   ./test STEP...          these steps, or those that start with "STEP/"; `./test release --list` prints all names
   ./test -p CRATE [NAME]  the tests of one crate (engine, gateway, cli, ...) whose names contain NAME
 
-A step that needs something this machine lacks is skipped and listed. With CI=true, a skip is a failure.
-The logs are in target/test-logs.
+A step that needs something this machine lacks is skipped and listed. With CI=true, a skip is a failure,
+unless the optional test data in ../shared is absent. The logs are in target/test-logs.
 """
 
 import argparse
@@ -17,11 +18,11 @@ import signal
 import sys
 from collections.abc import Mapping, Sequence
 
-from . import cargo
+from . import cargo, rotation
 from .install import PROGRAM_DIRECTORIES
 from .scheduler import Scheduler
-from .step import TARGET, Result, Step, Tier
-from .steps import all_steps
+from .step import SHARED, SHARED_NAME, TARGET, Result, Step, Tier, with_dependencies
+from .steps import all_steps, optimised
 
 TIERS = {tier.name.lower(): tier for tier in Tier}
 
@@ -40,25 +41,19 @@ def matching(steps: Sequence[Step], words: Sequence[str]) -> set[str]:
     return names
 
 
-def with_dependencies(steps: Sequence[Step], names: set[str]) -> list[Step]:
-    by_name = {step.name: step for step in steps}
-    while added := {name for selected in names for name in by_name[selected].after} - names:
-        names = names | added
-    return [step for step in steps if step.name in names]
-
-
-def summarize(results: Mapping[str, Result], checks: set[str], is_ci: bool) -> int:
+def summarize(results: Mapping[str, Result], checks: set[str], is_ci: bool, has_shared: bool) -> int:
     """Prints the skips, the failures, the totals and finally the failed seeds. Returns the exit code."""
     skips = [skip for name, result in results.items() if name in checks for skip in result.skips]
     passed = sum(result.passed for result in results.values())
     failed = sum(result.failed for result in results.values())
+    forbidden = [skip for skip in skips if is_ci and (has_shared or f": needs {SHARED_NAME}" not in skip)]
     print()
     for skip in skips:
-        print(f"{'FAIL (skipped in CI)' if is_ci else 'SKIP'} {skip}")
+        print(f"{'FAIL (skipped in CI)' if skip in forbidden else 'SKIP'} {skip}")
     for name, result in results.items():
         if result.failed:
             print(f"FAIL {name}")
-    failed, skipped = (failed + len(skips), 0) if is_ci else (failed, len(skips))
+    failed, skipped = failed + len(forbidden), len(skips) - len(forbidden)
     print(f"{passed} passed, {failed} failed, {skipped} skipped")
     if seeds := [seed for result in results.values() for seed in result.failed_seeds]:
         print("\nThe simulator found a fault. Fix it, and add its line to tests/seeds:", *seeds, sep="\n")
@@ -69,6 +64,7 @@ def main() -> int:
     parser = argparse.ArgumentParser("./test", description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("selection", nargs="*", default=["quick"], metavar="TIER|STEP")
     parser.add_argument("--except", dest="excluded", nargs="+", default=[], metavar="TIER|STEP", help="omit these")
+    parser.add_argument("--rotation", type=int, metavar="N", help="for `ci`: select the share by N instead of the commit")
     parser.add_argument("--list", action="store_true", help="print the selected steps instead of running them")
     parser.add_argument("--verbose", action="store_true", help="also print the output of steps that pass")
     parser.add_argument("-p", dest="crate", nargs=argparse.REMAINDER, help="CRATE [--lib | --test TARGET] [NAME]")
@@ -79,7 +75,16 @@ def main() -> int:
         return cargo.test_one_crate(options.crate)
 
     steps = all_steps()
-    checks = matching(steps, options.selection) - matching(steps, options.excluded)
+    checks = matching(steps, ["all" if word == "ci" else word for word in options.selection])
+    if "ci" in options.selection:
+        number = rotation.number_of_commit() if options.rotation is None else options.rotation
+        share = rotation.runnable(rotation.select(steps, number))
+        print(f"./test ci --rotation {number} adds: {' '.join(share)}", flush=True)
+        checks |= set(share)
+        os.environ.setdefault("FUZZ_SEED", str(number))
+    elif "TEST_BINARY" not in os.environ:
+        steps = [optimised(step) if step.prefers_optimised else step for step in steps]
+    checks -= matching(steps, options.excluded)
     if options.list:
         for step in steps:
             if step.name in checks and step.tier is not None:
@@ -92,4 +97,4 @@ def main() -> int:
         signal.signal(number, lambda received, _: sys.exit(128 + received))
     scheduler = Scheduler(TARGET / "test-logs", len(os.sched_getaffinity(0)), options.verbose)
     results = scheduler.run(with_dependencies(steps, checks))
-    return summarize(results, checks, os.environ.get("CI") == "true")
+    return summarize(results, checks, os.environ.get("CI") == "true", SHARED.exists())

@@ -10,7 +10,8 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
-SHARED = ROOT.parent / "shared"
+# Corpora and recorded cases that cannot be published with the project. A skip for their absence says "needs ../shared".
+SHARED, SHARED_NAME = ROOT.parent / "shared", "../shared"
 
 # The summary lines of the Python suites, of ../shared's runner and of Rust test programs.
 TALLY = re.compile(r"^(?:[^:\n]*: )?(\d+) passed, (\d+) failed(?:, (\d+) skipped)?", re.MULTILINE)
@@ -44,10 +45,19 @@ class Step:
     cores: float = 1.0
     environment: Mapping[str, str] = field(default_factory=dict)
     seconds_max: int = 1800
+    # It uses the optimised binary, except in CI, which has no time to build one for it.
+    prefers_optimised: bool = False
 
     def missing(self) -> list[str]:
         """The requirements that this machine does not meet."""
-        return [str(need) for need in self.needs if not is_available(need)]
+        return [SHARED_NAME if need == SHARED else str(need) for need in self.needs if not is_available(need)]
+
+
+def with_dependencies(steps: Sequence[Step], names: set[str]) -> list[Step]:
+    by_name = {step.name: step for step in steps}
+    while added := {name for selected in names for name in by_name[selected].after} - names:
+        names = names | added
+    return [step for step in steps if step.name in names]
 
 
 def is_available(need: str | Path) -> bool:

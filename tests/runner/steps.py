@@ -6,7 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from . import cargo
-from .install import TOOLS
+from .install import RELEASES, TOOLS
 from .step import ROOT, SHARED, TARGET, Step, Tier
 
 QUICK, ALL, RELEASE = Tier.QUICK, Tier.ALL, Tier.RELEASE
@@ -27,7 +27,13 @@ CLIENT_NEEDS = {
 CONSOLE = "server/console/web"
 # Built by itself, because it enables more features of libraries that the broker uses.
 FUSE_FILESYSTEM = ["-p", "tidemill-forgetful", "--features", "mount"]
-EARLIER_RELEASES = {"0.1": "0f8f9bc", "0.2": "c77c8da"}
+# The previous release's steps that test its API, its clients and its command line.
+PREVIOUS_STEPS = {
+    "clients": [f"clients/{name}" for name in CLIENT_NEEDS],
+    "cli": ["verbs", "cli_commands", "dev", "topics/auto", "dashboards", "sinks/basics", "cluster/identities", "backups"],
+    "api": ["records/auto", "features", "tenant_jobs", "batches", "selection", "search_filters", "isolation", "history/auto",
+            "bad-input/auto", "protocols"],
+}
 
 
 def module(name: str, *arguments: str) -> list[str]:
@@ -47,17 +53,29 @@ def suite(
     return Step(name, ALL, command, ["build", "install/python", *after], needs, cores)
 
 
+def slow(step: Step) -> Step:
+    """The same step in the release tier."""
+    return replace(step, tier=RELEASE, prefers_optimised=True)
+
+
 def optimised(step: Step) -> Step:
-    """The same step in the release tier, on the optimised binary."""
+    """The same step in the release tier, on the optimised binary even in CI."""
     after = ["release-build" if name == "build" else name for name in step.after]
-    environment = {"TEST_BINARY": str(RELEASE_BINARY)}
-    return replace(step, tier=RELEASE, after=after, environment=environment)
+    command = [RELEASE_BINARY if word == BINARY else word for word in step.command]
+    environment = {**step.environment, "TEST_BINARY": str(RELEASE_BINARY)}
+    return replace(step, tier=RELEASE, command=command, after=after, environment=environment)
+
+
+def seed_ranges(seeds: range, count: int) -> Iterator[tuple[int, int, int]]:
+    """Divides a long run into parts that fit into CI. Yields each part's number, its first seed and its end."""
+    for part in range(count):
+        yield part + 1, seeds.start + len(seeds) * part // count, seeds.start + len(seeds) * (part + 1) // count
 
 
 def preparations() -> Iterator[Step]:
     yield Step("install/python", None, ["tests/clients/run.sh", "install", "python"], cores=0.2)
     yield Step("install/crates", None, module("install", "crates"), cores=0.2)
-    yield Step("build", None, ["./build", "dev"], ["install/crates"], cores=2, seconds_max=3600)
+    yield Step("build", None, ["./build", "test"], ["install/crates"], cores=2, seconds_max=3600)
     yield Step("build-tests", None, module("cargo", "build"), ["build"], cores=2, seconds_max=3600)
     for name, needs in {**CLIENT_NEEDS, "provider": ["java", "mvn", "unzip"]}.items():
         if name != "python":
@@ -94,7 +112,7 @@ def clients() -> Iterator[Step]:
     for name in CLIENT_NEEDS:
         if name != "python":
             step = client(f"portable/{name}", ["--io", "portable"], name)
-            yield optimised(step)
+            yield slow(step)
 
 
 def examples() -> Iterator[Step]:
@@ -115,13 +133,13 @@ def history_oracle(name: str, *arguments: str) -> Step:
 
 
 def broker_suites() -> Iterator[Step]:
-    yield suite("kills", "broker.kills", "--kills", "14", cores=0.8)
+    yield suite("kills", "broker.kills", "--kills", "20", cores=0.8)
     yield suite("cluster/quick", "cluster.run", "--seconds", "5", "quick", cores=1)
     yield suite("backups", "broker.backups", after=["install/moto"])
     yield suite("backup-topics/quick", "broker.backup_topics", "a deleted", cores=0.3)
-    yield optimised(suite("backup-topics/long", "broker.backup_topics", "grows", "standby cluster"))
+    yield slow(suite("backup-topics/long", "broker.backup_topics", "grows", "standby cluster"))
     yield suite("standby/quick", "broker.standby", "a cluster", "each flush", needs=["strace"])
-    yield optimised(
+    yield slow(
         suite("standby/long", "broker.standby", "a single", "a bucket", needs=["root", "ip"], after=["install/moto"])
     )
     yield suite("logins", "broker.logins", after=["install/provider"], cores=0.8)
@@ -152,7 +170,7 @@ def broker_suites() -> Iterator[Step]:
     yield suite("parallel", "broker.parallel", cores=0.6)
     for name in ("verbs", "cli_commands", "dev", "tenant_jobs", "dashboards", "batches", "selection", "search_filters", "isolation", "memory"):
         yield suite(name, f"broker.{name}")
-    for name in ("ad_hoc", "conditional_events", "context", "jobs", "suspension", "task_listeners"):
+    for name in ("ad_hoc", "conditional_events", "context", "deployments", "jobs", "suspension", "task_listeners"):
         yield suite(f"features/{name}", f"broker.{name}")
     yield suite("features/rest_connector", "broker.rest_connector", needs=["openssl"])
     yield suite("features/webhooks", "broker.webhooks", needs=["openssl"])
@@ -175,7 +193,7 @@ def broker_suites() -> Iterator[Step]:
     yield suite("alerts", "packages.alerts", after=["install/promtool"])
     yield suite("deployment", "packages.deployment", after=["install/helm"], needs=["openssl", "unshare"])
     fuse: list[str | Path] = ["root", Path("/dev/fuse")]
-    build = ["cargo", "build", "--locked", *FUSE_FILESYSTEM]
+    build = ["cargo", "build", "--locked", "--profile", "test", *FUSE_FILESYSTEM]
     yield Step("build-forgetful", None, build, ["build"], fuse)
     for name, more in (("power-loss", []), ("power-loss-unflushed", ["--flush-off"])):
         step = suite(f"crash/{name}", "broker.crash", "--forget", "--rounds", "3", *more, after=["build-forgetful"])
@@ -195,19 +213,21 @@ def compatibility() -> Iterator[Step]:
     yield suite("compat/grown", "released.grown", cores=0.3)
     yield shared("compat/data", "compat/check.py")
     yield shared("compat/stores", "compat/stores.py")
-    for release, commit in EARLIER_RELEASES.items():
+    for release, commit in RELEASES.items():
         yield shared(f"compat/cli/{release}", "compat/cli.py", SHARED / "compat" / f"{commit}.cli")
-    yield shared("compat/http", "compat/http_surface.py", SHARED / "compat" / f"{EARLIER_RELEASES['0.2']}.http")
+        if release != "0.1":
+            yield shared(f"compat/http/{release}", "compat/http_surface.py", SHARED / "compat" / f"{commit}.http")
     # One case compares times, which is meaningful only for an optimised binary.
     timed = SHARED / "findings" / "multi_instance_quadratic.py"
     yield shared("findings/fixed", "findings/run.py", *sorted(set(timed.parent.glob("*.py")) - {timed}))
     yield shared("findings/engine", "findings/run.py", timed.parent / "engine")
-    # One case has the chart's former host names built in. The `deployment` step tests the current ones.
-    safety = sorted(path for path in timed.parent.glob("safety/*.py") if path.stem != "chart_wildcard")
-    history = sorted(timed.parent.glob("history/*.py"))
-    for name, paths in (("timed", [timed]), ("safety", safety), ("history", history)):
-        command: list[str | Path] = [PYTHON, timed.parent / "run.py", RELEASE_BINARY, *paths]
-        yield Step(f"findings/{name}", RELEASE, command, ["release-build", "install/helm"], [SHARED], cores=2)
+    yield optimised(shared("findings/timed", "findings/run.py", timed))
+    for name in ("safety", "history"):
+        step = shared(f"findings/{name}", "findings/run.py", timed.parent / name)
+        yield slow(replace(step, after=["build", "install/helm"], cores=2))
+    for name, steps in PREVIOUS_STEPS.items():
+        command: list[str | Path] = [*module("previous_release"), BINARY, *steps]
+        yield slow(Step(f"previous/{name}", ALL, command, ["build"], ["git"], cores=1.5))
 
 
 def simulations() -> Iterator[Step]:
@@ -226,18 +246,18 @@ def simulations() -> Iterator[Step]:
             runs[f"regression/{number}"] = line.removeprefix("tidemill sim ")
     for name, arguments in runs.items():
         yield Step(f"simulator/{name}", ALL, ["nice", BINARY, "sim", *arguments.split()], ["build"])
-    long_runs = {
-        "full": "--full --seeds 5..51",
-        "short": "--seeds 41..241 --seconds 5",
-        "crash-everywhere": "--scenario crash-everywhere --seed 1",
-        "fresh": "--full --fresh 30",
-        "cluster-changes": "--scenario cluster-changes --seeds 1..201 --seconds 10",
-        "zone-failover": "--scenario zone-failover --seeds 1..101 --seconds 6",
-        "backup-restore": "--scenario backup-restore --seeds 1..501 --seconds 8",
-    }
+    long_runs = {"crash-everywhere": "--scenario crash-everywhere --seed 1"}
+    long_runs |= {f"fresh/{part}": "--full --fresh 15" for part in (1, 2)}
+    for name, arguments, seeds, count in (
+        ("full", "--full", range(5, 51), 2),
+        ("short", "--seconds 5", range(41, 241), 1),
+        ("cluster-changes", "--scenario cluster-changes --seconds 10", range(1, 201), 4),
+        ("zone-failover", "--scenario zone-failover --seconds 6", range(1, 101), 2),
+        ("backup-restore", "--scenario backup-restore --seconds 8", range(1, 501), 4),
+    ):
+        long_runs |= {f"{name}/{part}": f"{arguments} --seeds {first}..{end}" for part, first, end in seed_ranges(seeds, count)}
     for name, arguments in long_runs.items():
-        command: list[str | Path] = ["nice", RELEASE_BINARY, "sim", *arguments.split()]
-        yield Step(f"simulator-long/{name}", RELEASE, command, ["release-build"])
+        yield slow(Step(f"simulator-long/{name}", ALL, ["nice", BINARY, "sim", *arguments.split()], ["build"]))
     for fault in ("skip-undo", "acknowledge-before-quorum", "retry-after-hand-over", "apply-twice"):
         arguments = f"--sabotage {fault} --seeds 1..201 --seconds 20 --brokers 3"
         yield Step(f"sabotage/{fault}", ALL, ["nice", BINARY, "sim", *arguments.split()], ["build"])
@@ -245,10 +265,11 @@ def simulations() -> Iterator[Step]:
     yield Step("seeds/raft", ALL, raft, ["build-tests"], environment={"SEEDS": "5000"})
     engine = ["nice", *module("cargo", "run", "engine", "--test", "engine", "properties::")]
     yield Step("seeds/engine", ALL, engine, ["build-tests"], environment={"SEEDS": "25"})
-    processes = ["nice", *module("cargo", "run", "engine", "--test", "engine", "random_processes::")]
-    yield Step("seeds/processes", RELEASE, processes, ["build-tests"], environment={"SEEDS": "20000"})
-    growth = ["nice", *module("cargo", "run", "engine", "--test", "engine", "growth::messages")]
-    yield Step("seeds/growth", RELEASE, growth, ["build-tests"], environment={"SEEDS": "500"})
+    for name, tests, last, count in (("processes", "random_processes::", 20_000, 4), ("growth", "growth::messages", 500, 2)):
+        command = ["nice", *module("cargo", "run", "engine", "--test", "engine", tests)]
+        for part, first, end in seed_ranges(range(1, last + 1), count):
+            environment = {"FIRST_SEED": str(first), "SEEDS": str(end - 1)}
+            yield Step(f"seeds/{name}/{part}", RELEASE, command, ["build-tests"], environment=environment)
     replicas = ["nice", *module("cargo", "run", "partition", "--test", "replicas")]
     yield Step("seeds/replicas", ALL, replicas, ["build-tests"], environment={"TIDEMILL_SEEDS": "120"})
 
@@ -286,28 +307,39 @@ def release_checks() -> Iterator[Step]:
     yield Step("instructions", RELEASE, instructions, ["release-build"], ["valgrind"])
     packages: list[str | Path] = [PYTHON, "-m", "tests.packages.check", RELEASE_BINARY]
     yield Step("packages", RELEASE, packages, ["release-build"], ["root", "debootstrap", "go"])
-    yield optimised(suite("rolling-restart", "packages.rolling_upgrade"))
-    yield optimised(suite("rest-connector-kills", "broker.rest_connector", "--kills", "50", "kills"))
-    yield optimised(suite("rest-connector-inputs", "broker.rest_connector", "--models", "1000", "generated"))
+    yield slow(suite("rolling-restart", "packages.rolling_upgrade"))
+    yield slow(suite("rest-connector-kills", "broker.rest_connector", "--kills", "50", "kills"))
+    yield slow(suite("rest-connector-inputs", "broker.rest_connector", "--models", "1000", "generated"))
     yield optimised(suite("idle-memory", "broker.start_stop", "restart"))
-    yield optimised(history_oracle("history-oracle-long", "--seeds", "0..2000"))
-    yield optimised(history_oracle("history-oracle-postgres-long", "--postgres", "--seeds", "0..200"))
-    # Checking the records of an optimised broker takes much longer than writing them.
-    yield replace(optimised(suite("cluster/full", "cluster.run", "--seconds", "5", cores=1.5)), seconds_max=3600)
-    yield optimised(suite("cluster/identities-long", "cluster.identities", "--kills", "30"))
-    yield optimised(suite("cluster/topics", "cluster.topics", cores=1))
-    yield optimised(suite("cluster/regions", "cluster.regions", needs=["root", "ip"], cores=1))
-    for release, commit in EARLIER_RELEASES.items():
+    for part, first, end in seed_ranges(range(2000), 5):
+        yield slow(history_oracle(f"history-oracle-long/{part}", "--seeds", f"{first}..{end}"))
+    yield slow(history_oracle("history-oracle-postgres-long", "--postgres", "--seeds", "0..200"))
+    for part in (1, 2, 3):
+        yield slow(suite(f"cluster/full/{part}", "cluster.run", "--seconds", "5", "--share", f"{part}/3", cores=1.5))
+    yield slow(suite("cluster/identities-long", "cluster.identities", "--kills", "30"))
+    yield slow(suite("cluster/topics", "cluster.topics", cores=1))
+    yield slow(suite("cluster/regions", "cluster.regions", needs=["root", "ip"], cores=1))
+    for release, commit in RELEASES.items():
         install = f"install/release-{release}"
         yield Step(install, None, module("install", "release", commit), needs=["git"], cores=2, seconds_max=3600)
         old = TOOLS / "releases" / commit
-        yield optimised(
+        yield slow(
             suite(f"upgrade/{release}", "cluster.run", "upgrade", "--old", old, after=[install], cores=1)
         )
         if release == "0.2":
-            yield optimised(suite("upgrade/identities", "cluster.identities", "--old", old, after=[install]))
+            yield slow(suite("upgrade/identities", "cluster.identities", "--old", old, after=[install]))
+
+
+def fuzzing() -> Iterator[Step]:
+    """One step per crate, because its targets share an instrumented build."""
+    for crate, directory in cargo.crates().items():
+        if (directory / "fuzz").is_dir():
+            command = ["nice", "tests/fuzz", crate, "all", "15"]
+            yield Step(f"fuzz/{crate}", RELEASE, command, ["install/crates"], ["c++"], environment={"FUZZ_PROFILE": "dev"})
 
 
 def all_steps() -> list[Step]:
     groups = (preparations, crate_tests, broker_suites, clients, examples, compatibility, static_checks, simulations)
-    return [step for group in (*groups, release_checks) for step in group()]
+    steps = [step for group in (*groups, release_checks, fuzzing) for step in group()]
+    # Preparations go first, and then the long steps of the release tier.
+    return sorted(steps, key=lambda step: (step.tier is not None, step.tier != RELEASE))

@@ -1,0 +1,53 @@
+"""Runs suites of the previous release against the current binary, with that release's own runner and clients.
+
+python3 -m tests.runner.previous_release BINARY STEP...
+"""
+
+import os
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+from typing import NamedTuple
+
+from .install import RELEASES, check_out
+
+
+class Correction(NamedTuple):
+    """An intended change of behaviour, as the edit that one of the previous release's tests needs."""
+
+    reason: str
+    path: str
+    old: str
+    new: str
+
+
+CORRECTIONS = [
+    Correction(
+        "a short password is accepted unless --password-min-length is set",
+        "tests/cluster/identities.py",
+        '("planted first", "short", 400)',
+        '("planted first", "", 400)',
+    ),
+]
+
+
+def main(binary: str, *steps: str) -> int:
+    with tempfile.TemporaryDirectory(prefix="tidemill-previous-") as directory:
+        source = Path(directory)
+        check_out(list(RELEASES.values())[-1], source)
+        for reason, path, old, new in CORRECTIONS:
+            text = (source / path).read_text()
+            assert text.count(old) == 1, f"the correction does not apply to {path}: {reason}"
+            (source / path).write_text(text.replace(old, new))
+        # The current binary takes the place of that release's development build.
+        (source / "build").write_text("#!/bin/sh\n")
+        (source / "target" / "debug").mkdir(parents=True)
+        (source / "target" / "debug" / "tidemill").symlink_to(Path(binary).resolve())
+        # The suites of release 0.3 disable the history unless this variable is set.
+        settings = {"CARGO_TARGET_DIR": str(source / "target"), "TIDEMILL_HISTORY": "full"}
+        return subprocess.run([source / "test", *steps], cwd=source, env=os.environ | settings).returncode
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))
