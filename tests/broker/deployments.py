@@ -2,7 +2,7 @@
 
 import sys
 
-from tests.harness import Broker, Cluster, Suite, contains, eventually, expect, same
+from tests.harness import UNAVAILABLE, Broker, Cluster, Suite, contains, eventually, expect, retry, same
 
 suite = Suite("deployments")
 
@@ -26,7 +26,8 @@ def large_model():
             keys += [leader.create("large") for _ in range(2)]
         leader.kill()
         broker = cluster.leader()
-        expect(all(map(broker.is_active, keys)), "an instance is missing")
+        # A new leader is unavailable until it has compiled the models for the entries that it still has to apply.
+        expect(all(retry(UNAVAILABLE, broker.is_active, key) for key in keys), "an instance is missing")
         jobs = []
         eventually("all jobs", lambda: jobs.extend(broker.activate("large")) or len(jobs) == len(keys))
         for job in jobs:

@@ -9,7 +9,7 @@ import tempfile
 
 from tests.broker.small_disk import DISK_BYTES, SmallDisk
 from tests.broker.start_refused import MACHINE, addresses, refused
-from tests.harness import Broker, Events, Refused, Skipped, check_history, eventually, expect, retry, same
+from tests.harness import Broker, Refused, Skipped, check_history, eventually, expect, retry, same
 from tests.harness.rpc import Client
 
 IO_URING_CALLS = (425, 426, 427)  # the same on all architectures: setup, enter, register
@@ -152,7 +152,9 @@ def full_disk(io, fill):
         expect(not gone, f"{len(gone)} of {len(instances)} acknowledged instances are gone")
         unknown = broker.run("instance", first + (1 << 40), check=False)
         expect(unknown.returncode != 0, "an instance that never was is there")
-        expect(first in Events(broker).update().completed, "the job that was completed on a full disk is gone")
+        # The log is no evidence here, because a nearly full disk compacts it.
+        expect(not broker.is_active(first), "the job that was completed on a full disk is active again")
+        same([row["state"] for row in broker.search("process-instances", processInstanceKey=str(first))], ["COMPLETED"])
         check_history(broker, instances)
         return f"{len(instances)} instances, refused with {left >> 20} MiB left: {refusal.message}"
 

@@ -167,7 +167,7 @@ def broker_suites() -> Iterator[Step]:
     yield suite("history/lifecycle", "history.lifecycle")
     yield suite("history/durability", "history.durability")
     yield history_oracle("history/oracle", "--seeds", "0..16", "--per-cluster", "8")
-    yield suite("parallel", "broker.parallel", cores=0.6)
+    yield slow(suite("parallel", "broker.parallel", cores=0.6))
     for name in ("verbs", "cli_commands", "dev", "tenant_jobs", "dashboards", "batches", "selection", "search_filters", "isolation", "memory"):
         yield suite(name, f"broker.{name}")
     for name in ("ad_hoc", "conditional_events", "context", "deployments", "jobs", "suspension", "task_listeners"):
@@ -297,7 +297,7 @@ def static_checks() -> Iterator[Step]:
     models = ["nice", "cargo", "test", "--locked", "-p", "tidemill-core", "--test", "core"]
     yield Step("loom", ALL, models, ["install/crates"], environment=loom)
     oracle = ["nice", "cargo", "test", "--locked", "--manifest-path", "raft/oracle/Cargo.toml"]
-    yield Step("raft-oracle", ALL, oracle, ["install/crates"], environment={"CARGO_TARGET_DIR": str(TARGET / "oracle")})
+    yield Step("raft-oracle", RELEASE, oracle, ["install/crates"], environment={"CARGO_TARGET_DIR": str(TARGET / "oracle")})
     yield Step("benchmark-scripts", ALL, [PYTHON, "-m", "tests.benchmarks"], cores=0.3)
 
 
@@ -307,7 +307,8 @@ def release_checks() -> Iterator[Step]:
     yield Step("instructions", RELEASE, instructions, ["release-build"], ["valgrind"])
     packages: list[str | Path] = [PYTHON, "-m", "tests.packages.check", RELEASE_BINARY]
     yield Step("packages", RELEASE, packages, ["release-build"], ["root", "debootstrap", "go"])
-    yield slow(suite("rolling-restart", "packages.rolling_upgrade"))
+    # The containers have no shared libraries.
+    yield optimised(suite("rolling-restart", "packages.rolling_upgrade"))
     yield slow(suite("rest-connector-kills", "broker.rest_connector", "--kills", "50", "kills"))
     yield slow(suite("rest-connector-inputs", "broker.rest_connector", "--models", "1000", "generated"))
     yield optimised(suite("idle-memory", "broker.start_stop", "restart"))
