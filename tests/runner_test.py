@@ -87,6 +87,15 @@ def rotations():
     expect(matching(steps, ["kills", "crash", "compat"]) <= always, "a crash or compatibility step is rotated")
 
 
+@suite.check("an exclusive step runs alone")
+def exclusive():
+    for alone in ("first", "second"):
+        with tempfile.TemporaryDirectory() as directory:
+            script = f"mkdir {directory}/lock && sleep 0.1 && rmdir {directory}/lock"
+            code, lines = run(*(shell(script, name, cores=0.1, is_exclusive=name == alone) for name in ("first", "second")))
+            expect(code == 0, repr(lines))
+
+
 @suite.check("a failed seed is printed last")
 def seeds():
     code, lines = run(shell("echo '  again: tidemill sim --seed 7'; exit 1"), shell("true", "other"))

@@ -316,6 +316,8 @@ def corrupt_log():
         failed = broker.run("backup", "create", check=False)
         expect(failed.returncode and "is taking a snapshot" in failed.stderr, failed.stderr)
         eventually("a snapshot", lambda: list(broker.data_dir.rglob("*.snapshot")))
+        # A backup needs the corrupt entries until the history has reached the snapshot, and a search waits for that.
+        broker.search("incidents")
         with restored(broker, store, str(backup(broker)["id"])) as new:
             return check_waiting(new, traffic.waiting())
 

@@ -44,8 +44,7 @@ def main(binary: str, *steps: str) -> int:
         (source / "build").write_text("#!/bin/sh\n")
         (source / "target" / "debug").mkdir(parents=True)
         (source / "target" / "debug" / "tidemill").symlink_to(Path(binary).resolve())
-        # The suites of release 0.3 disable the history unless this variable is set.
-        settings = {"CARGO_TARGET_DIR": str(source / "target"), "TIDEMILL_HISTORY": "full"}
+        settings = {"CARGO_TARGET_DIR": str(source / "target")}
         return subprocess.run([source / "test", *steps], cwd=source, env=os.environ | settings).returncode
 
 

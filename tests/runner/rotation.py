@@ -30,7 +30,7 @@ def shares(steps: Sequence[Step]) -> list[list[str]]:
     packed: list[list[str]] = []
     slow = [step.name for step in steps if step.tier == Tier.RELEASE and not step.name.startswith("fuzz/")]
     for name in sorted(slow, key=cost, reverse=True):
-        limit = max(SHARE_COST_MAX, cost(name) + SHARE_COST_MAX // 4)
+        limit = SHARE_COST_MAX if cost(name) <= SHARE_COST_MAX else cost(name) + SHARE_COST_MAX // 2
         if share := next((share for share in packed if cost(*share, name) <= limit), None):
             share.append(name)
         else:

@@ -59,6 +59,8 @@ class Scheduler:
             if self.results[name].skips:
                 self.skip(step, self.results[name].skips[0].split(": ", 1)[-1])
                 return True
+        if any(step.is_exclusive or other.is_exclusive for other, _ in self.running.values()):
+            return False
         busy = sum(other.cores for other, _ in self.running.values())
         # A step that uses all cores would be starved by smaller ones, so it counts as one core here.
         if self.running and busy + min(step.cores, 1) > self.capacity:

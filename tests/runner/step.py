@@ -47,6 +47,8 @@ class Step:
     seconds_max: int = 1800
     # It uses the optimised binary, except in CI, which has no time to build one for it.
     prefers_optimised: bool = False
+    # No other step runs at the same time.
+    is_exclusive: bool = False
 
     def missing(self) -> list[str]:
         """The requirements that this machine does not meet."""

@@ -30,7 +30,9 @@ FUSE_FILESYSTEM = ["-p", "tidemill-forgetful", "--features", "mount"]
 # The previous release's steps that test its API, its clients and its command line.
 PREVIOUS_STEPS = {
     "clients": [f"clients/{name}" for name in CLIENT_NEEDS],
-    "cli": ["verbs", "cli_commands", "dev", "topics/auto", "dashboards", "sinks/basics", "cluster/identities", "backups"],
+    "cli": ["cli_commands", "dev", "topics/auto", "dashboards", "sinks/basics", "cluster/identities"],
+    # Their assertions hold only with the setting for which they were written.
+    "history-off": ["verbs", "backups"],
     "api": ["records/auto", "features", "tenant_jobs", "batches", "selection", "search_filters", "isolation", "history/auto",
             "bad-input/auto", "protocols"],
 }
@@ -224,10 +226,13 @@ def compatibility() -> Iterator[Step]:
     yield optimised(shared("findings/timed", "findings/run.py", timed))
     for name in ("safety", "history"):
         step = shared(f"findings/{name}", "findings/run.py", timed.parent / name)
-        yield slow(replace(step, after=["build", "install/helm"], cores=2))
+        # One case gives the history a fixed time to catch up, and the history's threads yield to other programs.
+        yield slow(replace(step, after=["build", "install/helm"], is_exclusive=name == "history"))
     for name, steps in PREVIOUS_STEPS.items():
         command: list[str | Path] = [*module("previous_release"), BINARY, *steps]
-        yield slow(Step(f"previous/{name}", ALL, command, ["build"], ["git"], cores=1.5))
+        # The suites of release 0.3 disable the history unless this variable is set.
+        environment = {"TIDEMILL_HISTORY": "off" if name == "history-off" else "full"}
+        yield slow(Step(f"previous/{name}", ALL, command, ["build"], ["git"], cores=1.5, environment=environment))
 
 
 def simulations() -> Iterator[Step]:
