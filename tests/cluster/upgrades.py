@@ -58,6 +58,8 @@ def replace(cluster, once, loads, binary):
         once.wait_for_replicas()
         broker.stop()
         broker.binary = binary
+        # A data directory from before 0.3 keeps its history off until the operator enables it.
+        broker.environment = {"TIDEMILL_HISTORY": "full"} if binary == TIDEMILL else {}
         broker.start()
         cluster.wait_for_leaders()
         told = cluster.brokers[0].run("cluster", "upgrade").stdout
@@ -100,7 +102,7 @@ def finish(cluster, options):
         assert formats["inUse"] == formats["newest"], f"broker {broker.node}: {formats}"
     victim = cluster.brokers[2]
     victim.stop()
-    victim.binary = options.old
+    victim.binary, victim.environment = options.old, {}
     victim.fails_to_start("needs Tidemill")
     victim.binary = TIDEMILL
     victim.start()
