@@ -53,6 +53,12 @@ def failures():
     check([Step("step", Tier.QUICK, ["tests/no-such-script"])], 1, "0 passed, 1 failed, 0 skipped")
 
 
+@suite.check("the summary repeats the cause of each failure")
+def causes():
+    _, lines = run(shell("echo 'PASS a: one'; echo 'FAIL a: two'; echo '  File x'; echo 'KeyError: 7'; exit 1"))
+    expect(lines[-4:-1] == ["FAIL step", "    FAIL a: two", "    KeyError: 7"], lines)
+
+
 @suite.check("a step does not run after its dependency has failed")
 def dependencies():
     check([shell("true", after=["first"]), shell("false", "first")], 1, "0 passed, 2 failed, 0 skipped")

@@ -52,7 +52,7 @@ def summarize(results: Mapping[str, Result], checks: set[str], is_ci: bool, has_
         print(f"{'FAIL (skipped in CI)' if skip in forbidden else 'SKIP'} {skip}")
     for name, result in results.items():
         if result.failed:
-            print(f"FAIL {name}")
+            print(f"FAIL {name}", *result.causes, sep="\n    ")
     failed, skipped = failed + len(forbidden), len(skips) - len(forbidden)
     print(f"{passed} passed, {failed} failed, {skipped} skipped")
     if seeds := [seed for result in results.values() for seed in result.failed_seeds]:
@@ -86,6 +86,7 @@ def main() -> int:
         steps = [optimised(step) if step.prefers_optimised else step for step in steps]
     checks -= matching(steps, options.excluded)
     if options.list:
+        signal.signal(signal.SIGPIPE, signal.SIG_DFL)
         for step in steps:
             if step.name in checks and step.tier is not None:
                 print(f"{step.tier.name.lower():8} {step.name}")

@@ -19,6 +19,9 @@ RUST_TALLY = re.compile(r"^test result: \w+\. (\d+) passed; (\d+) failed;()", re
 SKIP_LINE = re.compile(r"^SKIP (.*)", re.MULTILINE)
 # The simulator prints this for each seed that fails.
 FAILED_SEED = re.compile(r"^ *again: (.*)", re.MULTILINE)
+# A failed check, the exception at the end of a Python traceback, a compiler error, or a panic with its message.
+CAUSE = re.compile(r"^(?:FAIL |[\w.]*(?:Error|Refused|Expired)\b|error\b|thread .* panicked at .*\n).{0,300}", re.MULTILINE)
+CAUSES_MAX = 4
 
 
 class Tier(enum.IntEnum):
@@ -78,6 +81,8 @@ class Result:
     skips: list[str] = field(default_factory=list)
     # Command lines that reproduce the simulator's failures.
     failed_seeds: list[str] = field(default_factory=list)
+    # Excerpts from the output of a failed step.
+    causes: list[str] = field(default_factory=list)
 
 
 def result_of(step: Step, exit_code: int, output: str) -> Result:
@@ -91,4 +96,6 @@ def result_of(step: Step, exit_code: int, output: str) -> Result:
         failed = 1
     if not tallies and not failed and not skips and step.tier is not None:
         passed = 1
-    return Result(passed, failed, skips, FAILED_SEED.findall(output) if failed else [])
+    if not failed:
+        return Result(passed, failed, skips)
+    return Result(passed, failed, skips, FAILED_SEED.findall(output), CAUSE.findall(output)[:CAUSES_MAX])

@@ -287,7 +287,7 @@ def static_checks() -> Iterator[Step]:
     # A release has no planted faults. The test program keeps the libraries' features as they are above.
     released = ["nice", "cargo", "clippy", "--locked", "-p", "tidemill", "--bin", "tidemill", "--test", "bench"]
     yield Step("lint/clippy-release", ALL, [*released, "--", "-D", "warnings"], ["lint/clippy"])
-    yield Step("lint/clippy-fuse", ALL, [*clippy, *FUSE_FILESYSTEM, "--", "-D", "warnings"], ["build-tests"])
+    yield Step("lint/clippy-fuse", ALL, [*clippy, *FUSE_FILESYSTEM, "--", "-D", "warnings"], ["lint/clippy-release"])
     yield Step("lint/format", ALL, ["cargo", "fmt", "--all", "--check"])
     for tool in ("ruff", "mypy"):
         yield Step(f"lint/{tool}", ALL, module("python_lint", tool), ["install/linters"], ["git"])
