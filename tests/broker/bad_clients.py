@@ -167,7 +167,7 @@ def slow_reader(broker):
     job_type = "slow"
     with Client(broker.grpc) as client, Client(broker.grpc) as lazy:
         call = lazy.stub.StreamActivatedJobs(stream(job_type, timeout_ms=4_000))
-        eventually("the stream", lambda: any(it["jobType"] == job_type for it in broker.get("/actuator/jobstreams/client")))
+        broker.wait_for_stream(job_type)
         before = broker.resident_bytes()
         instances = {client.create("one_task", type=job_type, text="y" * 20_000) for _ in range(400)}
         grown = broker.resident_bytes() - before

@@ -95,7 +95,7 @@ setup: Setup
 def open_stream(client, job_type):
     request = protocol.StreamActivatedJobsRequest(type=job_type, worker="w", timeout=600_000)
     stream = client.stub.StreamActivatedJobs(request, timeout=TIMEOUT_SECONDS)
-    eventually("the stream", lambda: job_type in setup.broker.request("GET", "/actuator/jobstreams/client").text)
+    setup.broker.wait_for_stream(job_type)
     return stream
 
 

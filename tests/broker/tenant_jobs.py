@@ -43,10 +43,6 @@ def owners(jobs):
     return {job.processInstanceKey: job.tenantId for job in jobs}
 
 
-def open_streams(job_type):
-    return [it for it in broker.get("/actuator/jobstreams/client") if it["jobType"] == job_type]
-
-
 @suite.check("a poll returns the jobs of the tenants that it names, and no others")
 def named_tenants():
     with Client(broker.grpc) as client:
@@ -127,14 +123,14 @@ def streams():
         request.MergeFromString(extra)
         with Client(broker.grpc) as client:
             call = client.stub.StreamActivatedJobs(request, timeout=TIMEOUT_SECONDS)
-            eventually("the stream opens", lambda job_type=job_type: open_streams(job_type))
+            broker.wait_for_stream(job_type)
             created = {create(client, job_type, tenant): tenant for tenant in TENANTS * 2}
             expected = {key: tenant for key, tenant in created.items() if tenant in tenants}
             jobs = [next(call) for _ in expected]
             expect(owners(jobs) == expected, f"{jobs}")
             expect(all(EVENT_UNSPECIFIED in job.SerializeToString() for job in jobs), "a service task has a listener event")
             call.cancel()
-            eventually("the stream closes", lambda job_type=job_type: not open_streams(job_type))
+            eventually("the stream closes", lambda job_type=job_type: not broker.job_streams(job_type))
             instance = create(client, job_type, "beta")
             jobs = poll(client, poll_request(job_type, ["beta"], wait_ms=60_000))
             expect(owners(jobs) == {instance: "beta"}, f"after the stream: {jobs}")
@@ -150,7 +146,7 @@ def invalid_requests():
         expect_refused("INVALID_ARGUMENT", "too large", poll, client, large)
         stream = protocol.StreamActivatedJobsRequest(type="kept", timeout=1000, tenantIds=["acme", "unknown"])
         expect_refused("INVALID_ARGUMENT", "'unknown'", client.call, "StreamActivatedJobs", stream)
-        expect(not open_streams("kept"), "a refused stream is open")
+        expect(not broker.job_streams("kept"), "a refused stream is open")
         expect(owners(poll(client, poll_request("kept", ["acme"]))) == {instance: "acme"}, "the job is gone")
 
 

@@ -45,6 +45,13 @@ class Api(Http):
         eventually(f"{count} job(s) of type {job_type}", has_all)
         return jobs
 
+    def wait_for_stream(self, job_type: str) -> None:
+        """Waits until a job stream is open. It does not receive the jobs that were created before."""
+        eventually(f"a stream for {job_type}", lambda: self.job_streams(job_type))
+
+    def job_streams(self, job_type: str) -> list[Any]:
+        return [stream for stream in self.get("/actuator/jobstreams/client") if stream["jobType"] == job_type]
+
     def is_active(self, instance: int | str) -> bool:
         """Whether the engine has this process instance."""
         found = self.get(f"/query/instance/{instance}", (200, 404))

@@ -69,8 +69,9 @@ def failover():
             shutil.rmtree(third.data_dir)
             for _ in range(5):
                 fill(first)
+                offset = len(third.log())
                 third.start()
-                cluster.wait_until_healthy()
+                eventually("the new replica votes", lambda offset=offset: "has rejoined its group" in third.log()[offset:])
                 start = eventually("its first record", lambda: first_position(third))
                 if start > records[-1]["position"]:
                     break
@@ -80,6 +81,8 @@ def failover():
                 raise AssertionError("the new replica got the whole log")
             cluster.transfer(1, third)
             eventually("the new replica learns the sink", lambda: [row["state"] for row in statuses(third, "hook")] == ["paused"])
+            eventually("a replica that lacks unexported records is unhealthy",
+                       lambda: [it["broker"] for it in third.health()["replicas_not_following"]] == [third.node])
             expect(len(receiver.read()) == count, "the pause holds on every leader")
             expect(third.request("POST", "/sinks/hook/resume").status == 200, "resume")
             wait_until_exported(third, "hook", 1)

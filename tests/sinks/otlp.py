@@ -160,6 +160,7 @@ def sdk():
                 propagate.inject(headers := {})
                 callers[creation(headers)] = span.get_span_context()
         stream = client.stub.StreamActivatedJobs(protocol.StreamActivatedJobsRequest(type="item", timeout=3_600_000), timeout=TIMEOUT_SECONDS)
+        broker.wait_for_stream("item")
         (job,) = complete(broker, "work", 1)
         work(job["elementInstanceKey"], job["customHeaders"])
         (response,) = client.call("ActivateJobs", protocol.ActivateJobsRequest(type="work", timeout=3_600_000, maxJobsToActivate=1))
