@@ -234,7 +234,10 @@ class Run:
 
         def attempt():
             try:
-                check(Queries(random.Random(seed), self.items, self.model.batches))
+                if check in (self.check_search, self.check_item) and not any(self.items[entity] for entity in ENTITIES):
+                    self.check_empty()
+                else:
+                    check(Queries(random.Random(seed), self.items, self.model.batches))
                 return True
             except Unsettled:
                 self.read_records()
@@ -261,6 +264,12 @@ class Run:
             assert not differences, f"{what}: item {at} has (found, expected) {differences}"
         assert len(found) == len(expected), f"{what}: {len(found)} items instead of {len(expected)}"
         self.counts["items"] += len(found)
+
+    def check_empty(self):
+        """After a purge, the deletion of the only definition can leave no item from which to derive a query."""
+        for entity in ENTITIES:
+            self.compare(entity, self.query(f"{entity}/search", {})["items"], [])
+        self.counts["empty histories"] += 1
 
     def check_search(self, queries):
         rng, entity = queries.rng, self.entity(queries)
