@@ -69,7 +69,7 @@ def leases(broker, client):
     broker.post(f"{path}/error", {"errorCode": "e", "jobLeaseToken": first["jobLeaseToken"]}, 409)
     request = protocol.StreamActivatedJobsRequest(type="leased", timeout=600_000).SerializeToString() + bytes([8 << 3, 1])
     stream = client.channel.unary_stream(SERVICE + "StreamActivatedJobs")(request, timeout=60)
-    eventually("the stream opens", lambda: "leased" in broker.request("GET", "/actuator/jobstreams").text)
+    broker.wait_for_stream("leased")
     failure = protocol.FailJobRequest(jobKey=int(first["jobKey"]), retries=1).SerializeToString()
     client.raw("FailJob", failure + text_field(6, second["jobLeaseToken"]))
     # Field 21, with a length of 32.

@@ -234,10 +234,7 @@ class Run:
 
         def attempt():
             try:
-                if check in (self.check_search, self.check_item) and not any(self.items[entity] for entity in ENTITIES):
-                    self.check_empty()
-                else:
-                    check(Queries(random.Random(seed), self.items, self.model.batches))
+                check(Queries(random.Random(seed), self.items, self.model.batches))
                 return True
             except Unsettled:
                 self.read_records()
@@ -251,7 +248,9 @@ class Run:
         eventually("a comparison without concurrent changes", attempt)
 
     def entity(self, queries):
-        return queries.rng.choice([entity for entity in [*ENTITIES, "process-instances", "process-instances"] if self.items[entity]])
+        """A random entity that has items, or None."""
+        entities = [entity for entity in [*ENTITIES, "process-instances", "process-instances"] if self.items[entity]]
+        return queries.rng.choice(entities) if entities else None
 
     def compare(self, what, found, rows):
         expected = [{field: wire(field, value) for field, value in row.items() if field[0] != "_"} for row in rows]
@@ -269,10 +268,13 @@ class Run:
         """After a purge, the deletion of the only definition can leave no item from which to derive a query."""
         for entity in ENTITIES:
             self.compare(entity, self.query(f"{entity}/search", {})["items"], [])
-        self.counts["empty histories"] += 1
+        self.counts["checks of an empty history"] += 1
 
     def check_search(self, queries):
         rng, entity = queries.rng, self.entity(queries)
+        if entity is None:
+            self.check_empty()
+            return
         tests, holds = queries.filter(entity)
         sort, rows = queries.sorted(entity, [row for row in self.items[entity] if holds(row)])
         limit = rng.choice([1, 3, 10, 25])
@@ -299,6 +301,9 @@ class Run:
 
     def check_item(self, queries):
         entity = self.entity(queries)
+        if entity is None:
+            self.check_empty()
+            return
         (schema, field), row = SCHEMAS[entity], dict(queries.rng.choice(self.items[entity]))
         if field:
             item = self.query(f"{entity}/{row[field]}")

@@ -287,6 +287,7 @@ def static_checks() -> Iterator[Step]:
     # A release has no planted faults. The test program keeps the libraries' features as they are above.
     released = ["nice", "cargo", "clippy", "--locked", "-p", "tidemill", "--bin", "tidemill", "--test", "bench"]
     yield Step("lint/clippy-release", ALL, [*released, "--", "-D", "warnings"], ["lint/clippy"])
+    # Cargo locks the build directory, so concurrent runs would only wait for each other.
     yield Step("lint/clippy-fuse", ALL, [*clippy, *FUSE_FILESYSTEM, "--", "-D", "warnings"], ["lint/clippy-release"])
     yield Step("lint/format", ALL, ["cargo", "fmt", "--all", "--check"])
     for tool in ("ruff", "mypy"):

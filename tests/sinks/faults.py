@@ -71,7 +71,7 @@ def failover():
                 fill(first)
                 offset = len(third.log())
                 third.start()
-                eventually("the new replica votes", lambda offset=offset: "has rejoined its group" in third.log()[offset:])
+                eventually("the new replica rejoins", lambda offset=offset: "has rejoined its group" in third.log()[offset:])
                 start = eventually("its first record", lambda: first_position(third))
                 if start > records[-1]["position"]:
                     break
