@@ -162,6 +162,7 @@ export interface Deployment {
     decisionDefinition: { decisionDefinitionId: string } | null;
     form: { formId: string } | null;
   }[];
+  warnings?: string[];
 }
 
 export interface Definition {

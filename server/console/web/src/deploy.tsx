@@ -12,6 +12,7 @@ import { text } from "./text";
 
 const dropped = signal<File[]>([]);
 const isOver = signal(false);
+const warnings = signal<string[]>([]);
 
 export function DeployButton() {
   const input = useRef<HTMLInputElement>(null);
@@ -27,6 +28,24 @@ export function DeployButton() {
         {text.processes.deploy}
       </button>
     </>
+  );
+}
+
+function Warnings() {
+  const close = () => (warnings.value = []);
+  return (
+    <Dialog title={text.processes.deployedWithWarnings} onClose={close}>
+      {warnings.value.map((warning, index) => (
+        <p key={index} class="warning">
+          {warning}
+        </p>
+      ))}
+      <p class="actions end">
+        <button type="button" onClick={close}>
+          {text.common.close}
+        </button>
+      </p>
+    </Dialog>
   );
 }
 
@@ -60,8 +79,9 @@ export function DropZone() {
   const files = dropped.value;
   const close = () => (dropped.value = []);
   const go = async () => {
-    const { deployments } = await deploy(files);
+    const { deployments, warnings: reported = [] } = await deploy(files);
     close();
+    warnings.value = reported;
     const process = deployments.map((item) => item.processDefinition).find((process) => process) ?? undefined;
     const ids = deployments.map(
       ({ processDefinition, decisionDefinition, form }) =>
@@ -76,6 +96,7 @@ export function DropZone() {
   return (
     <>
       {isOver.value && <div class="drop">{text.processes.deployHint}</div>}
+      {warnings.value.length > 0 && <Warnings />}
       {files.length > 0 && (
         <Dialog title={text.processes.deployTitle(files.length)} onClose={close}>
           <ul>

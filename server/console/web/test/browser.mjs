@@ -141,6 +141,16 @@ async function operator() {
     assert.ok(width <= 400, `a narrow window scrolls sideways: ${width}`);
   });
 
+  await step("a deployment's warnings are shown", async () => {
+    await drop("samples/order.bpmn", (text) => text.replace('type="ship"', 'type="ship" retrys="5"'));
+    await page().locator("dialog").getByRole("button", { name: "Deploy files" }).click();
+    const dialog = page().getByRole("dialog", { name: "Deployed with warnings" });
+    await dialog.getByText("The unknown attribute 'retrys'").waitFor();
+    await shoot("deployment-warnings");
+    await dialog.getByRole("button", { name: "Close" }).click();
+    await dialog.waitFor({ state: "detached" });
+  });
+
   await step("the page of another site changes nothing", async () => {
     const headers = { origin: "http://other.example", "content-type": "application/json" };
     const answer = await fetch(`${url}v2/process-instances`, { method: "POST", headers, body: "{}" });

@@ -190,8 +190,8 @@ export async function step(name, act) {
 }
 
 /** Drops a file of the project on the page. */
-export async function drop(path) {
-  const text = readFileSync(join(root, path), "utf8");
+export async function drop(path, change = (text) => text) {
+  const text = change(readFileSync(join(root, path), "utf8"));
   await current.evaluate(([name, text]) => {
     const dataTransfer = new DataTransfer();
     dataTransfer.items.add(new File([text], name));

@@ -287,6 +287,7 @@ export const german = ({ number, count }: Words): Text => ({
     deploy: "Dateien bereitstellen",
     deployHint: "BPMN-, DMN- oder Formulardateien zum Bereitstellen hier ablegen",
     deployed: "Bereitgestellt:",
+    deployedWithWarnings: "Mit Warnungen bereitgestellt",
     deployTitle: (amount: number) => `${count(amount, "Datei", "Dateien")} bereitstellen?`,
     deployTogether: "Ist eine Datei ungültig, wird nichts bereitgestellt.",
     gone: "Prozess nicht gefunden",

@@ -286,6 +286,7 @@ export const english = ({ number, count }: Words) => ({
     deploy: "Deploy files",
     deployHint: "Drop BPMN, DMN or form files to deploy them",
     deployed: "Deployed:",
+    deployedWithWarnings: "Deployed with warnings",
     deployTitle: (amount: number) => `Deploy ${count(amount, "file", "files")}?`,
     deployTogether: "If any file is invalid, nothing is deployed.",
     gone: "Process not found",

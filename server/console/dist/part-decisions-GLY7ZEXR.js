@@ -1,1 +1,0 @@
-import{a,b}from"./part-chunk-YZK5QTOI.js";import"./part-chunk-QIZWOQJS.js";import"./part-chunk-EZRF3OIY.js";import"./part-chunk-HMG7HDFN.js";import"./part-chunk-VEKRBV7C.js";import"./part-chunk-Z6Z3UISL.js";import"./part-chunk-ETLWHDM6.js";export{b as Decisions,a as Evaluations};
