@@ -151,7 +151,7 @@ impl LoneEngine {
         for effect in self.effects.iter() {
             if let Effect::Frame(FrameKind::Answer, bytes) = effect {
                 let answer = AnswerFrame::take(bytes).expect("an answer of this engine");
-                assert_eq!(answer.rejection_type, RejectionType::NullVal, "{}", answer.rejection_reason);
+                assert_eq!(answer.rejection_type, RejectionType::NullVal, "{}", answer.message);
             }
         }
     }

@@ -337,7 +337,7 @@ impl Client {
                         Record::Message => RejectionType::NullVal,
                     };
                     let rejected = answer.rejection_type != wanted;
-                    (answer.request_id, rejected.then(|| answer.rejection_reason.to_owned()))
+                    (answer.request_id, rejected.then(|| answer.message.to_owned()))
                 }
                 Some(FrameKind::Refusal) => {
                     let refusal = RefusalFrame::take(&frame).map_err(|error| bad(error.to_string()))?;

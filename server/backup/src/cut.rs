@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tidemill_cluster::cut::{CutStep, Standing};
+use tidemill_cluster::cut::{CutStep, LeaderStatus};
 use tidemill_cluster::{ClusterView, ReplicaPlacement, Topic};
 
 use crate::Cut;
@@ -30,14 +30,14 @@ pub struct ClusterCut {
     pub placement: ReplicaPlacement,
 }
 
-type Led = BTreeMap<u32, (u32, Standing)>;
+type Led = BTreeMap<u32, (u32, LeaderStatus)>;
 
 /// The brokers of a cluster, as seen by the one that coordinates a cut. The simulator implements this as well.
 pub trait Brokers {
     /// The coordinator's view of the cluster.
     fn view(&self) -> &ClusterView;
     /// Has all reachable brokers take a step. Returns the partitions that they lead, each with its broker (from 1).
-    fn step(&mut self, step: CutStep) -> Vec<(u32, Standing)>;
+    fn step(&mut self, step: CutStep) -> Vec<(u32, LeaderStatus)>;
     /// The coordinator's monotonic clock.
     fn now_ns(&self) -> u64;
     /// Lets time pass.
@@ -64,9 +64,9 @@ pub fn cut(brokers: &mut dyn Brokers) -> Result<ClusterCut, String> {
 
 fn take_step(brokers: &mut dyn Brokers, step: CutStep) -> Led {
     let mut led = Led::new();
-    for (node, standing) in brokers.step(step) {
-        if led.get(&standing.partition).is_none_or(|(_, known)| known.term < standing.term) {
-            led.insert(standing.partition, (node, standing));
+    for (node, status) in brokers.step(step) {
+        if led.get(&status.partition).is_none_or(|(_, known)| known.term < status.term) {
+            led.insert(status.partition, (node, status));
         }
     }
     led
@@ -87,7 +87,7 @@ fn try_cut(brokers: &mut dyn Brokers) -> Result<ClusterCut, String> {
     if let Some(partition) = unled {
         return Err(format!("partition {partition} has no reachable leader"));
     }
-    let known = marked.values().find_map(|(_, standing)| standing.catalog);
+    let known = marked.values().find_map(|(_, status)| status.catalog);
     if known != Some(catalog) || brokers.view().map().placement_change() != catalog.1 {
         return Err("a topic or membership change is in progress".to_owned());
     }
@@ -103,7 +103,7 @@ fn try_cut(brokers: &mut dyn Brokers) -> Result<ClusterCut, String> {
         }
     }
     let cut = |partition: u32| {
-        let (node, Standing { term, index, chain, .. }) = marked[&partition];
+        let (node, LeaderStatus { term, index, chain, .. }) = marked[&partition];
         (node, Cut { partition, index, term, chain })
     };
     Ok(ClusterCut { cuts: partitions.into_iter().map(cut).collect(), topics, placement })
@@ -113,7 +113,7 @@ fn try_cut(brokers: &mut dyn Brokers) -> Result<ClusterCut, String> {
 fn mark(brokers: &mut dyn Brokers, number: u64) -> Led {
     let mut marked = take_step(brokers, CutStep::Mark(number));
     for _ in 0..MARK_COUNT_MAX {
-        if marked.values().all(|(_, standing)| standing.index > 0) {
+        if marked.values().all(|(_, status)| status.index > 0) {
             break;
         }
         brokers.sleep(LOOK_AGAIN);
@@ -130,7 +130,7 @@ fn mark(brokers: &mut dyn Brokers, number: u64) -> Led {
 /// Whether the mark of a partition is committed by the leader that has held commands back before it. An error when it
 /// never will be.
 fn is_committed(partition: u32, held: &Led, marked: &Led, released: &Led) -> Result<bool, String> {
-    let term = |led: &Led| led.get(&partition).map(|(_, standing)| standing.term);
+    let term = |led: &Led| led.get(&partition).map(|(_, status)| status.term);
     if term(held).is_none() || term(held) != term(marked) || term(held) != term(released) {
         return Err(format!("the leader of partition {partition} changed"));
     }
@@ -145,8 +145,8 @@ mod tests {
     use super::*;
 
     fn led(term: u64, index: u64, committed: u64) -> Led {
-        let standing = Standing { partition: 1, term, index, chain: 0, committed, catalog: None };
-        Led::from([(1, (1, standing))])
+        let status = LeaderStatus { partition: 1, term, index, chain: 0, committed, catalog: None };
+        Led::from([(1, (1, status))])
     }
 
     #[test]

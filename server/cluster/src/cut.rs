@@ -10,29 +10,29 @@ pub const CLOCK_DIFFERENCE_MS_MAX: i64 = 1000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum CutStep {
-    /// From now on commands of other partitions wait.
+    /// Start buffering the commands that arrive from other partitions.
     Hold(u64),
-    /// While they have waited ever since, each partition that is led here marks its log.
+    /// Append a marker to the log of each led partition, provided that the hold has not expired.
     Mark(u64),
-    /// They need not wait any longer.
+    /// Process the buffered commands, and stop buffering.
     Release(u64),
 }
 
 /// The state of a partition's leader after a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Standing {
+pub struct LeaderStatus {
     /// The partition.
     pub partition: u32,
     /// Its leader's term.
     pub term: u64,
-    /// The mark; 0 without one.
+    /// The log index of the marker, or 0 if none was appended.
     pub index: u64,
-    /// The mark's chain value.
+    /// The chain checksum at the marker.
     pub chain: u64,
-    /// Up to where the log is committed.
+    /// The commit index.
     pub committed: u64,
-    /// How often the catalog has created or deleted a range of partitions, and the last change of the cluster. Only
-    /// partition 1 has this.
+    /// The catalog's version: the number of partition ranges created or deleted, and the ID of the last cluster
+    /// change. Only partition 1 reports it.
     pub catalog: Option<(u64, u64)>,
 }

@@ -9,7 +9,7 @@
 //!   heartbeats                  a batch of them, or of answers, as `tidemill_raft::message::batch` writes it
 //!   question, reply             number of the question u64 │ what is asked of the broker's history, or its answer;
 //!                               an empty answer refuses
-//!   failover                    JSON, as defined in the broker's `shard/failover`
+//!   failover                    JSON, as defined in `tidemill_shard::failover`
 //!   ping                        nothing, or `CONGESTION`
 //!   take over                   nothing
 //! ```

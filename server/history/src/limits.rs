@@ -4,7 +4,7 @@
 pub const HISTORY_ROWS_PENDING_MAX: usize = 100_000;
 /// The maximum size of the records whose rows are buffered.
 pub const HISTORY_BYTES_PENDING_MAX: usize = 16 << 20;
-/// The same with the smallest memory budget.
+/// The lower bound to which a small memory budget reduces that size.
 pub const HISTORY_BYTES_PENDING_MIN: usize = 1 << 20;
 /// The write buffers of all partitions hold at most the memory budget divided by this.
 pub const HISTORY_MEMORY_DIVISOR: u64 = 64;

@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use tidemill_cluster::cut::{CLOCK_DIFFERENCE_MS_MAX, CutStep, Standing};
+use tidemill_cluster::cut::{CLOCK_DIFFERENCE_MS_MAX, CutStep, LeaderStatus};
 use tidemill_core::shard::Context;
 use tidemill_core::time::{Now, Timestamp};
 use tidemill_record::TopicStage;
@@ -61,9 +61,9 @@ impl HeldCommands {
 }
 
 impl BrokerShard {
-    /// Takes a step, and tells how the partitions that are led here stand.
+    /// Executes a step, and returns the status of each partition that this shard leads.
     #[cold]
-    pub(super) fn on_cut(&mut self, context: &mut Context<'_>, step: CutStep) -> Vec<Standing> {
+    pub(super) fn on_cut(&mut self, context: &mut Context<'_>, step: CutStep) -> Vec<LeaderStatus> {
         let now_ns = context.now.monotonic_ns;
         let marks = match step {
             CutStep::Hold(number) => {
@@ -79,13 +79,13 @@ impl BrokerShard {
                 false
             }
         };
-        let mut standings = Vec::new();
+        let mut statuses = Vec::new();
         for partition in self.partitions.iter_mut().filter(|partition| partition.unavailable().is_none()) {
             let mark = if marks { partition.mark_log() } else { None };
             let state = partition.engine().state();
             let has_catalog = i64::from(partition.id()) == CATALOG_PARTITION;
             let deleted = state.all_topics().filter(|range| range.stage == TopicStage::Deleted);
-            standings.push(Standing {
+            statuses.push(LeaderStatus {
                 partition: partition.id(),
                 term: partition.leadership().term.get(),
                 index: mark.map_or(0, |mark| mark.index),
@@ -95,7 +95,7 @@ impl BrokerShard {
                     .then(|| ((state.topics.len() + deleted.count()) as u64, state.cluster_change() as u64)),
             });
         }
-        standings
+        statuses
     }
 
     /// A cut whose maker is gone holds nobody up.

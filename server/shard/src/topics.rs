@@ -4,7 +4,7 @@
 use std::sync::mpsc::{Receiver, Sender};
 
 use tidemill_cluster::Topic;
-use tidemill_cluster::cut::{CutStep, Standing};
+use tidemill_cluster::cut::{CutStep, LeaderStatus};
 use tidemill_core::exit::Fatal;
 use tidemill_core::level::Level;
 use tidemill_core::shard::Context;
@@ -34,7 +34,7 @@ pub enum ShardOrder {
         reserved_bytes: u64,
     },
     /// Take a step of a backup's cut, and tell how the partitions that are led here stand.
-    Cut(CutStep, Sender<Vec<Standing>>),
+    Cut(CutStep, Sender<Vec<LeaderStatus>>),
 }
 
 /// The log of a partition that a shard has opened.

@@ -285,7 +285,7 @@ impl Context<'_, '_, '_> {
         Err(Rejected::Written)
     }
 
-    fn answer_rejection(&mut self, (rejection_type, rejection_reason): (RejectionType, &str), value: &[u8]) {
+    fn answer_rejection(&mut self, (rejection_type, message): (RejectionType, &str), value: &[u8]) {
         if self.header.request_id < 0 {
             return;
         }
@@ -293,7 +293,7 @@ impl Context<'_, '_, '_> {
             request_id: self.header.request_id,
             partition_id: self.config.partition_id as i32,
             rejection_type,
-            rejection_reason,
+            message,
             value_type: self.header.value_type,
             intent: i32::from(self.header.intent.0),
             key: self.header.key,
@@ -361,7 +361,7 @@ impl Context<'_, '_, '_> {
             intent: i32::from(intent.0),
             key,
             value: &awaiting.value,
-            rejection_reason: &awaiting.warnings,
+            message: &awaiting.warnings,
             ..AnswerFrame::default()
         };
         self.effects.frame(FrameKind::Answer, &frame);
@@ -381,7 +381,7 @@ impl Context<'_, '_, '_> {
             intent: i32::from(record.header.intent.0),
             key: record.header.key,
             value: value_for_client(record.header.value_type, record.body, &mut scratch),
-            rejection_reason: &self.warnings,
+            message: &self.warnings,
             ..AnswerFrame::default()
         };
         self.effects.frame(FrameKind::Answer, &frame);

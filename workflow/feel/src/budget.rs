@@ -118,7 +118,7 @@ pub fn limited<T>(work: impl FnOnce() -> T) -> Result<T, Exceeded> {
     })
 }
 
-/// Like [`limited`], but with a budget of its own size, which is not taken from that of the current [`command`].
+/// Like [`limited`], but with the given limits. The work does not count against the current [`command`]'s budget.
 pub fn limited_to<T>(steps: u64, bytes: usize, work: impl FnOnce() -> T) -> Result<T, Exceeded> {
     struct Restore {
         command_left: i64,

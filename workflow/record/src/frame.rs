@@ -84,8 +84,8 @@ record_value! {
         shown partition_id: i32 = -1, "partitionId";
         /// Type of the rejection; `NullVal` when the command succeeded.
         shown rejection_type: RejectionType = RejectionType::NullVal, "rejectionType";
-        /// Reason of the rejection. If the command succeeded: its warnings, one per line.
-        shown rejection_reason: &'a str = "", "rejectionReason";
+        /// The reason for the rejection, or the warnings of a successful command, one per line.
+        shown message: &'a str = "", "rejectionReason";
         /// Value type of the answering record.
         shown value_type: ValueType = ValueType::Job, "valueType";
         /// Intent of the answering record; for a rejection, that of the command.

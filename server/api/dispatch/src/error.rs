@@ -238,7 +238,7 @@ pub fn rejection(answer: &AnswerFrame<'_>) -> ApiError {
     let text = format!(
         "Command '{intent}' rejected with code '{}': {}",
         answer.rejection_type.name(),
-        answer.rejection_reason
+        answer.message
     );
     // A rejected creation has created an instance only if its result was awaited.
     let is_created = answer.value_type == ValueType::ProcessInstanceCreation && answer.key > 0;
@@ -287,7 +287,7 @@ mod tests {
         let check = |rejection_type, code, text: &str| {
             let answer = AnswerFrame {
                 rejection_type,
-                rejection_reason: "because",
+                message: "because",
                 value_type: ValueType::Job,
                 intent: JobIntent::Complete as i32,
                 ..Default::default()

@@ -23,14 +23,14 @@ pub struct Event {
 }
 
 impl From<&AnswerFrame<'_>> for Event {
-    fn from(&AnswerFrame { key, value_type, intent, value, rejection_reason, .. }: &AnswerFrame<'_>) -> Self {
+    fn from(&AnswerFrame { key, value_type, intent, value, message, .. }: &AnswerFrame<'_>) -> Self {
         Self {
             key,
             value_type,
             intent,
             value: value.to_vec(),
             tenant: String::new(),
-            warnings: rejection_reason.to_owned(),
+            warnings: message.to_owned(),
         }
     }
 }

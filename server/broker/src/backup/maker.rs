@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tidemill_backup::cut::{Brokers, ClusterCut, Cuts, cut};
 use tidemill_backup::{BackupError, BackupId, Begun, Creation, Cut, Overview};
-use tidemill_cluster::cut::{CLOCK_DIFFERENCE_MS_MAX, CutStep, Standing};
+use tidemill_cluster::cut::{CLOCK_DIFFERENCE_MS_MAX, CutStep, LeaderStatus};
 use tidemill_cluster::peer_rpc::PeerRpc;
 use tidemill_cluster::{BrokerId, ClusterView};
 
@@ -78,11 +78,11 @@ impl Brokers for &Maker {
         &self.view
     }
 
-    fn step(&mut self, step: CutStep) -> Vec<(u32, Standing)> {
+    fn step(&mut self, step: CutStep) -> Vec<(u32, LeaderStatus)> {
         let mut all = Vec::new();
         for (node, reply) in self.call_all(&self.nodes(), &BackupRequest::Step(step)) {
-            let Some(BackupResponse::Standings(standings)) = reply else { continue };
-            all.extend(standings.into_iter().map(|standing| (node, standing)));
+            let Some(BackupResponse::Statuses(statuses)) = reply else { continue };
+            all.extend(statuses.into_iter().map(|status| (node, status)));
         }
         all
     }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use tidemill_backup::{BackupId, Cut};
-use tidemill_cluster::cut::{CutStep, Standing};
+use tidemill_cluster::cut::{CutStep, LeaderStatus};
 use tidemill_cluster::peer_rpc::{PeerRequest, ServiceId};
 
 /// A request. The variant names are part of the wire format.
@@ -23,8 +23,9 @@ pub(super) enum BackupRequest {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum BackupResponse {
-    /// The partitions that are led there.
-    Standings(Vec<Standing>),
+    /// The partitions that the broker leads.
+    #[serde(rename = "standings")]
+    Statuses(Vec<LeaderStatus>),
     /// It is being done.
     Working,
     /// All is sent.

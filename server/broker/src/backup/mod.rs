@@ -1,12 +1,12 @@
 //! Backups while the broker runs.
 //!
 //! ```text
-//! who is asked ── Hold, Mark, Release ──▶ all brokers: one consistent cut (tidemill_backup::cut)
-//!              ── Take ────────────────▶ leaders of partitions: they send what the store lacks (part.rs)
-//!              ── Look ────────────────▶ until all is there: then the backup is completed (maker.rs)
+//! coordinator ── Hold, Mark, Release ──▶ all brokers: make one consistent cut (tidemill_backup::cut)
+//!             ── Take ────────────────▶ partition leaders: upload the files that the store is missing (part.rs)
+//!             ── Look ────────────────▶ partition leaders: poll until the backup is complete (maker.rs)
 //! ```
 //!
-//! With `--backup-log` each leader also sends its log behind the last backup. A cluster starts backups
+//! With `--backup-log` each leader also archives the log since the last backup. A cluster starts backups
 //! by itself after a restore, and with `--backup-interval-seconds` (automatic.rs).
 //!
 //! `docs/internals/backup.md` says why the cut is consistent.

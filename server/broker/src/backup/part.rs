@@ -9,7 +9,7 @@ use std::time::Duration;
 use tidemill_backup::{
     BackupError, BackupId, Cut, Progress, Source, Store, begun, earlier_manifest, keep_partition,
 };
-use tidemill_cluster::cut::{CutStep, Standing};
+use tidemill_cluster::cut::{CutStep, LeaderStatus};
 use tidemill_cluster::peer_rpc::PeerRpc;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::io::{BackendChoice, Files, open_io};
@@ -95,7 +95,7 @@ impl BrokerPart {
 
     pub(super) fn reply(self: &Arc<Self>, request: BackupRequest) -> BackupResponse {
         match request {
-            BackupRequest::Step(step) => BackupResponse::Standings(self.step(step)),
+            BackupRequest::Step(step) => BackupResponse::Statuses(self.step(step)),
             BackupRequest::Take { id, nonce, cuts } => match self.take(id, nonce, &cuts) {
                 Ok(()) => BackupResponse::Working,
                 Err(error) => BackupResponse::Failed(error.to_string()),
@@ -110,7 +110,7 @@ impl BrokerPart {
         }
     }
 
-    fn step(&self, step: CutStep) -> Vec<Standing> {
+    fn step(&self, step: CutStep) -> Vec<LeaderStatus> {
         let asked: Vec<_> = self
             .shards
             .iter()
@@ -121,11 +121,11 @@ impl BrokerPart {
             .collect();
         let answered =
             asked.into_iter().flatten().filter_map(|receiver| receiver.recv_timeout(STEP_TIME_MAX).ok());
-        let standings: Vec<Standing> = answered.flatten().collect();
+        let statuses: Vec<LeaderStatus> = answered.flatten().collect();
         if let CutStep::Hold(number) = step {
-            self.history.prepare(number, standings.iter().map(|standing| standing.partition));
+            self.history.prepare(number, statuses.iter().map(|status| status.partition));
         }
-        standings
+        statuses
     }
 
     fn upload(&self, nonce: u64) -> Option<Arc<Upload>> {

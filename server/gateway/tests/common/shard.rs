@@ -239,7 +239,7 @@ fn command(state: &mut State, command: &CommandFrame<'_>) -> Option<(FrameKind, 
     if key & 0xffff == 404 {
         let reason = "Expected to find it, but no such thing was found";
         let rejection_type = RejectionType::NotFound;
-        let frame = AnswerFrame { rejection_type, rejection_reason: reason, ..answer };
+        let frame = AnswerFrame { rejection_type, message: reason, ..answer };
         return Some((FrameKind::Answer, encoded(&frame)));
     }
     let bytes = match command.value_type {
@@ -259,7 +259,7 @@ fn activate(state: &mut State, command: &CommandFrame<'_>, answer: AnswerFrame<'
     if batch.job_type.is_empty() {
         let reason = "Expected to activate job batch with type to be present, but it was blank";
         let rejection_type = RejectionType::InvalidArgument;
-        return encoded(&AnswerFrame { rejection_type, rejection_reason: reason, ..answer });
+        return encoded(&AnswerFrame { rejection_type, message: reason, ..answer });
     }
     let here = |key: &i64| partition_of_key(*key) == i64::from(command.partition_id);
     let queue = state.jobs.entry(batch.job_type.to_owned()).or_default();

@@ -10,7 +10,7 @@ use tidemill_backup::{
     upload,
 };
 use tidemill_cluster::ClusterView;
-use tidemill_cluster::cut::{CutStep, Standing};
+use tidemill_cluster::cut::{CutStep, LeaderStatus};
 use tidemill_shard::ShardOrder;
 
 use super::{Backups, committed, failed};
@@ -34,8 +34,8 @@ impl Brokers for SimulatedBrokers<'_> {
         &self.view
     }
 
-    fn step(&mut self, step: CutStep) -> Vec<(u32, Standing)> {
-        let (mut pending, mut standings) = (Vec::new(), Vec::new());
+    fn step(&mut self, step: CutStep) -> Vec<(u32, LeaderStatus)> {
+        let (mut pending, mut statuses) = (Vec::new(), Vec::new());
         for host in &mut self.world.hosts {
             for run in host.process.iter_mut().flat_map(|process| &mut process.shards) {
                 let (sender, receiver) = channel();
@@ -49,13 +49,13 @@ impl Brokers for SimulatedBrokers<'_> {
             self.sleep(Duration::from_millis(1));
             pending.retain(|(node, receiver)| match receiver.try_recv() {
                 Ok(led) => {
-                    standings.extend(led.into_iter().map(|standing| (*node, standing)));
+                    statuses.extend(led.into_iter().map(|status| (*node, status)));
                     false
                 }
                 Err(error) => error == TryRecvError::Empty,
             });
         }
-        standings
+        statuses
     }
 
     fn now_ns(&self) -> u64 {

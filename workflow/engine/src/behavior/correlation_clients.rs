@@ -80,7 +80,7 @@ fn reject(context: &mut Context<'_, '_, '_>, value: &MessageCorrelationValue<'_>
     }
     let frame = AnswerFrame {
         rejection_type: RejectionType::NotFound,
-        rejection_reason: &reason,
+        message: &reason,
         intent: Intent::Correlate as i32,
         key: value.message_key,
         ..AnswerFrame::default()

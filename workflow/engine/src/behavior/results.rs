@@ -78,7 +78,7 @@ pub fn cancel(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
         request_id: awaiting.request_id,
         partition_id: context.config.partition_id as i32,
         rejection_type: RejectionType::InvalidState,
-        rejection_reason: "Expected to await the result of the process instance, but it was cancelled",
+        message: "Expected to await the result of the process instance, but it was cancelled",
         value_type: ValueType::ProcessInstanceCreation,
         intent: i32::from(Intent::from(ProcessInstanceCreationIntent::CreateWithAwaitingResult).0),
         key: instance.process_instance_key,

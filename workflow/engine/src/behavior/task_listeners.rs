@@ -263,7 +263,7 @@ pub fn reject_client(context: &mut Context<'_, '_, '_>, element_instance_key: i6
         request_id: client.request_id,
         partition_id: context.config.partition_id as i32,
         rejection_type: RejectionType::InvalidState,
-        rejection_reason: reason,
+        message: reason,
         value_type,
         intent,
         key,

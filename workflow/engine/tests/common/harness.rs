@@ -295,7 +295,7 @@ impl Harness {
                     self.answers.push(Answer {
                         request_id: frame.request_id,
                         rejection_type: frame.rejection_type,
-                        reason: frame.rejection_reason.to_owned(),
+                        reason: frame.message.to_owned(),
                         key: frame.key,
                         value_type: frame.value_type,
                         value: frame.value.to_vec(),
