@@ -57,18 +57,25 @@ impl Partition {
     }
 
     /// Queues a command until nothing is missing, and the earlier commands for its entity are processed.
-    pub(crate) fn postpone(&mut self, command: &Command<'_>, sent_ns: i64, missing: Option<Missing>) {
-        let is_full = !self.spill.waiting.has_capacity_for_compilation();
+    pub(crate) fn postpone(
+        &mut self,
+        command: &Command<'_>,
+        now: Now,
+        sent_ns: i64,
+        missing: Option<Missing>,
+    ) {
         let is_refused = if self.state.engine.is_large_deployment(command) {
             // Another partition repeats its deployment until it is acknowledged, so a copy may already be waiting.
-            is_full || self.waits_behind(command)
+            !self.has_capacity_for_compilation() || self.waits_behind(command)
         } else {
-            is_full && command.request_id >= 0 && matches!(missing, Some(Missing::Model(_)))
+            command.request_id >= 0
+                && matches!(missing, Some(Missing::Model(_)))
+                && !self.has_capacity_for_compilation()
         };
         if is_refused {
             return self.state.refuse_overloaded(command.request_id, OVERLOADED, self.log.committed());
         }
-        let work = Work::Command(WaitingCommand::new(command, sent_ns));
+        let work = Work::Command(WaitingCommand::new(command, now, sent_ns));
         let number = self.spill.waiting.add(work, command.subject());
         if let Some(missing) = missing {
             self.wait(number, missing);
@@ -91,7 +98,7 @@ impl Partition {
     /// Queues the queries that have missed rows or a model.
     pub(crate) fn postpone_queries(&mut self) {
         while let Some((query, missing)) = self.state.take_lacking_query() {
-            if matches!(missing, Missing::Model(_)) && !self.spill.waiting.has_capacity_for_compilation() {
+            if matches!(missing, Missing::Model(_)) && !self.has_capacity_for_compilation() {
                 self.state.refuse_overloaded(query.question().request_id, OVERLOADED, self.log.committed());
                 continue;
             }
@@ -108,6 +115,7 @@ impl Partition {
             let missing =
                 self.after_rounds(self.spill.waiting.round_count(number), |partition| match &work {
                     Work::Command(waiting) => {
+                        let now = waiting.processing_time(now);
                         partition.state.engine.set_parsed_deployment(waiting.parsed.clone());
                         let result = partition.process_now(&waiting.command(), now, waiting.sent_ns, scratch);
                         partition.state.engine.set_parsed_deployment(None);

@@ -38,6 +38,11 @@ pub(crate) struct Compiler {
 }
 
 impl Partition {
+    /// Whether another request may wait for the compiler. Half of the capacity is reserved for other work.
+    pub(crate) fn has_capacity_for_compilation(&self) -> bool {
+        self.spill.waiting.is_below_half(self.compiler.queue.iter().map(|(number, _)| *number))
+    }
+
     /// Makes the waiting work with this number wait for a compilation.
     pub(crate) fn await_compilation(&mut self, number: u64, source: Source) {
         let (queue, waiting) = (&mut self.compiler.queue, &mut self.spill.waiting);

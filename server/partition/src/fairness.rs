@@ -159,14 +159,14 @@ impl Partition {
     }
 
     /// Queues a preempted command, or refuses it if the queue is full.
-    pub(crate) fn defer(&mut self, command: &Command<'_>, sent_ns: i64, now_ns: u64) {
+    pub(crate) fn defer(&mut self, command: &Command<'_>, now: Now, sent_ns: i64) {
         let fairness = &mut self.fairness;
         let count: usize = fairness.levels.iter().map(VecDeque::len).sum();
         if count >= DEFERRED_COUNT_MAX || fairness.byte_count + command.value.len() > DEFERRED_BYTES_MAX {
             return self.state.refuse_overloaded(command.request_id, OVERLOADED, self.log.committed());
         }
-        let command = WaitingCommand::new(command, sent_ns);
-        fairness.push(0, Deferred { command, expires_ns: now_ns + DEFERRED_NS_MAX });
+        let command = WaitingCommand::new(command, now, sent_ns);
+        fairness.push(0, Deferred { command, expires_ns: now.monotonic_ns + DEFERRED_NS_MAX });
     }
 
     /// Processes deferred commands until the next pause.
@@ -182,7 +182,7 @@ impl Partition {
             if let Some(refusal) = expired.or_else(|| self.refusal(&command, now)) {
                 self.state.refuse_overloaded(command.request_id, refusal, self.log.committed());
             } else if let Err(missing) = self.process_within(LEVELS[level], &command, now, sent_ns, scratch) {
-                self.postpone(&command, sent_ns, Some(missing));
+                self.postpone(&command, now, sent_ns, Some(missing));
             } else if self.state.engine.take_preempted() {
                 // The attempt counts in full, even if its size has ended it before its steps.
                 self.fairness.charge(STEPS_IN_BATCH_SOFT, 0, now.monotonic_ns);

@@ -37,10 +37,10 @@ impl Partition {
     pub fn process(&mut self, command: &Command<'_>, now: Now, sent_ns: i64, scratch: &mut [u8]) {
         assert!(self.is_serving(), "only a leader that serves processes");
         if self.waits_behind(command) {
-            return self.postpone(command, sent_ns, None);
+            return self.postpone(command, now, sent_ns, None);
         }
         if let Err(missing) = self.process_now(command, now, sent_ns, scratch) {
-            self.postpone(command, sent_ns, Some(missing));
+            self.postpone(command, now, sent_ns, Some(missing));
         }
     }
 
@@ -57,7 +57,7 @@ impl Partition {
         }
         self.process_within(self.steps_max_for(command), command, now, sent_ns, scratch)?;
         if self.state.engine.take_preempted() {
-            self.defer(command, sent_ns, now.monotonic_ns);
+            self.defer(command, now, sent_ns);
         }
         Ok(())
     }

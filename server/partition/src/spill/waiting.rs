@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use tidemill_core::time::{Now, Timestamp};
 use tidemill_engine::{Command, ParsedDeployment};
 use tidemill_record::{Intent, ValueType};
 
@@ -23,12 +24,14 @@ pub(crate) struct WaitingCommand {
     value: Vec<u8>,
     /// When it left the gateway, -1 when that is unknown.
     pub(crate) sent_ns: i64,
+    /// The wall time at which it would have been processed without waiting.
+    arrived_at: Timestamp,
     /// The resources of a large deployment, once they are parsed.
     pub(crate) parsed: Option<Arc<ParsedDeployment>>,
 }
 
 impl WaitingCommand {
-    pub(crate) fn new(command: &Command<'_>, sent_ns: i64) -> Self {
+    pub(crate) fn new(command: &Command<'_>, now: Now, sent_ns: i64) -> Self {
         let Command { value_type, intent, key, operation_reference, request_id, value } = *command;
         Self {
             value_type,
@@ -38,8 +41,15 @@ impl WaitingCommand {
             request_id,
             value: value.to_vec(),
             sent_ns,
+            arrived_at: now.wall,
             parsed: None,
         }
+    }
+
+    /// The time at which to process it. The shard gives a command from another partition at least its sender's
+    /// timestamp, which can be ahead of the local clock. Point-in-time recovery relies on that order.
+    pub(crate) fn processing_time(&self, now: Now) -> Now {
+        if self.request_id < 0 { Now { wall: now.wall.max(self.arrived_at), ..now } } else { now }
     }
 
     pub(crate) fn command(&self) -> Command<'_> {
@@ -113,9 +123,12 @@ impl WaitingWork {
         self.waiters.len() < WAITING_COUNT_MAX && self.byte_count < WAITING_BYTES_MAX
     }
 
-    /// Whether a request may wait for the compiler. Half of the capacity is reserved for other work.
-    pub(crate) fn has_capacity_for_compilation(&self) -> bool {
-        self.waiters.len() < WAITING_COUNT_MAX / 2 && self.byte_count < WAITING_BYTES_MAX / 2
+    /// Whether the work with these numbers uses less than half of the capacity.
+    pub(crate) fn is_below_half(&self, numbers: impl Iterator<Item = u64>) -> bool {
+        let waiters = numbers.filter_map(|number| self.waiters.get(&number));
+        let (count, bytes) =
+            waiters.fold((0, 0), |(count, bytes), waiter| (count + 1, bytes + waiter.work.byte_count()));
+        count < WAITING_COUNT_MAX / 2 && bytes < WAITING_BYTES_MAX / 2
     }
 
     pub(crate) fn contains(&self, number: u64) -> bool {
@@ -263,7 +276,7 @@ mod tests {
         let (value_type, intent) = (ValueType::Job, JobIntent::Complete.into());
         let command =
             Command { value_type, intent, key, operation_reference: -1, request_id: key, value: b"value" };
-        Work::Command(WaitingCommand::new(&command, -1))
+        Work::Command(WaitingCommand::new(&command, Now { wall: Timestamp(0), monotonic_ns: 0 }, -1))
     }
 
     fn take_key(waiting: &mut WaitingWork) -> Option<i64> {
@@ -309,6 +322,17 @@ mod tests {
         }
         waiting.note_own_progress();
         assert_eq!(waiting.rounds_max(), 0);
+    }
+
+    #[test]
+    fn a_share_of_the_capacity_counts_only_its_own_work() {
+        let mut waiting = WaitingWork::default();
+        let numbers: Vec<u64> = (0..200).map(|key| waiting.add(command(key), None)).collect();
+        let is_below_half =
+            |waiting: &WaitingWork, count| waiting.is_below_half(numbers.iter().copied().take(count));
+        assert_eq!([0, 127, 128].map(|count| is_below_half(&waiting, count)), [true, true, false]);
+        assert_eq!(take_key(&mut waiting), Some(0));
+        assert!(is_below_half(&waiting, 128), "finished work does not count");
     }
 
     #[test]

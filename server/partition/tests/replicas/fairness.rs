@@ -1,7 +1,9 @@
 //! Expensive commands do not delay cheap ones. Work is measured in evaluation steps, and time is simulated.
 
-use tidemill_engine::Reading;
+use tidemill_core::time::{Now, Timestamp};
 use tidemill_engine::limits::{INLINE_MODEL_BYTES, NS_PER_STEP};
+use tidemill_engine::{Command, Reading};
+use tidemill_record::compact::first_timestamp;
 use tidemill_record::frame::{FrameKind, RefusalFrame, encoded};
 use tidemill_record::value::{DeploymentResource, DeploymentValue, ProcessInstanceCreationValue, Value};
 use tidemill_record::{DeploymentIntent, ListBuffer, ProcessInstanceCreationIntent, ValueType};
@@ -33,8 +35,8 @@ fn submit(world: &mut World, value_type: ValueType, intent: tidemill_record::Int
     request
 }
 
-/// Submits the deployment of a process with one script task.
-fn submit_deployment(world: &mut World, id: &str, expression: &str, content: &str) -> i64 {
+/// The deployment of a process with one script task.
+fn deployment(id: &str, expression: &str, content: &str) -> Vec<u8> {
     let text = format!(
         r#"<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" xmlns:z="http://camunda.org/schema/zeebe/1.0"
         targetNamespace="t"><process id="{id}" isExecutable="true"><startEvent id="s"/><scriptTask id="t">
@@ -43,8 +45,16 @@ fn submit_deployment(world: &mut World, id: &str, expression: &str, content: &st
     );
     let mut resources = ListBuffer::default();
     resources.push(&DeploymentResource { resource_name: "p.bpmn", resource: text.as_bytes() });
-    let value = encoded(&DeploymentValue { resources: resources.as_list(), ..DeploymentValue::default() });
-    submit(world, ValueType::Deployment, DeploymentIntent::Create.into(), &value)
+    encoded(&DeploymentValue { resources: resources.as_list(), ..DeploymentValue::default() })
+}
+
+fn submit_deployment(world: &mut World, id: &str, expression: &str, content: &str) -> i64 {
+    submit(
+        world,
+        ValueType::Deployment,
+        DeploymentIntent::Create.into(),
+        &deployment(id, expression, content),
+    )
 }
 
 fn deploy(world: &mut World, id: &str, expression: &str, content: &str) {
@@ -228,6 +238,26 @@ fn large_models_are_not_compiled_on_the_shard() {
     (0..20).for_each(|_| world.calm_round());
     assert!(reading.steps_since() < INLINE_MODEL_BYTES as u64, "{}", reading.steps_since());
     world.heal();
+}
+
+#[test]
+fn a_command_that_waits_keeps_the_timestamp_of_a_sender_whose_clock_is_ahead() {
+    let mut world = deployed(1);
+    let (now, mut scratch) = (world.now(), vec![0; tidemill_core::limits::BATCH_BYTES_MAX]);
+    let ahead = Now { wall: Timestamp(now.wall.ms() + 800), ..now };
+    let value = deployment("large", "1", &" ".repeat(INLINE_MODEL_BYTES));
+    let (value_type, intent) = (ValueType::Deployment, DeploymentIntent::Create.into());
+    let command =
+        Command { value_type, intent, key: -1, operation_reference: -1, request_id: -1, value: &value };
+    let partition = world.replicas[0].partition.as_mut().expect("it runs");
+    let before = partition.journal().last_index();
+    partition.process(&command, ahead, -1, &mut scratch);
+    assert_eq!(partition.journal().last_index(), before, "the deployment waits");
+    world.turn(0);
+    let partition = world.replicas[0].partition.as_mut().expect("it runs");
+    partition.work(now, &mut scratch);
+    assert_eq!(partition.journal().last_index(), before.next());
+    assert_eq!(first_timestamp(partition.journal().last_entry().payload()), Some(ahead.wall.ms()));
 }
 
 #[test]
