@@ -171,7 +171,12 @@ impl Target {
             measured.http_addresses.push(http_of(http)?);
         }
         let begin = Instant::now();
-        while measured.connections().any(|connection| connection.get_json("/health/ready").is_err()) {
+        // A broker is ready as soon as one partition has a leader, but the measurement needs all of them.
+        let has_all_leaders = |connection: Connection| {
+            let health = connection.get_json("/health/ready");
+            health.is_ok_and(|health| health["partitions_without_leader"] == serde_json::json!([]))
+        };
+        while !measured.connections().all(has_all_leaders) {
             if let Some(status) = measured.processes.iter_mut().find_map(Child::ended) {
                 return Ok(Err(status.code()));
             }

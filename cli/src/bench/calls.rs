@@ -94,12 +94,14 @@ where
             for _ in 0..count {
                 let (operation, latency) = (operation.clone(), latency.clone());
                 tasks.spawn_local(async move {
-                    while Instant::now() < end {
+                    loop {
                         let sent = Instant::now();
                         operation().await?;
                         latency.record(sent.elapsed().as_nanos() as u64);
+                        if Instant::now() >= end {
+                            return Ok(());
+                        }
                     }
-                    Ok(())
                 });
             }
         }

@@ -118,15 +118,18 @@ impl Cluster {
     fn start(folder: &Path, count: u32) -> Result<Self, CliError> {
         const MEMBER_COUNT_MAX: usize = 8;
         let member_count = count as usize + 1;
-        let peers = free_addresses::<MEMBER_COUNT_MAX>()?.map(|address| address.to_string());
-        let (peers, client) = (&peers[..member_count], &peers[count as usize]);
+        // One call, so that all addresses differ.
+        let free = free_addresses::<{ 4 * MEMBER_COUNT_MAX }>()?.map(|address| address.to_string());
+        let members = &free.as_chunks::<4>().0[..member_count];
+        let peers: Vec<String> = members.iter().map(|[.., peer]| peer.clone()).collect();
+        let client = &peers[count as usize];
         let broker = |number: u32| {
-            let [grpc, http, rest] = free_addresses()?.map(|address| address.to_string());
+            let [grpc, http, rest, peer] = members[number as usize].clone();
             let flags = [
                 ("--grpc-addr", grpc),
                 ("--http-addr", http),
                 ("--rest-addr", rest),
-                ("--peer-addr", peers[number as usize].clone()),
+                ("--peer-addr", peer),
                 ("--contact-points", peers.join(",")),
                 ("--node-id", number.to_string()),
                 ("--cluster-size", member_count.to_string()),

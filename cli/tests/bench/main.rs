@@ -98,7 +98,7 @@ fn layers_without_a_broker() {
 
 #[test]
 fn the_log_on_the_disk() {
-    let short = "--sizes 256 --in-flight 4 --rounds 1 --round-ms 20";
+    let short = "--sizes 256 --in-flight 4 --rounds 1 --round-ms 200";
     let appends = measure("journal", short);
     assert_eq!(rows_of(&appends, "tidemill")[0]["in_flight"], 4);
     assert_eq!(appends["points"][0]["subjects"][0]["name"], "raw", "as in release 0.1");
@@ -172,9 +172,10 @@ fn a_killed_benchmark_leaves_nothing() {
     let command =
         command.args(["bench", "e2e", "--in-flight", "1", "--seconds", "600"]).current_dir(&folder.0);
     let mut killed = command.stdin(Stdio::null()).stderr(Stdio::piped()).spawn().expect("it can be started");
-    let mut told = String::new();
-    BufReader::new(killed.stderr.take().unwrap()).read_line(&mut told).unwrap();
-    assert_eq!((told.trim_end(), folder.names().len()), ("measuring: 1 in flight", 1));
+    // A broker that finds its port taken reports that first, and is started again.
+    let mut lines = BufReader::new(killed.stderr.take().unwrap()).lines();
+    assert!(lines.any(|line| line.unwrap() == "measuring: 1 in flight"));
+    assert_eq!(folder.names().len(), 1);
     killed.kill().unwrap();
     killed.wait().unwrap();
     let begin = Instant::now();

@@ -275,11 +275,13 @@ impl SinkRunner {
     /// Takes what comes next in the log.
     fn step(&self, feeding: &mut Feeding) -> Result<Rest, Failure> {
         let last = if feeding.sink.lacks_state() { self.bring_state(feeding)? } else { None };
+        // The clock is read first, so that the lag includes a record that arrives right after the read.
+        let read_ns = self.clock.monotonic_ns();
         let next = feed::next(&self.journal, feeding.place, last, &mut feeding.batch);
         let read = if matches!(next, Next::Records) { feeding.batch.place() } else { feeding.place };
         self.hold.read_on_from(read.index + 1);
         match next {
-            Next::End => return self.rest(feeding),
+            Next::End => return self.rest(feeding, read_ns),
             Next::Records => self.deliver(feeding)?,
             // No replica is needed if the deleted entries had no records.
             Next::Gap(gap, next) if gap.record_count() == 0 => self.skip(feeding, gap, next)?,
@@ -294,7 +296,7 @@ impl SinkRunner {
                 }
             }
             Next::OtherLog if feeding.may_be_ahead && self.journal.durable_index() < feeding.place.index => {
-                return self.rest(feeding);
+                return self.rest(feeding, read_ns);
             }
             Next::OtherLog => {
                 let (sink, partition) = (&*self.setup.name, self.partition);
@@ -415,9 +417,9 @@ impl SinkRunner {
         self.hold.set_recovering(is_recovering);
     }
 
-    /// Lets the log grow, or somebody ask for more.
-    fn rest(&self, feeding: &mut Feeding) -> Result<Rest, Failure> {
-        self.control.lock().at_end_ns = self.clock.monotonic_ns();
+    /// Returns how long to wait for more records. There were none at `at_end_ns`.
+    fn rest(&self, feeding: &mut Feeding, at_end_ns: u64) -> Result<Rest, Failure> {
+        self.control.lock().at_end_ns = at_end_ns;
         self.flush_when_due(feeding)?;
         if feeding.unflushed_since_ns.is_none() {
             self.control.lock().failure.clear();

@@ -41,8 +41,9 @@ fn a_sink_sees_all_records_in_order_and_goes_on_after_a_restart() {
 fn paused() -> (Log, Arc<Target>, Sinks) {
     let (log, target) = (Log::new(2), Target::new());
     let (sinks, _) = start(vec![setup("a", &target, u64::MAX, OnLag::Skip)]);
-    sinks.add_partition(1, log.handle()).unwrap();
+    // A running thread would notice the pause only after its current step.
     sinks.pause("a", LONG).unwrap();
+    sinks.add_partition(1, log.handle()).unwrap();
     (log, target, sinks)
 }
 
@@ -66,8 +67,8 @@ fn lag_in_seconds_grows_while_a_sink_hangs_fails_or_is_paused() {
         let (clock, time) = Clock::simulated(Clock::system().wall());
         let setups = vec![setup("a", &target, u64::MAX, OnLag::Skip)];
         let sinks = Sinks::start(setups, clock, Registry::new()).unwrap();
-        sinks.add_partition(1, log.handle()).unwrap();
         stop(&target, &sinks);
+        sinks.add_partition(1, log.handle()).unwrap();
         time.advance_ns(2_000_000_000);
         assert_eq!(sinks.list()[0].lag_seconds, 0.0, "nothing waits");
         log.append(5, 10);

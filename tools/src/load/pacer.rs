@@ -14,10 +14,12 @@ pub fn start(rate: f64, seconds: f64) -> mpsc::Receiver<Instant> {
     assert!(rate > 0.0 && seconds >= 0.0, "checked with the options");
     let (sender, receiver) = mpsc::channel(WAITING_MAX);
     let begin = Instant::now();
+    // Even a short run at a low rate measures something.
+    let count = ((rate * seconds) as u64).max(u64::from(seconds > 0.0));
     thread::Builder::new()
         .name("pacer".into())
         .spawn(move || {
-            for index in 0..(rate * seconds) as u64 {
+            for index in 0..count {
                 let due = begin + Duration::from_secs_f64(index as f64 / rate);
                 let now = Instant::now();
                 if due > now {
