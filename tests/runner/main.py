@@ -78,7 +78,7 @@ def main() -> int:
     checks = matching(steps, ["all" if word == "ci" else word for word in options.selection])
     if "ci" in options.selection:
         number = rotation.number_of_commit() if options.rotation is None else options.rotation
-        share = rotation.runnable(rotation.select(steps, number))
+        share = rotation.runnable(steps, rotation.select(steps, number))
         print(f"./test ci --rotation {number} adds: {' '.join(share)}", flush=True)
         checks |= set(share)
         os.environ.setdefault("FUZZ_SEED", str(number))

@@ -4,7 +4,7 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-from .step import ROOT, Step, Tier, with_dependencies
+from .step import GIT_HISTORY, ROOT, Step, Tier, with_dependencies
 
 # The cost of a step is its CPU time in seconds, or its duration times its `cores` if that is more.
 COSTS = Path(__file__).with_name("costs.txt")
@@ -45,17 +45,12 @@ def select(steps: Sequence[Step], number: int) -> list[str]:
 
 
 def number_of_commit() -> int:
-    return int(rev_parse("HEAD")[:6], 16)
+    return int(subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=ROOT, text=True)[:6], 16)
 
 
-def runnable(names: Sequence[str]) -> list[str]:
+def runnable(steps: Sequence[Step], names: Sequence[str]) -> list[str]:
     """Omits the steps that check out earlier releases, if the clone is shallow."""
-    omitted = [name for name in names if name.startswith(("upgrade/", "previous/"))]
-    if not omitted or rev_parse("--is-shallow-repository") != "true":
-        return list(names)
-    print(f"This clone is shallow, so it cannot run: {' '.join(omitted)}")
+    omitted = [name for name in names if any(GIT_HISTORY in step.missing() for step in with_dependencies(steps, {name}))]
+    if omitted:
+        print(f"This clone is shallow, so it cannot run: {' '.join(omitted)}")
     return [name for name in names if name not in omitted]
-
-
-def rev_parse(argument: str) -> str:
-    return subprocess.check_output(["git", "rev-parse", argument], cwd=ROOT, text=True).strip()

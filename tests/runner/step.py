@@ -4,6 +4,7 @@ import enum
 import os
 import re
 import shutil
+import subprocess
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -12,6 +13,8 @@ ROOT = Path(__file__).resolve().parents[2]
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 # Corpora and recorded cases that cannot be published with the project. A skip for their absence says "needs ../shared".
 SHARED, SHARED_NAME = ROOT.parent / "shared", "../shared"
+# The requirement of the steps that check out an earlier release.
+GIT_HISTORY = "the full Git history"
 
 # The summary lines of the Python suites, of ../shared's runner and of Rust test programs.
 TALLY = re.compile(r"^(?:[^:\n]*: )?(\d+) passed, (\d+) failed(?:, (\d+) skipped)?", re.MULTILINE)
@@ -42,7 +45,7 @@ class Step:
     tier: Tier | None
     command: Sequence[str | Path]
     after: Sequence[str] = ()
-    # Programs on the PATH, paths, or "root". If one is missing, the step and its dependents are skipped.
+    # Programs on the PATH, paths, "root" or GIT_HISTORY. If one is missing, the step and its dependents are skipped.
     needs: Sequence[str | Path] = ()
     # The number of cores that it keeps busy on average.
     cores: float = 1.0
@@ -68,6 +71,9 @@ def with_dependencies(steps: Sequence[Step], names: set[str]) -> list[Step]:
 def is_available(need: str | Path) -> bool:
     if isinstance(need, Path):
         return need.exists()
+    if need == GIT_HISTORY:
+        query = ["git", "rev-parse", "--is-shallow-repository"]
+        return is_available("git") and subprocess.run(query, cwd=ROOT, capture_output=True).stdout.strip() == b"false"
     return os.geteuid() == 0 if need == "root" else shutil.which(need) is not None
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from . import cargo
 from .install import RELEASES, TOOLS
-from .step import ROOT, SHARED, TARGET, Step, Tier
+from .step import GIT_HISTORY, ROOT, SHARED, TARGET, Step, Tier
 
 QUICK, ALL, RELEASE = Tier.QUICK, Tier.ALL, Tier.RELEASE
 BINARY = TARGET / "debug" / "tidemill"
@@ -232,7 +232,7 @@ def compatibility() -> Iterator[Step]:
         command: list[str | Path] = [*module("previous_release"), BINARY, *steps]
         # The suites of release 0.3 disable the history unless this variable is set.
         environment = {"TIDEMILL_HISTORY": "off" if name == "history-off" else "full"}
-        yield slow(Step(f"previous/{name}", ALL, command, ["build"], ["git"], cores=1.5, environment=environment))
+        yield slow(Step(f"previous/{name}", ALL, command, ["build"], [GIT_HISTORY], cores=1.5, environment=environment))
 
 
 def simulations() -> Iterator[Step]:
@@ -328,7 +328,7 @@ def release_checks() -> Iterator[Step]:
     yield slow(suite("cluster/regions", "cluster.regions", needs=["root", "ip"], cores=1))
     for release, commit in RELEASES.items():
         install = f"install/release-{release}"
-        yield Step(install, None, module("install", "release", commit), needs=["git"], cores=2, seconds_max=3600)
+        yield Step(install, None, module("install", "release", commit), needs=[GIT_HISTORY], cores=2, seconds_max=3600)
         old = TOOLS / "releases" / commit
         yield slow(
             suite(f"upgrade/{release}", "cluster.run", "upgrade", "--old", old, after=[install], cores=1)
