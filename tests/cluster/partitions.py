@@ -184,6 +184,16 @@ def files_of(broker, partitions):
     return [path for path in paths if path.startswith(prefixes)]
 
 
+def check_not_found(broker, keys):
+    """A client must not be told to retry a request for a deleted topic."""
+    for key in keys:
+        for topic in (None, "default"):
+            broker.post(f"process-instances/{key}/cancellation", {}, 404, topic=topic)
+        broker.post(f"jobs/{key}/completion", {}, 404)
+        broker.get(f"process-instances/{key}", 404)
+        broker.get(f"/query/instance/{key}", 404)
+
+
 @suite.check("a deleted topic returns its disk space on all brokers, also on one that was down")
 def deletion():
     with Cluster(partitions=1) as cluster:
@@ -192,7 +202,8 @@ def deletion():
         first.run("cluster", "change", "--topic", "orders", "--partitions", 2)
         first.run("deploy", MESSAGE_WAIT, "--topic", "orders")
         Orders(first, "orders").add(10)
-        key = first.create("message_wait", {"order": "old"}, "orders")
+        key = int(first.create("message_wait", {"order": "old"}, "orders"))
+        keys = [key, key ^ (1 << 51)]  # The second one belongs to the topic's other partition.
         expect(all(files_of(broker, [2]) and files_of(broker, [3]) for broker in cluster.brokers), "no files")
         delete = documented("../use/topics.md", "topic delete")
         first.fails("stores the list of topics", "topic", "delete", "default", "--yes", "--force")
@@ -203,7 +214,7 @@ def deletion():
         second.run(*delete, "--yes", "--force")
         expect("orders" not in second.topics(), "the topic is still listed")
         pay(second, "old", "orders", 404)
-        second.post(f"process-instances/{key}/cancellation", {}, 404, topic="default")
+        check_not_found(second, keys)
         third.start()
         eventually("the removal", lambda: not any(files_of(broker, [2, 3]) for broker in cluster.brokers))
         expect('partition="2"' not in first.get("/metrics"), "the topic still has metrics")
@@ -215,6 +226,8 @@ def deletion():
         first.start()
         first.run("status", "--wait", 120)
         expect(list(replicas_of(first)) == [1, 4] and not files_of(first, [2, 3]), first.get("/cluster"))
+        for broker in (first, third):
+            check_not_found(broker, keys)
 
 
 if __name__ == "__main__":

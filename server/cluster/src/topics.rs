@@ -6,14 +6,14 @@
 //! Invariant: partition ids are never reused, so the first partition identifies a topic even if its name is reused.
 
 use std::ops::Range;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::{AgreedLevel, Level};
 use tidemill_core::limits::PARTITION_COUNT_MAX;
 use tidemill_record::value::TopicValue;
-use tidemill_record::{TopicStage, slots};
+use tidemill_record::{TopicStage, partition_of_key, slots};
 
 /// The topic for clients that name none.
 pub const DEFAULT_TOPIC: &str = "default";
@@ -173,6 +173,8 @@ pub struct TopicDirectory {
     version: AtomicU64,
     /// Unfinished entries of each partition, for the policy `least-loaded`.
     loads: Vec<AtomicU32>,
+    /// Whether each partition belongs to a deleted topic.
+    deleted: Vec<AtomicBool>,
     broker_count: AtomicU32,
     partition_count_max: u32,
     level: AgreedLevel,
@@ -189,6 +191,7 @@ impl TopicDirectory {
             topics: Mutex::new(Arc::new(vec![default])),
             version: AtomicU64::new(1),
             loads: (0..=PARTITION_COUNT_MAX).map(|_| AtomicU32::new(0)).collect(),
+            deleted: (0..=PARTITION_COUNT_MAX).map(|_| AtomicBool::new(false)).collect(),
             broker_count: AtomicU32::new(1),
             partition_count_max: PARTITION_COUNT_MAX as u32,
             level: AgreedLevel::default(),
@@ -226,6 +229,9 @@ impl TopicDirectory {
     /// the directory has changed.
     pub fn put(&self, mut range: Topic) -> bool {
         assert!(range.end() <= PARTITION_COUNT_MAX as u32 + 1, "partition ids are limited");
+        if range.is_deleted() {
+            range.range().for_each(|id| self.deleted[id as usize].store(true, Ordering::Release));
+        }
         let mut topics = self.topics.lock().unwrap_or_else(PoisonError::into_inner);
         let mut changed = Vec::clone(&topics);
         let siblings = match range.extends {
@@ -272,6 +278,12 @@ impl TopicDirectory {
     /// All topics, in order of partitions.
     pub fn topics(&self) -> Arc<Vec<Topic>> {
         self.topics.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Whether a key belongs to a deleted topic. Unlike a partition that is not known here yet, it will never be found.
+    pub fn is_key_deleted(&self, key: i64) -> bool {
+        let deleted = usize::try_from(partition_of_key(key)).ok().and_then(|id| self.deleted.get(id));
+        deleted.is_some_and(|deleted| deleted.load(Ordering::Acquire))
     }
 
     /// A counter that grows with each change.

@@ -7,7 +7,7 @@ use tidemill_record::frame::QueryFrame;
 use tidemill_record::partition_of_key;
 
 use crate::call::PendingReply;
-use crate::error::{ApiError, unknown_partition, unreadable};
+use crate::error::{ApiError, unknown_key, unknown_partition, unreadable};
 use crate::requests::{Failure, Refusal, Reply, thread_local};
 
 /// A partition's response to a query.
@@ -52,8 +52,11 @@ pub async fn query(
 /// Sends the query `name` about a key to that key's partition.
 ///
 /// # Errors
-/// As for [`query`].
+/// As for [`query`], or NOT_FOUND if the key's topic was deleted.
 pub async fn query_key(principal: &Principal, name: &str, key: i64) -> Result<QueryResponse, ApiError> {
+    if thread_local::with(|requests| requests.is_key_deleted(key)) {
+        return Err(unknown_key(key));
+    }
     let partition = Key::from_raw(key).partition().ok_or_else(|| unknown_partition(partition_of_key(key)))?;
     query(principal, partition, QueryFrame { question: name, key, ..QueryFrame::default() }).await
 }

@@ -145,7 +145,10 @@ impl PendingRequests {
             }
         };
         let known = usize::try_from(wanted).ok().and_then(|index| *self.link_of.get(index)?);
-        known.map(|_| wanted as u32).ok_or_else(|| error::unknown_partition(wanted))
+        known.map(|_| wanted as u32).ok_or_else(|| match header.route {
+            Route::Key(key) if self.is_key_deleted(key) => error::unknown_key(key),
+            _ => error::unknown_partition(wanted),
+        })
     }
 
     /// Sends the command encoded in `scratch` and registers the open request.

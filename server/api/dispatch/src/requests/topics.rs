@@ -180,6 +180,11 @@ impl PendingRequests {
         self.topics.topic_directory.limits()
     }
 
+    /// Whether a key belongs to a deleted topic.
+    pub(crate) fn is_key_deleted(&self, key: i64) -> bool {
+        self.topics.topic_directory.is_key_deleted(key)
+    }
+
     /// The topic of a partition.
     pub(crate) fn topic_of(&self, partition: u32) -> usize {
         self.topics.of_partition(partition)
