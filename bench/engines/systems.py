@@ -124,7 +124,7 @@ class JavaLoad:
     """A load program that stays, because Java is fast only after a while: a line for each measurement, a line of JSON back."""
 
     def __init__(self, system: Single, command: Sequence[object]) -> None:
-        self.name = f"the load program in {system.folder}"
+        self.name, self.log = f"the load program of {system.name}", system.folder / "load.log"
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True, "bufsize": 1}
         self.process = system.spawn("load", command, **pipes)
         self.lines: queue.Queue[str] = queue.Queue()
@@ -135,6 +135,10 @@ class JavaLoad:
             self.lines.put(line)
         self.lines.put("")
 
+    def exited(self) -> Failed:
+        """The log is deleted with the system's directory, so the error includes its end."""
+        return Failed(f"{self.name} exited with code {self.process.wait()}: {self.log.read_text(errors='replace')[-2000:]}")
+
     def answer(self, start: str, seconds: float) -> str:
         """The next line that starts so; libraries may print others."""
         while True:
@@ -143,15 +147,15 @@ class JavaLoad:
             except queue.Empty:
                 raise Failed(f"{self.name}: no answer in {seconds:.0f} s") from None
             if not line:
-                raise Failed(f"{self.name} has ended")
+                raise self.exited()
             if line.startswith(start):
                 return line
 
     def measure(self, mode: str, amount: int, warmup: float, seconds: float) -> Result:
         try:
             self.process.stdin.write(f"{mode} {amount} {warmup} {seconds}\n")
-        except OSError as error:
-            raise Failed(f"{self.name}: {error}") from None
+        except OSError:
+            raise self.exited() from None
         return json.loads(self.answer("{", warmup + seconds + JAVA_SECONDS_MAX))
 
 
