@@ -1,7 +1,7 @@
 //! Brokers under measurement: one that the benchmark starts, or one that runs already.
 
 use std::collections::BTreeMap;
-use std::net::{SocketAddr, TcpListener};
+use std::net::TcpListener;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -24,22 +24,17 @@ const BROKER_COUNT_MAX: usize = 7;
 const STAGES: &str = "tidemill_command_stage_seconds_sum{";
 const STAGE_LABEL: &str = "stage=\"";
 
-/// Free addresses on loopback.
+/// Distinct free loopback addresses for `count` brokers: for gRPC, HTTP, REST and peers, in this order.
 ///
 /// # Errors
-/// The system has none.
-pub fn free_addresses<const COUNT: usize>() -> Result<[SocketAddr; COUNT], CliError> {
-    let free = || TcpListener::bind("127.0.0.1:0").and_then(|held| Ok((held.local_addr()?, held)));
-    let mut addresses = [SocketAddr::from(([127, 0, 0, 1], 0)); COUNT];
-    // All are held until the last one is found, so that they differ.
-    let mut held = Vec::new();
-    for address in &mut addresses {
-        let (found, listener) =
-            free().map_err(|error| CliError::Other(format!("no port is free: {error}")))?;
-        *address = found;
-        held.push(listener);
-    }
-    Ok(addresses)
+/// No port is free.
+pub fn free_addresses(count: usize) -> Result<Vec<[String; 4]>, CliError> {
+    let bind = |_| TcpListener::bind("127.0.0.1:0").and_then(|held| Ok((held.local_addr()?, held)));
+    // All ports stay bound until the last one is found, so that they differ.
+    let bound: Result<Vec<_>, _> = (0..4 * count).map(bind).collect();
+    let bound = bound.map_err(|error| CliError::Other(format!("no port is free: {error}")))?;
+    let chunks = bound.as_chunks::<4>().0.iter();
+    Ok(chunks.map(|broker| broker.each_ref().map(|(address, _)| address.to_string())).collect())
 }
 
 /// A process of `tidemill start` that ends with this one.
@@ -139,8 +134,7 @@ impl Target {
 
     /// Starts the brokers and waits until they are ready. The inner error is the exit code of one that has ended instead.
     fn start(&self, data: &Path) -> Result<Result<Measured, Option<i32>>, CliError> {
-        let free = free_addresses::<{ 4 * BROKER_COUNT_MAX }>()?.map(|address| address.to_string());
-        let members = &free.as_chunks::<4>().0[..self.brokers.into()];
+        let members = free_addresses(self.brokers.into())?;
         let peers: Vec<&str> = members.iter().map(|[.., peer]| peer.as_str()).collect();
         let mut settings: Vec<&str> = self.settings.split_whitespace().collect();
         // A cluster has no default for this. It gets that of a single broker.

@@ -116,11 +116,8 @@ struct Cluster {
 impl Cluster {
     /// Starts brokers that wait for the client as the last member.
     fn start(folder: &Path, count: u32) -> Result<Self, CliError> {
-        const MEMBER_COUNT_MAX: usize = 8;
         let member_count = count as usize + 1;
-        // One call, so that all addresses differ.
-        let free = free_addresses::<{ 4 * MEMBER_COUNT_MAX }>()?.map(|address| address.to_string());
-        let members = &free.as_chunks::<4>().0[..member_count];
+        let members = free_addresses(member_count)?;
         let peers: Vec<String> = members.iter().map(|[.., peer]| peer.clone()).collect();
         let client = &peers[count as usize];
         let broker = |number: u32| {

@@ -36,7 +36,7 @@ type Led = BTreeMap<u32, (u32, LeaderStatus)>;
 pub trait Brokers {
     /// The coordinator's view of the cluster.
     fn view(&self) -> &ClusterView;
-    /// Has all reachable brokers take a step. Returns the partitions that they lead, each with its broker (from 1).
+    /// Runs a step on all reachable brokers. Returns the status of each partition leader, with its broker's number (from 1).
     fn step(&mut self, step: CutStep) -> Vec<(u32, LeaderStatus)>;
     /// The coordinator's monotonic clock.
     fn now_ns(&self) -> u64;

@@ -33,7 +33,7 @@ pub enum ShardOrder {
         /// Room on the disk that all journals need to go on, bytes.
         reserved_bytes: u64,
     },
-    /// Take a step of a backup's cut, and tell how the partitions that are led here stand.
+    /// Run a step of a backup's cut, and report the status of the partitions that this shard leads.
     Cut(CutStep, Sender<Vec<LeaderStatus>>),
 }
 
