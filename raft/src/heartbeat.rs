@@ -20,8 +20,7 @@ impl Raft {
             if self.role != Role::Leader {
                 return;
             }
-            // A replica that has not taken over by now will not do so.
-            self.transferee = NodeId::NONE;
+            self.on_transfer_timeout();
         }
         self.tick_streams();
         if self.heartbeat_elapsed >= self.options.heartbeat_ticks {

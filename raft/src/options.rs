@@ -67,6 +67,9 @@ pub struct Options {
     /// [`crate::Raft::send_deferred`], instead of by an append at once. Followers that a commit does not need get their
     /// entries in the same way.
     pub gather_commits: bool,
+    /// A leader commits its whole log before it transfers leadership, so that it can respond to all proposals. It waits
+    /// for at most `election_ticks`.
+    pub commit_before_transfer: bool,
     /// Entries of one append.
     pub append_entry_count_max: u64,
     /// Bytes of one append; the first entry may go over it.
@@ -106,6 +109,7 @@ impl Options {
             generation_probe_ticks: 0,
             gather_proposals: false,
             gather_commits: false,
+            commit_before_transfer: false,
             append_entry_count_max: 256,
             append_bytes_max: BATCH_BYTES_SOFT_MAX as u64,
             inflight_count_max: 64,

@@ -65,6 +65,8 @@ pub struct Raft {
     /// The version of the hard state that makes this candidate's vote for itself durable.
     pub(crate) own_vote: Option<u64>,
     pub(crate) transferee: NodeId,
+    /// Whether the transfer to `transferee` waits until the whole log is committed.
+    pub(crate) transfer_awaits_commit: bool,
     pub(crate) pending_configuration: Index,
     pub(crate) uncommitted_bytes: u64,
     pub(crate) wanted: Option<Wanted>,
@@ -114,6 +116,7 @@ impl Raft {
             random: options.seed,
             own_vote: None,
             transferee: NodeId::NONE,
+            transfer_awaits_commit: false,
             pending_configuration: Index::ZERO,
             uncommitted_bytes: 0,
             wanted: None,

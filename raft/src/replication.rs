@@ -306,18 +306,18 @@ impl Raft {
                 member.delegation.take_if(|_| index >= base);
             }
         }
-        if self.maybe_commit() {
+        let has_committed = self.maybe_commit();
+        if has_committed {
             self.announce_commit();
         } else if id != self.id && !self.options.gather_commits && self.lacks_commit(at) {
             self.send_append(at, true);
         }
-        if id == self.id {
-            return;
+        if id != self.id {
+            // There may be room in the window now.
+            self.send_new(at);
         }
-        // There may be room in the window now.
-        self.send_new(at);
-        if id == self.transferee && self.progress[at].matched == self.log.last() {
-            self.send(id, Body::TimeoutNow);
+        if id == self.transferee || has_committed && self.transfer_awaits_commit {
+            self.maybe_finish_transfer();
         }
     }
 

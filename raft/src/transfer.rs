@@ -49,11 +49,36 @@ impl Raft {
         }
         self.election_elapsed = 0;
         self.transferee = to;
+        self.transfer_awaits_commit = self.options.commit_before_transfer;
         if self.progress[at].matched == self.log.last() {
-            self.send(to, Body::TimeoutNow);
+            self.maybe_finish_transfer();
         } else {
             self.send_append(at, true);
         }
+    }
+
+    /// Tells the transferee to start an election, if it has the whole log and the leader waits for no commit.
+    pub(crate) fn maybe_finish_transfer(&mut self) {
+        self.transfer_awaits_commit &= self.log.commit < self.log.last();
+        if !self.transfer_awaits_commit && self.is_transferee_up_to_date() {
+            self.send(self.transferee, Body::TimeoutNow);
+        }
+    }
+
+    /// Abandons the transfer. If only the commit is missing, it proceeds without it and gets another timeout.
+    pub(crate) fn on_transfer_timeout(&mut self) {
+        if std::mem::take(&mut self.transfer_awaits_commit) && self.is_transferee_up_to_date() {
+            self.maybe_finish_transfer();
+        } else {
+            self.transferee = NodeId::NONE;
+        }
+    }
+
+    fn is_transferee_up_to_date(&self) -> bool {
+        self.is_transferring()
+            && self
+                .progress_index(self.transferee)
+                .is_some_and(|at| self.progress[at].matched == self.log.last())
     }
 
     pub(crate) fn on_timeout_now(&mut self) {

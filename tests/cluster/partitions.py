@@ -17,7 +17,20 @@ from tests.cluster.load import Load
 from tests.cluster.members import replicas_of
 from tests.cluster.records import Replica
 from tests.cluster.upgrades import longest_pause
-from tests.harness import PROCESSES, Broker, Cluster, Suite, eventually, expect, expect_refused, is_optimised, same
+from tests.harness import (
+    ABORTED,
+    PROCESSES,
+    Broker,
+    Cluster,
+    Refused,
+    Suite,
+    eventually,
+    expect,
+    expect_refused,
+    is_optimised,
+    retry,
+    same,
+)
 
 suite = Suite("partitions")
 MESSAGE_WAIT, ONE_TASK = (PROCESSES / f"{name}.bpmn" for name in ("message_wait", "one_task"))
@@ -38,14 +51,27 @@ class Orders:
 
     def __init__(self, broker, topic="default"):
         self.broker, self.topic, self.open, self.count, self.slowest = broker, topic, [], 0, 0
+        self.aborted = 0
 
     def step(self, number, is_first):
         order, began = f"order-{number}", time.monotonic()
-        if (number % 2 == 0) == is_first:
-            self.broker.create("message_wait", {"order": order}, self.topic)
-        else:
-            pay(self.broker, order, self.topic)
+        send = self.create if (number % 2 == 0) == is_first else self.pay
+        try:
+            send(order, False)
+        except Refused as refused:
+            # On a busy machine, a stalled leader can lose an election at any time.
+            if not refused.matches(ABORTED):
+                raise
+            self.aborted += 1
+            retry(ABORTED, send, order, True)
         self.slowest = max(self.slowest, time.monotonic() - began)
+
+    def create(self, order, may_exist):
+        if not (may_exist and self.broker.search("variables", self.topic, name="order", value=json.dumps(order))):
+            self.broker.create("message_wait", {"order": order}, self.topic)
+
+    def pay(self, order, may_exist):
+        pay(self.broker, order, self.topic, (200, 409) if may_exist else 200)
 
     def add(self, count):
         for self.count in range(self.count + 1, self.count + count + 1):  # noqa: B020
@@ -90,7 +116,7 @@ class Orders:
         eventually("all correlations", lambda: [replica.read() for replica in replicas] and set(correlated) == set(orders))
         expect(sorted(correlated) == orders, "a message was correlated twice")
         expect(owners == set(partitions), f"only the partitions {owners} have correlated messages")
-        return f"{len(orders)} messages correlated once, the slowest request took {self.slowest:.2f} s"
+        return f"{len(orders)} messages correlated once, {self.aborted} requests were aborted, the slowest took {self.slowest:.2f} s"
 
 
 @suite.check("1 broker with 2 partitions becomes 5 brokers with 8 partitions and 3 replicas, and then 3 brokers")

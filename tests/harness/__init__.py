@@ -9,7 +9,16 @@ from .certificates import Authority
 from .checks import Skipped, Suite, contains, expect, require, same
 from .cli import PASSWORD, add_user, is_optimised, tidemill
 from .cluster import Cluster
-from .errors import BACKPRESSURE, DISCONNECTED, OUTAGE, RESOURCE_EXHAUSTED, UNAVAILABLE, Refused, expect_refused
+from .errors import (
+    ABORTED,
+    BACKPRESSURE,
+    DISCONNECTED,
+    OUTAGE,
+    RESOURCE_EXHAUSTED,
+    UNAVAILABLE,
+    Refused,
+    expect_refused,
+)
 from .events import Events, check_history
 from .http_client import Http, basic, form_part, multipart
 from .paths import ORDER, PROCESSES, ROOT, TARGET, TIDEMILL, temporary_directory
@@ -17,9 +26,9 @@ from .ports import free_address, free_port, is_listening
 from .waiting import TIMEOUT_SECONDS, eventually, retry
 
 __all__ = [
-    "BACKPRESSURE", "DISCONNECTED", "ORDER", "OUTAGE", "PASSWORD", "PROCESSES", "RESOURCE_EXHAUSTED", "ROOT", "TARGET",
-    "TIDEMILL", "TIMEOUT_SECONDS", "UNAVAILABLE", "Api", "Authority", "Broker", "Cluster", "Events", "Http", "Refused",
-    "Skipped", "Suite", "add_user", "basic", "check_history", "contains", "eventually", "expect", "expect_refused",
-    "form_part", "free_address", "free_port", "is_listening", "is_optimised", "multipart", "partition_for",
-    "partition_of", "require", "retry", "same", "temporary_directory", "tidemill",
+    "ABORTED", "BACKPRESSURE", "DISCONNECTED", "ORDER", "OUTAGE", "PASSWORD", "PROCESSES", "RESOURCE_EXHAUSTED", "ROOT",
+    "TARGET", "TIDEMILL", "TIMEOUT_SECONDS", "UNAVAILABLE", "Api", "Authority", "Broker", "Cluster", "Events", "Http",
+    "Refused", "Skipped", "Suite", "add_user", "basic", "check_history", "contains", "eventually", "expect",
+    "expect_refused", "form_part", "free_address", "free_port", "is_listening", "is_optimised", "multipart",
+    "partition_for", "partition_of", "require", "retry", "same", "temporary_directory", "tidemill",
 ]

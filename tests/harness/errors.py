@@ -15,8 +15,10 @@ UNAVAILABLE = {"UNAVAILABLE": ""}
 BACKPRESSURE = {"RESOURCE_EXHAUSTED": "try again|slow down"}
 # There was no HTTP response. Use it to poll a server that is starting, or that the test is disturbing.
 DISCONNECTED = {"DISCONNECTED": ""}
+# The leader changed. The manual tells clients to check the result before they retry.
+ABORTED = {"ABORTED": ""}
 # All errors that a client can get while brokers fail. A command may have taken effect, so it must not be repeated.
-OUTAGE = RESOURCE_EXHAUSTED | UNAVAILABLE | DISCONNECTED | {"ABORTED": "", "DEADLINE_EXCEEDED": ""}
+OUTAGE = RESOURCE_EXHAUSTED | UNAVAILABLE | DISCONNECTED | ABORTED | {"DEADLINE_EXCEEDED": ""}
 
 
 class Refused(AssertionError):

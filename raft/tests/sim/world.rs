@@ -83,6 +83,7 @@ impl World {
             options.seed = chance.next();
             // As the product does, or as the reference does.
             (options.gather_proposals, options.gather_commits) = (gathers, gathers);
+            options.commit_before_transfer = gathers;
             prepare(&mut options);
             Node::new(options, configuration)
         };

@@ -400,13 +400,14 @@ impl Partition {
         refusal(command.value_type, command.intent, command.value.len(), &self.pressure(now))
     }
 
-    /// Whether frames for it may be taken from their rings. With a full window a leader lets them wait, and so does a
-    /// cluster of one until it serves. A replica that does not lead takes them, to refuse them.
+    /// Whether the shard may read frames for this partition. They wait while a leader's window is full, and until a
+    /// single replica serves. A follower, or a leader during a transfer, reads them in order to refuse them.
     pub fn has_room(&self) -> bool {
         // After a disk loss, the founder of a group that has grown seems to be alone. It must not block its shard.
         let is_rejoining = self.consensus.raft.is_amnesiac() || self.membership.is_fresh();
         let will_serve = self.consensus.is_alone() && !is_rejoining;
-        let processes = self.leaving_since_ns.is_none() && (self.is_serving() || will_serve);
+        let is_leaving = self.leaving_since_ns.is_some() || self.consensus.raft.is_transferring();
+        let processes = !is_leaving && (self.is_serving() || will_serve);
         if processes {
             self.can_append() && self.spill.waiting.has_room()
         } else {

@@ -1,9 +1,9 @@
-//! How a replica stops in order, and how it starts again within its process.
+//! Graceful shutdown of a replica, and its restart within the process.
 //!
-//! A broker that stops gives leadership away first, so that clients need not wait until it is missed:
+//! A broker that stops transfers leadership first, so that clients need not wait for an election timeout:
 //!
 //! ```text
-//! no new commands ─▶ all is committed, answers have left ─▶ leadership handed over ─▶ another leader is heard of
+//! refuse new commands ─▶ commit the log and respond ─▶ transfer leadership ─▶ learn of the new leader
 //! ```
 
 use tidemill_core::exit::Fatal;
@@ -12,9 +12,9 @@ use tidemill_core::io::Io;
 use crate::Partition;
 use crate::membership::ReplicaState;
 
-/// Handing over takes at most this long. Then the replica stops as it is, and the others elect a leader by themselves.
+/// The timeout of the leadership transfer. After it, the replica stops and the others hold an election.
 const HAND_OVER_NS_MAX: u64 = 2_000_000_000;
-/// Commands have this long of it to be committed. After that their clients hear that the outcome is unknown.
+/// The part of that timeout in which the leader commits its log and delivers the responses before it chooses a target.
 const DRAIN_NS_MAX: u64 = 500_000_000;
 /// Added to the random seed for the next start. Multiples of the golden ratio take long to repeat.
 const SEED_STEP: u64 = 0x9e37_79b9_7f4a_7c15;

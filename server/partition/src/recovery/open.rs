@@ -204,6 +204,7 @@ fn boot(
     options.generation_probe_ticks = settings.election_ticks;
     options.gather_proposals = true;
     options.gather_commits = true;
+    options.commit_before_transfer = true;
     options.seed = settings.seed;
     options.snapshot_chunk_bytes = settings.snapshot_piece_bytes;
     #[cfg(feature = "sabotage")]
