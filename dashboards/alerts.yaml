@@ -181,3 +181,17 @@ groups:
         annotations:
           summary: A request on {{ $labels.instance }} failed with an internal error
           runbook: docs/operate/runbook.md#questionsfail
+      - alert: BrokerProblem
+        expr: tidemill_problem{kind!~"backups|log-archive"} > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: Broker {{ $labels.instance }} reports the problem {{ $labels.kind }}
+          runbook: docs/operate/runbook.md#brokerproblem
+      - alert: NotRecoverable
+        expr: max by (cluster, namespace, service, job, kind) (tidemill_problem{kind=~"backups|log-archive"}) > 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: Recent changes cannot be restored, because of the problem {{ $labels.kind }}
+          runbook: docs/operate/runbook.md#notrecoverable

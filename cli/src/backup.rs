@@ -356,6 +356,9 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
     if let Some((count, store)) = &restored.documents {
         output::line(&format!("restored {count} document(s) of backup {backup} to {store}"));
     }
+    output::note(
+        "sinks that were added with `tidemill sinks add` stay paused until you resume them or add them again",
+    );
     if restored.broker_count > 1 {
         output::line(&format!(
             "{without} partition(s) will be replicated from other brokers; restore all {} brokers to the same point in \

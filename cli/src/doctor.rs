@@ -1,5 +1,6 @@
 //! `tidemill doctor`: examines and measures this machine, data directory and settings, and recommends changes.
 
+mod bundle;
 mod machine;
 mod ports;
 
@@ -11,6 +12,7 @@ use tidemill_core::io::{Backend, BackendChoice, IoFactory, is_copy_on_write_disa
 use tidemill_core::limits::IO_DEPTH;
 use tidemill_journal::calibrate::{Calibration, FILE_NAME};
 
+use super::connection::Connection;
 use super::{CliError, json, output};
 use tidemill_broker::config::{IoChoice, Settings, core_count};
 
@@ -26,13 +28,24 @@ struct Finding {
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
+    /// Write a diagnostics archive (.tar.gz) for a bug report, instead of measuring the disk
+    ///
+    /// It has the health, metrics and settings of the broker at --address, the state of its cluster, and a list of the
+    /// files in --data-dir. It has no records, variables, users, credentials or logs.
+    #[arg(long, value_name = "FILE")]
+    bundle: Option<PathBuf>,
     #[command(flatten)]
     settings: Settings,
+    #[command(flatten)]
+    connection: Connection,
 }
 
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let config = arguments.settings.clone().resolve().map_err(|error| CliError::Other(error.to_string()))?;
+    if let Some(path) = &arguments.bundle {
+        return bundle::write(path, &config.data_dir, &arguments.connection);
+    }
     let (choice, lack) = choice_for_all(config.io)?;
     let place = measuring_place(&config.data_dir);
     if place != config.data_dir {

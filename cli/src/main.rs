@@ -11,6 +11,7 @@ mod cluster;
 mod cluster_variable;
 mod complete;
 mod completions;
+mod config;
 mod connection;
 mod connectors;
 mod create;
@@ -175,12 +176,15 @@ enum Verb {
     Delete(delete::Arguments),
     /// Monitor and control batch operations
     Batch(batch::Arguments),
-    /// Show the brokers and the health of their partitions
+    /// Show the health of the partitions, backups and sinks
     ///
-    /// The command exits with status 1 if a partition is unhealthy, has no leader, or is missing a replica.
+    /// The command exits with status 1 if a partition is unhealthy, has no leader, or is missing a replica. Without --wait,
+    /// it also does if the broker reports a problem, such as failing backups or settings that differ between brokers.
     Status(status::Arguments),
     /// Plan, inspect and change a cluster
     Cluster(cluster::Arguments),
+    /// Show the settings of all brokers, or change one for the whole cluster
+    Config(config::Arguments),
     /// Create and list topics
     Topic(topic::Arguments),
     /// Manage the task listeners that apply to all user tasks
@@ -299,6 +303,7 @@ fn main() -> ExitCode {
         Verb::Processes(arguments) => processes::run(&arguments),
         Verb::Standby(arguments) => standby::run(&arguments),
         Verb::Backup(arguments) => backup::run(&arguments),
+        Verb::Config(arguments) => config::run(&arguments),
         Verb::Sinks(arguments) => sinks::run(&arguments),
         Verb::Records(arguments) => records::run(&arguments),
         Verb::Load(arguments) => load::run(&arguments),

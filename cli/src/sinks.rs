@@ -25,8 +25,8 @@ enum Verb {
     List,
     /// Add a sink that exports records to another system
     ///
-    /// The sink starts immediately, and is copied to the other brokers as they become reachable. The command then tests
-    /// the connection to the target.
+    /// The definition is stored in the replicated log, which needs a majority of the replicas of partition 1. The sink
+    /// starts immediately, and the command then tests the connection to the target.
     Add(Box<add::Arguments>),
     /// Check that the broker can connect to a sink's target
     Test {

@@ -183,6 +183,10 @@ fn status(brokers: &Brokers) -> Result<(), CliError> {
         problems.push("the brokers have no common recovery point yet".to_owned());
     } else if promotion.is_some() && statuses.iter().any(|status| status.promotion.is_none()) {
         problems.push("only some brokers were promoted; run `tidemill standby promote` again".to_owned());
+    } else if point.is_some() && problems.is_empty() {
+        // Only all brokers together show whether they match the primary's brokers.
+        let planned = Plan::make(&mut brokers.members(), 0);
+        problems.extend(planned.err().map(|error| format!("a promotion would fail: {error}")));
     }
     failure
         .or_else(|| (!problems.is_empty()).then(|| Remote::refusal(problems.join("; "))))
@@ -262,6 +266,7 @@ fn print_plan(plan: &Plan) {
     let (backup, taken) = (point.backup, time_text(point.backup_ms));
     output::line(&format!("  restore the documents and the audit log of backup {backup}, taken at {taken}"));
     output::line(&format!("  start a new cluster: {layout}"));
+    output::line("  resume the primary's sinks, from the oldest record in the log");
 }
 
 fn promote(arguments: &Promote) -> Result<(), CliError> {

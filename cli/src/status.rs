@@ -1,6 +1,6 @@
-//! `tidemill status`: shows the brokers, and the partitions of all topics with their health.
+//! `tidemill status`: shows the brokers, the partitions of all topics with their health, the backups and the sinks.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use clap::Args;
@@ -189,17 +189,75 @@ fn summary_json(topics: &[Topic]) -> Value {
 }
 
 fn show(arguments: &Arguments, topics: &[Topic]) -> Result<(), CliError> {
+    let health = arguments.connection.glance("/health").unwrap_or_default();
+    let sinks = arguments.connection.glance("/sinks").unwrap_or_default();
     if json::is_requested() {
-        json::print(summary_json(topics));
+        let mut summary = summary_json(topics);
+        let backups = &health["backups"];
+        summary["clusterId"] = health["cluster_id"].clone();
+        summary["problems"] = health["problems"].clone();
+        summary["sinks"] = sinks["sinks"].clone();
+        summary["backups"] = json!(backups.is_object().then(|| json!({
+            "lastBackup": backups["last_backup"], "lastBackupMs": backups["last_backup_ms"],
+            "restorableMs": backups["restorable_ms"],
+        })));
+        json::print(summary);
     } else {
         print(topics);
+        if health.is_null() {
+            output::note("backups and settings were not checked, because the HTTP port did not respond");
+        }
+        describe_backups(&health["backups"]);
+        describe_sinks(&sinks["sinks"]);
     }
-    let health = arguments.connection.glance("/health").unwrap_or_default();
     tell_loading(&health);
     warn_of_full_disks(&health);
     tell_memory(&health);
     tell_open_doors(&health);
-    complaint_about(topics).map_or(Ok(()), |text| Err(CliError::Coded(Code::Unavailable, text)))
+    let problems =
+        health["problems"].as_array().into_iter().flatten().filter_map(|it| it["message"].as_str());
+    let problems: Vec<String> = problems.map(|message| output::escaped(message).to_string()).collect();
+    let mut complaints = Vec::from_iter(complaint_about(topics));
+    match arguments.wait {
+        // A rolling restart waits for the partitions, and may be what resolves a problem.
+        Some(_) if complaints.is_empty() => {
+            problems.iter().for_each(|it| output::note(&format!("problem: {it}")))
+        }
+        _ => complaints.extend(problems),
+    }
+    if complaints.is_empty() {
+        Ok(())
+    } else {
+        Err(CliError::Coded(Code::Unavailable, complaints.join("; ")))
+    }
+}
+
+fn describe_backups(backups: &Value) {
+    let time = |field: &str| backups[field].as_i64().map(tidemill_backup::time_text);
+    match time("last_backup_ms").zip(time("restorable_ms")) {
+        Some((taken, restorable)) => output::note(&format!(
+            "backups: the last one is {}, taken at {taken}; the cluster can be restored to {restorable}",
+            backups["last_backup"]
+        )),
+        None if backups.is_object() => output::note("backups: none found for this cluster"),
+        None => {}
+    }
+}
+
+/// Shows each sink with its worst state and its largest lag.
+fn describe_sinks(statuses: &Value) {
+    const STATES: [&str; 4] = ["standby", "running", "paused", "failing"];
+    let mut sinks = BTreeMap::<String, (usize, f64)>::new();
+    for status in statuses.as_array().into_iter().flatten() {
+        let (state, lag) = sinks.entry(output::cell(&status["sink"])).or_default();
+        *state = STATES.iter().position(|name| status["state"] == *name).unwrap_or(0).max(*state);
+        *lag = status["lagSeconds"].as_f64().unwrap_or(0.0).max(*lag);
+    }
+    let texts =
+        sinks.iter().map(|(name, (state, lag))| format!("{name} {} (lag {lag:.0} s)", STATES[*state]));
+    if !sinks.is_empty() {
+        output::note(&format!("sinks: {}", Vec::from_iter(texts).join(", ")));
+    }
 }
 
 /// Tells which partitions the broker loads after its start, and how far it is.

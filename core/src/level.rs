@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
 /// The first release that knows each level.
-const RELEASES: [&str; 3] = ["0.1.0", "0.2.0", "0.3.0"];
+const RELEASES: [&str; 4] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0"];
 
 /// What a client is told whose request needs a later level.
 pub const UPGRADE_UNFINISHED: &str = "Brokers of an earlier release could not read what follows from this request. Run \
@@ -28,8 +28,10 @@ impl Level {
     pub const RELEASE_0_2: Self = Self(1);
     /// The formats of release 0.3.
     pub const RELEASE_0_3: Self = Self(2);
+    /// The formats of release 0.4.
+    pub const RELEASE_0_4: Self = Self(3);
     /// The newest formats that this release knows.
-    pub const LATEST: Self = Self::RELEASE_0_3;
+    pub const LATEST: Self = Self::RELEASE_0_4;
 
     /// The level with this number; `None` when this release does not know it.
     pub const fn from_number(number: u8) -> Option<Self> {

@@ -17,6 +17,13 @@ pub const PARTITION_COUNT_MAX: usize = 4095;
 /// Partitions on one shard. An `Io` token identifies the tenant by one byte, and the shard itself uses two values.
 pub const PARTITIONS_PER_SHARD_MAX: usize = 254;
 
+// ── record positions ─────────────────────────────────────────────────────────────────────────────
+
+/// A recovery skips a multiple of this many positions. It is more than a partition uses in a second.
+pub const POSITION_JUMP_UNIT: i64 = 1 << 22;
+/// The most units that one log entry can skip.
+pub const POSITION_JUMP_UNITS_MAX: i64 = (1 << 29) - 1;
+
 // ── messages and frames ──────────────────────────────────────────────────────────────────────────
 
 /// The largest request or answer of a client, and the largest record body: gRPC's default.

@@ -4,6 +4,7 @@
 //! journal deletes segments even if the consumer needs them. A strict hold always keeps them. Beyond its length the
 //! partition refuses new work instead. Its consumer can also set a position in the log beyond which that happens.
 
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
@@ -108,7 +109,7 @@ impl LogHold {
     /// Whether the partition refuses new work because of this hold.
     pub fn applies_backpressure(&self) -> bool {
         self.is_exceeded.load(Ordering::Acquire)
-            || self.journal.written_position() > self.hold.admitted.load(Ordering::Relaxed)
+            || self.journal.record_count_from(self.hold.admitted.load(Ordering::Relaxed)) > 0
     }
 
     fn set_exceeded(&self, is_exceeded: bool) {
@@ -137,6 +138,8 @@ pub(crate) struct Holds {
     /// The lowest position up to which the holds admit new work.
     admitted: AtomicI64,
     pub(crate) is_any_recovering: AtomicBool,
+    /// The positions of the last entry with a jump that was appended since the log was opened.
+    jump: Mutex<Range<i64>>,
 }
 
 impl Default for Holds {
@@ -146,6 +149,7 @@ impl Default for Holds {
             exceeded: 0.into(),
             admitted: i64::MAX.into(),
             is_any_recovering: false.into(),
+            jump: Mutex::default(),
         }
     }
 }
@@ -191,6 +195,24 @@ impl Holds {
     }
 
     pub(crate) fn is_any_exceeded(&self, written_position: i64) -> bool {
-        self.exceeded.load(Ordering::Relaxed) > 0 || written_position > self.admitted.load(Ordering::Relaxed)
+        self.exceeded.load(Ordering::Relaxed) > 0
+            || self.record_count(self.admitted.load(Ordering::Relaxed)..written_position) > 0
+    }
+
+    #[cold]
+    pub(crate) fn note_jump(&self, positions: Range<i64>) {
+        *self.jump.lock().unwrap_or_else(PoisonError::into_inner) = positions;
+    }
+
+    /// The number of records at these positions. A start within a jump counts as that far beyond the jump, so that a limit
+    /// which was set before the jump still admits the same number of records.
+    #[inline]
+    pub(crate) fn record_count(&self, positions: Range<i64>) -> i64 {
+        if positions.is_empty() {
+            return 0;
+        }
+        let jump = self.jump.lock().unwrap_or_else(PoisonError::into_inner);
+        let has_jump = positions.start < jump.end && jump.end <= positions.end;
+        (positions.end - positions.start - if has_jump { jump.end - jump.start } else { 0 }).max(0)
     }
 }

@@ -83,7 +83,7 @@ pub use holds::LogHold;
 pub use journal::{BlockInfo, EntryWriter, Journal, JournalStatus};
 pub use layout::{
     BLOCK_HEADER_BYTES, ENTRY_HEADER_BYTES, EntryHeader, FORMAT_VERSION, Identity, PACKED_HEADER_BYTES,
-    SEGMENT_HEADER_BYTES, chain_start, checksum,
+    SEGMENT_HEADER_BYTES, chain_start, checksum, count_with_jump,
 };
 pub use options::{FlushPolicy, Options};
 pub use reader::{Entry, Reader};

@@ -208,6 +208,12 @@ impl JournalHandle {
         self.shared.requested_snapshot.fetch_max(index, Ordering::Relaxed);
     }
 
+    /// The number of written records from this position on. It is too high if it spans a jump from before the log was
+    /// opened.
+    pub fn record_count_from(&self, position: i64) -> i64 {
+        self.shared.holds.record_count(position..self.written_position())
+    }
+
     /// Last durable index.
     pub fn durable_index(&self) -> u64 {
         self.shared.durable_index.load(Ordering::Acquire)

@@ -1,45 +1,70 @@
-//! Discovery of the id of a restored cluster.
+//! Discovery of a cluster's ID.
 //!
-//! A broker with an empty data directory derives its cluster id from the cluster's name. A restored cluster has another
-//! id, which separates it from the original. So each hello also carries a *name id*, which follows from the settings
-//! alone. When the name ids are equal and the cluster ids are not, the listener still refuses the connection, but it
-//! sends its welcome first. Both sides then know the other's cluster id, whichever of them has connected.
+//! A broker with an empty data directory does not know its cluster's ID, and connects with one that follows from the
+//! cluster's name. Each hello also carries a *name ID*, which follows from the settings alone. When the name IDs are equal
+//! and the cluster IDs are not, the listener refuses the connection, but it sends its welcome first. Both sides then know
+//! the other's cluster ID, whichever of them has connected.
 //!
-//! This module only records the id. The broker decides whether to adopt it.
+//! This module only records these IDs. The broker decides whether to adopt one.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// The name id of a broker, and the last other cluster id seen under it. Clones share that cluster id. The default
-/// takes no part in discovery.
+use crate::limits::PEER_COUNT_MAX;
+
+/// The name ID of a broker, and the other cluster IDs seen under it. Clones share them. The default takes no part in
+/// discovery.
 #[derive(Clone, Debug, Default)]
 pub struct Discovery {
     name_id: u64,
-    /// 0 for none.
-    other_cluster_id: Arc<AtomicU64>,
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    adopted: Option<u64>,
+    /// The cluster ID of each refused broker (from 1).
+    seen: BTreeMap<u32, u64>,
 }
 
 impl Discovery {
     /// `name_id` is a hash of the cluster's name and of the settings that its brokers must agree on.
     pub fn new(name_id: u64) -> Self {
-        Self { name_id, other_cluster_id: Arc::default() }
+        Self { name_id, state: Arc::default() }
     }
 
-    /// The id of another cluster with the same name and settings, if one of its brokers was in contact with this one.
-    pub fn other_cluster_id(&self) -> Option<u64> {
-        Some(self.other_cluster_id.load(Ordering::Relaxed)).filter(|id| *id != 0)
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The brokers (from 1) of other clusters that were in contact since the last call, each with its cluster ID.
+    pub fn take_seen(&self) -> BTreeMap<u32, u64> {
+        std::mem::take(&mut self.state().seen)
+    }
+
+    /// Makes the listener accept this cluster ID instead of the one in its settings.
+    pub fn adopt(&self, cluster_id: u64) {
+        self.state().adopted = Some(cluster_id);
+    }
+
+    pub(crate) fn adopted(&self) -> Option<u64> {
+        self.state().adopted
     }
 
     pub(crate) fn name_id(&self) -> u64 {
         self.name_id
     }
 
-    /// Whether a hello with this name id comes from a broker with the same settings. Earlier releases send 0.
+    /// Whether a hello with this name ID comes from a broker with the same settings. Releases 0.1 and 0.2 send 0.
     pub(crate) fn matches(&self, name_id: u64) -> bool {
         name_id != 0 && name_id == self.name_id
     }
 
-    pub(crate) fn record(&self, cluster_id: u64) {
-        self.other_cluster_id.store(cluster_id, Ordering::Relaxed);
+    /// Records the cluster ID of a broker (from 1) whose connection was refused.
+    pub fn record(&self, node: u32, cluster_id: u64) {
+        let seen = &mut self.state().seen;
+        if seen.len() < PEER_COUNT_MAX {
+            seen.insert(node, cluster_id);
+        }
     }
 }

@@ -81,8 +81,8 @@ pub enum HelloError {
     },
     /// The hello is from another cluster.
     #[error(
-        "the peer belongs to cluster {theirs:#x}, but this is cluster {ours:#x}; they have different names, or one was \
-         restored from a backup"
+        "the peer belongs to cluster {theirs:#x}, but this is cluster {ours:#x}; they have different names or initial \
+         sizes, or were founded separately"
     )]
     Cluster {
         /// The caller's cluster id.

@@ -14,7 +14,10 @@ fn start(choice: BackendChoice, node: u32, cluster_id: u64, name_id: u64, tls: O
 }
 
 fn found(broker: &Broker) -> Option<u64> {
-    broker.shards[0].hub.settings().discovery.other_cluster_id()
+    let discovery = &broker.shards[0].hub.settings().discovery;
+    let (node, cluster_id) = discovery.take_seen().pop_first()?;
+    discovery.record(node, cluster_id);
+    Some(cluster_id)
 }
 
 /// Only broker 1 connects.
@@ -44,4 +47,16 @@ fn brokers_with_other_names_or_of_earlier_releases_learn_nothing() {
         });
         assert_eq!((found(&brokers[0]), found(&brokers[1])), (None, None));
     }
+}
+
+#[test]
+fn a_broker_that_adopts_the_cluster_id_gets_frames() {
+    let choice = BackendChoice::Portable;
+    let mut brokers = vec![start(choice, 1, 100, 5, None), start(choice, 2, 200, 5, None)];
+    introduce(&mut brokers);
+    let hub = &mut brokers[1].shards[0].hub;
+    hub.settings().discovery.adopt(100);
+    hub.set_cluster_id(100);
+    brokers[0].shards[0].hub.send(2, 1, 3, &[b"frame"]).expect("room");
+    drive(&mut brokers, &Clock::system(), "the frame", |brokers| brokers[1].inboxes().count() == 1);
 }

@@ -5,10 +5,13 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# These three values cannot be changed after the cluster has started. To add brokers later, see docs/operate/grow.md.
+# These three values describe the initial cluster, and cannot be changed after it has started.
 brokers: 3
 replicationFactor: 3
 partitions: 3
+
+# The number of pods, once you add or remove brokers. See docs/operate/kubernetes.md. It defaults to `brokers`.
+pods: null
 
 # Additional broker settings, using the keys of the broker's configuration file.
 settings: {}

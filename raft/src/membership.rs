@@ -52,6 +52,9 @@ impl Raft {
         // A quorum may be smaller now, and new members want to be probed.
         if self.maybe_commit() {
             self.broadcast_append();
+            if self.transfer_awaits_commit {
+                self.maybe_finish_transfer();
+            }
         } else {
             for at in 0..self.progress.len() {
                 if self.progress[at].id != self.id {

@@ -358,6 +358,9 @@ impl Raft {
         // A failover entry may have been waiting only for this member, and no other acknowledgment will follow.
         if forgot && self.maybe_commit() {
             self.announce_commit();
+            if self.transfer_awaits_commit {
+                self.maybe_finish_transfer();
+            }
         }
         true
     }

@@ -88,10 +88,10 @@ KEY_FIELDS = {
     "variables": "variableKey",
 }
 # Segments whose placeholders name nothing that a tenant or a process owns.
-UNOWNED = "backupRuntime backups clients console documents global global-task-listeners loggers sinks".split()
+UNOWNED = "backupRuntime backups clients config console documents global global-task-listeners loggers sinks".split()
 # Reading routes whose responses have no names or values of users, so that not even the administrator gets a marker.
 WITHOUT_DATA = re.compile(
-    r"/|/console/.*|(/actuator)?/health.*|/operations|/stages|/sinks|/backups|/query/(digest|inputs/.*)"
+    r"/|/console/.*|(/actuator)?/health.*|/operations|/stages|/sinks|/backups|/config|/query/(digest|inputs/.*)"
     r"|/v2/documents/.*/links|/cluster/failover"
     r"|/actuator/(cluster|partitions|loggers|backup|clock).*|/v2/jobs/statistics/(global|time-series)"
     r"|/v2/cluster-variables/global/.*"

@@ -18,7 +18,7 @@ class Cluster:
     The first `initial_size` brokers bootstrap the cluster, and the others have `--join`. By default, every initial
     member has a replica of each partition. `options` are passed to each `Broker`.
 
-    The waits tolerate `DISCONNECTED`, because a broker reopens its ports when it adopts a cluster ID or is promoted.
+    The waits tolerate `DISCONNECTED`, because a broker reopens its ports when it is promoted.
     """
 
     def __init__(self, size: int = 3, *, partitions: int | None = 3, replicas: int | None = None, initial_size: int | None = None,

@@ -92,6 +92,8 @@ FAULTS = [
     ("SinkSkips", {"tidemill_sink_skipped_records_total{}": growing(1)}),
     ("InstanceBanned", {'zeebe_banned_instances_total{partition="1"}': growing(1)}),
     ("QuestionsFail", {"tidemill_queries_failed_total{}": growing(1)}),
+    ("BrokerProblem", {'tidemill_problem{kind="settings"}': constant(1)}),
+    ("NotRecoverable", {'tidemill_problem{kind="backups"}': constant(1)}),
 ]
 
 

@@ -16,7 +16,7 @@ import tomllib
 
 from tests.packages.release.facts import Release
 
-from tests.harness import ROOT, TIDEMILL, Broker, Skipped, Suite, expect, require
+from tests.harness import PROCESSES, ROOT, TIDEMILL, Broker, Cluster, Skipped, Suite, expect, require, same
 from tests.harness.certificates import server_certificate
 from tests.packages import chart
 from tests.packages.release import image
@@ -72,6 +72,34 @@ def settings_are_unique():
             expect(settings({**secrets, "settings": {name: "mine"}})[name] == "mine", name)
     given = {"history-bytes": 20_000_000_000, "memory": "2Gi", "backup-log": False}
     expect(given.items() <= settings({"settings": given}).items(), "values keep their types")
+
+
+@suite.check("brokers with the chart's settings grow from one pod to three, and shrink again")
+def scaling():
+    values = {"brokers": 1, "replicationFactor": 1, "partitions": 1, "peerTls": {"generate": False}}
+    with Cluster(initial_size=1, partitions=None, start=False) as cluster:
+        first, path = cluster.brokers[0], cluster.directory / "tidemill.toml"
+        for broker in cluster.brokers:
+            broker.flags = ["--config", path]
+            broker.membership |= {"--cluster-size": None, "--replication-factor": None}
+
+        def upgrade(pods):
+            objects = render(values | {"pods": pods})
+            path.write_text(objects["ConfigMap", "shop-tidemill"]["data"]["tidemill.toml"])
+            for broker in cluster.running():
+                broker.stop()
+            cluster.start(cluster.brokers[: objects["StatefulSet", "shop-tidemill"]["spec"]["replicas"]])
+            first.run("status", "--wait", 120)
+            return len(cluster.running())
+
+        same(upgrade(None), 1)
+        first.run("deploy", PROCESSES / "one_task.bpmn")
+        key = first.create("one_task", {"type": "work"})
+        same(upgrade(3), 3)
+        first.run("cluster", "change", "--add", "1,2", "--replication-factor", 3)
+        first.run("cluster", "change", "--remove", 2, "--replication-factor", 2)
+        same(upgrade(2), 2)
+        expect(cluster.brokers[1].is_active(key), "the instance is lost")
 
 
 @suite.check("volumes, service account and session affinity reach their objects")

@@ -1,4 +1,4 @@
-# Made by render_chart of e30e0f59406854b54bb6fa7ca69c1ec1ba5e7247f6648201d745eff09de55375
+# Made by render_chart of 222a1783272083c374bfc3581ceada60d941f32e907fafb4cb78ff4f16b130c7
 ---
 # Source: tidemill/templates/brokers.yaml
 apiVersion: policy/v1

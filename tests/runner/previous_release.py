@@ -29,6 +29,8 @@ CORRECTIONS = [
         '("planted first", "short", 400)',
         '("planted first", "", 400)',
     ),
+    Correction("the new route /config has no data of tenants", "tests/broker/isolation.py", "|/sinks|", "|/sinks|/config|"),
+    Correction("the name in /config/{name} has no owner", "tests/broker/isolation.py", "clients console", "clients config console"),
 ]
 
 

@@ -184,6 +184,7 @@ def broker_suites() -> Iterator[Step]:
     yield suite("cluster/failover", "cluster.regions", "disconnected", needs=["root", "ip"], cores=0.7)
     yield suite("cluster/partitions", "cluster.partitions", cores=1)
     yield suite("features/mcp", "broker.mcp", after=["install/mcp-clients"], needs=["node"])
+    yield suite("cluster/metadata", "cluster.metadata", cores=0.3)
     yield suite("cluster/identities", "cluster.identities")
     yield suite("cluster/health", "cluster.health", needs=["root"])
     yield suite("cluster/slow-links", "cluster.slow_links", needs=["curl", "openssl", "ip", "unshare"])
@@ -213,6 +214,7 @@ def compatibility() -> Iterator[Step]:
     yield suite("compat/released", "released.check", cores=0.3)
     yield suite("compat/failed-over", "released.failed_over", cores=0.3)
     yield suite("compat/grown", "released.grown", cores=0.3)
+    yield suite("compat/restored", "released.restored", cores=0.3)
     yield shared("compat/data", "compat/check.py")
     yield shared("compat/stores", "compat/stores.py")
     for release, commit in RELEASES.items():
@@ -224,7 +226,7 @@ def compatibility() -> Iterator[Step]:
     yield shared("findings/fixed", "findings/run.py", *sorted(set(timed.parent.glob("*.py")) - {timed}))
     yield shared("findings/engine", "findings/run.py", timed.parent / "engine")
     yield optimised(shared("findings/timed", "findings/run.py", timed))
-    for name in ("safety", "history"):
+    for name in ("safety", "history", "cluster"):
         step = shared(f"findings/{name}", "findings/run.py", timed.parent / name)
         # One case gives the history a fixed time to catch up, and the history's threads yield to other programs.
         yield slow(replace(step, after=["build", "install/helm"], is_exclusive=name == "history"))
@@ -258,6 +260,7 @@ def simulations() -> Iterator[Step]:
         ("short", "--seconds 5", range(41, 241), 1),
         ("cluster-changes", "--scenario cluster-changes --seconds 10", range(1, 201), 4),
         ("zone-failover", "--scenario zone-failover --seconds 6", range(1, 101), 2),
+        ("careless-operator", "--scenario careless-operator --seconds 20", range(1, 101), 1),
         ("backup-restore", "--scenario backup-restore --seconds 8", range(1, 501), 4),
     ):
         long_runs |= {f"{name}/{part}": f"{arguments} --seeds {first}..{end}" for part, first, end in seed_ranges(seeds, count)}
@@ -333,6 +336,8 @@ def release_checks() -> Iterator[Step]:
         yield slow(
             suite(f"upgrade/{release}", "cluster.run", "upgrade", "--old", old, after=[install], cores=1)
         )
+        if release == "0.3":
+            yield slow(suite("upgrade/state", "cluster.upgraded_state", old, after=[install]))
         if release == "0.2":
             yield slow(suite("upgrade/identities", "cluster.identities", "--old", old, after=[install]))
 

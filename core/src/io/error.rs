@@ -14,6 +14,12 @@ pub struct IoError {
     pub errno: i32,
 }
 
+impl From<IoError> for std::io::Error {
+    fn from(error: IoError) -> Self {
+        Self::new(Self::from_raw_os_error(error.errno).kind(), error)
+    }
+}
+
 impl IoError {
     /// An error with the given number.
     pub fn new(operation: &'static str, path: &Path, errno: i32) -> Self {

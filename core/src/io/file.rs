@@ -18,6 +18,8 @@ pub struct OpenOptions {
     pub direct: bool,
     /// Each write is durable when it completes (`O_DSYNC`).
     pub dsync: bool,
+    /// Only the owner may read a file that is created.
+    pub private: bool,
 }
 
 /// A real or simulated file.

@@ -29,7 +29,7 @@ impl Helper {
         let (jobs, queue) = channel::<(Token, Operation)>();
         let finished = Finished::default();
         let done = Arc::clone(&finished);
-        let thread = std::thread::Builder::new().name(name.to_owned()).spawn(move || {
+        let thread = crate::background::spawn(name, move || {
             while let Ok((token, operation)) = queue.recv() {
                 let (result, buffer) = execute(&*files, operation);
                 done.push(Completion { token, result, buffer });

@@ -40,6 +40,7 @@ mod probe;
 pub mod raw;
 mod read_ahead;
 mod real_files;
+mod replace;
 pub mod sim;
 mod socket;
 mod uring;
@@ -60,6 +61,7 @@ pub use operation::{Completion, Durability, DurableMethod, Operation, Outcome, T
 pub use portable::PortableIo;
 pub use probe::{BackendChoice, Probe, UringFeatures, open_io, probe, probe_direct_io};
 pub use real_files::RealFiles;
+pub use replace::{replace_file, replace_private_file};
 pub use socket::Socket;
 pub use uring::{REGISTERED_BUFFERS_MAX, UringIo};
 pub use waker::Waker;

@@ -97,8 +97,9 @@ impl Files for RealFiles {
         flags |= if options.dsync { libc::O_DSYNC } else { 0 };
         let name = CString::new(path.as_os_str().as_bytes())
             .map_err(|_| IoError::new("open", path, libc::EINVAL))?;
+        let mode: libc::c_uint = if options.private { 0o600 } else { 0o640 };
         // SAFETY: `name` is a terminated string that lives through the call.
-        let opened = retry_interrupted(|| unsafe { libc::open(name.as_ptr(), flags, 0o640) as isize });
+        let opened = retry_interrupted(|| unsafe { libc::open(name.as_ptr(), flags, mode) as isize });
         let descriptor = opened.map_err(|errno| IoError::new("open", path, errno))? as i32;
         // SAFETY: just opened, owned by nobody else.
         let owned = unsafe { OwnedFd::from_raw_fd(descriptor) };

@@ -1,6 +1,7 @@
 //! Appending complete entries: new ones, and those that another replica sent.
 
 use tidemill_core::ids::{Index, Position, Term};
+use tidemill_core::limits::POSITION_JUMP_UNIT;
 
 use super::Journal;
 use super::batch::Batch;
@@ -45,6 +46,9 @@ impl Journal {
     /// Updates the state after an entry was added to the open batch.
     #[inline]
     pub(super) fn note_appended(&mut self, start: usize, bytes: usize, last: LogPosition) {
+        if last.next_position - self.last.next_position > POSITION_JUMP_UNIT {
+            self.shared.holds.note_jump(self.last.next_position..last.next_position);
+        }
         (self.before_last, self.last, self.last_start) = (self.last, last, start);
         self.status.entry_count += 1;
         self.status.content_bytes += bytes as u64;
@@ -84,15 +88,15 @@ impl Journal {
         let batch = self.open_batch.as_ref().expect("an entry was just appended");
         assert!(self.last_start < batch.end, "the entry lies in the batch");
         let bytes = batch.bytes(self.last_start..batch.end);
-        let records = Packed::read(bytes).expect("an entry begins here").records();
+        let packed = Packed::read(bytes).expect("an entry begins here");
+        let records = packed.records();
         let (before, last) = (self.before_last, self.last);
-        let record_count = last.next_position - before.next_position;
         let header = EntryHeader {
             length: u32::try_from(ENTRY_HEADER_BYTES + records.len()).expect("entries are bounded"),
             checksum: last.chain.expect("the writer knows its chain"),
             chain_before: before.chain.expect("the writer knows its chain"),
             identity: self.options.identity,
-            record_count: u32::try_from(record_count).expect("as many as were appended"),
+            record_count: packed.record_count,
             term: last.term,
             index: last.index,
             first_position: before.next_position,

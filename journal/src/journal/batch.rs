@@ -10,7 +10,7 @@ use super::entry_writer::ENTRY_BYTES_MAX;
 use super::{BLOCK_START, CONTENT_START};
 use crate::layout::{
     BLOCK_HEADER_BYTES, BlockHeader, ENTRY_ALIGNMENT, EntryHeader, PACKED_HEADER_BYTES_MAX, Packed, pack,
-    packed_header_bytes,
+    packed_header_bytes, position_count,
 };
 use crate::recovery::LogPosition;
 use crate::shared::SegmentView;
@@ -133,7 +133,7 @@ impl Batch {
             index: header.index,
             chain: Some(header.checksum),
             term: header.term,
-            next_position: header.first_position + i64::from(header.record_count),
+            next_position: header.first_position + position_count(header.record_count),
         };
         length
     }
@@ -212,7 +212,7 @@ fn position_within(content: &[u8], before: LogPosition, first_term: u64, index: 
             index: place.index + 1,
             chain: Some(entry.checksum),
             term: entry.term.unwrap_or(place.term),
-            next_position: place.next_position + i64::from(entry.record_count),
+            next_position: place.next_position + position_count(entry.record_count),
         };
     }
     place

@@ -68,6 +68,7 @@ impl Journal {
             write: true,
             direct: options.direct,
             dsync: options.method == DurableMethod::OpenDsync,
+            private: false,
             ..OpenOptions::default()
         };
         let mut report = recovered.report;

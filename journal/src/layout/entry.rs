@@ -5,12 +5,44 @@ use super::bytes::{get_i64, get_u32, get_u64, put_u32, put_u64};
 use super::hash::{HEAD_WORDS, checksum_behind, copy_and_checksum};
 use super::{Identity, checksum};
 use tidemill_core::limits::JOURNAL_WRITE_BYTES_MAX;
+use tidemill_core::limits::{POSITION_JUMP_UNIT, POSITION_JUMP_UNITS_MAX};
 
 /// Length of an entry's header in messages.
 pub const ENTRY_HEADER_BYTES: usize = 64;
 /// Alignment of entries, in messages and within a block.
 pub const ENTRY_ALIGNMENT: usize = 8;
 const MAGIC: u32 = u32::from_le_bytes(*b"TMEN");
+
+/// Marks a record count whose bits 2 to 30 are the units of a jump, and whose lowest two bits are the real count.
+const HAS_JUMP: u32 = 1 << 31;
+
+/// The record count to store for an entry that leaves `skipped` positions unused before its records.
+///
+/// # Panics
+/// When the header cannot represent that.
+#[inline]
+pub fn count_with_jump(record_count: u32, skipped: i64) -> u32 {
+    assert!(record_count < HAS_JUMP, "the highest bit is free");
+    if skipped == 0 {
+        return record_count;
+    }
+    let units = skipped / POSITION_JUMP_UNIT;
+    assert!(
+        skipped % POSITION_JUMP_UNIT == 0 && (1..=POSITION_JUMP_UNITS_MAX).contains(&units),
+        "a jump of {skipped}"
+    );
+    assert!((1..4).contains(&record_count), "an entry with a jump has few records");
+    HAS_JUMP | (units as u32) << 2 | record_count
+}
+
+/// The number of positions that an entry with this stored record count takes.
+#[inline]
+pub fn position_count(record_count: u32) -> i64 {
+    if record_count < HAS_JUMP {
+        return i64::from(record_count);
+    }
+    i64::from((record_count & !HAS_JUMP) >> 2) * POSITION_JUMP_UNIT + i64::from(record_count & 3)
+}
 
 /// A decoded entry header, or one that is not yet sealed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,7 +55,7 @@ pub struct EntryHeader {
     pub chain_before: u64,
     /// The log that the entry belongs to.
     pub identity: Identity,
-    /// Number of records.
+    /// Number of records, or the result of [`count_with_jump`].
     pub record_count: u32,
     /// Term of the leader that created the entry.
     pub term: u64,
@@ -127,6 +159,6 @@ impl EntryHeader {
 
     /// Position after the last record; `None` on overflow, which no valid entry causes.
     pub fn next_position(&self) -> Option<i64> {
-        self.first_position.checked_add(i64::from(self.record_count))
+        self.first_position.checked_add(position_count(self.record_count))
     }
 }

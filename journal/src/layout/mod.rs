@@ -8,7 +8,7 @@ mod packed;
 mod segment_header;
 
 pub use block::{BLOCK_HEADER_BYTES, BlockHeader};
-pub use entry::{ENTRY_ALIGNMENT, ENTRY_HEADER_BYTES, EntryHeader};
+pub use entry::{ENTRY_ALIGNMENT, ENTRY_HEADER_BYTES, EntryHeader, count_with_jump, position_count};
 pub use hash::checksum;
 pub use packed::{PACKED_HEADER_BYTES, PACKED_HEADER_BYTES_MAX, Packed, Unpacker, pack, packed_header_bytes};
 pub use segment_header::{SEGMENT_HEADER_BYTES, SegmentHeader, format_version};

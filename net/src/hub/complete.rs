@@ -177,7 +177,7 @@ impl PeerHub {
         if welcome.node != 0
             && link.session.as_ref().is_none_or(|session| session.check_name(welcome.node).is_ok())
         {
-            self.settings.discovery.record(welcome.cluster_id);
+            self.settings.discovery.record(welcome.node, welcome.cluster_id);
         }
         self.counters.wrong_node += 1;
         self.fail(slot);

@@ -63,6 +63,9 @@ pub enum SendError {
 /// Why a connection from the listener was rejected. Its socket is closed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum AdoptError {
+    /// The broker has adopted a cluster ID since the listener read the hello.
+    #[error("the peer belongs to another cluster")]
+    Cluster,
     /// The hub has too many connections.
     #[error("too many peer connections")]
     Full,
@@ -192,6 +195,9 @@ impl PeerHub {
         session: Option<Box<Session>>,
     ) -> Result<(), AdoptError> {
         assert_eq!(session.is_some(), self.tls.is_some(), "the listener and the hub agree on TLS");
+        if hello.cluster_id != self.settings.cluster_id {
+            return Err(AdoptError::Cluster);
+        }
         if !self.is_readable_for(hello.node, hello.level) {
             return Err(AdoptError::Release);
         }
@@ -224,6 +230,22 @@ impl PeerHub {
         self.counters.adopted += 1;
         self.schedule(slot);
         Ok(())
+    }
+
+    /// Changes the cluster ID. All connections are closed, and the outbound ones are made again.
+    pub fn set_cluster_id(&mut self, cluster_id: u64) {
+        if std::mem::replace(&mut self.settings.cluster_id, cluster_id) == cluster_id {
+            return;
+        }
+        for slot in 0..self.links.len() {
+            let Some(link) = &mut self.links[slot] else { continue };
+            (link.attempts, link.until_ns) = (0, self.now_ns);
+            if link.state == State::Waiting {
+                self.schedule(slot as u16);
+            } else {
+                self.close(slot as u16);
+            }
+        }
     }
 
     /// Takes all connections that the listener has handed to this shard.

@@ -258,7 +258,8 @@ impl PeerListener {
 
     fn on_received(&mut self, slot: usize, buffer: AlignedBuffer, count: usize) {
         let pending = self.pending[slot].as_mut().expect("a slot lives as long as its operations");
-        match pending.on_received(buffer, count, self.settings.node, self.settings.cluster_id) {
+        let cluster_id = self.settings.discovery.adopted().unwrap_or(self.settings.cluster_id);
+        match pending.on_received(buffer, count, self.settings.node, cluster_id) {
             Progress::More => {}
             Progress::Hello(hello) => self.finish(slot, hello),
             Progress::Gone => ListenerCounters::add(&self.counters.bad_hello),
@@ -267,7 +268,7 @@ impl PeerListener {
                     && self.settings.discovery.matches(name_id)
                     && pending.is_from(caller)
                 {
-                    self.settings.discovery.record(theirs);
+                    self.settings.discovery.record(caller, theirs);
                     // No shard takes the connection, so the other fields have no meaning.
                     pending.send_before_close(&Welcome {
                         cluster_id: ours,
@@ -278,9 +279,11 @@ impl PeerListener {
                         shard_count: 0,
                         level: 0,
                     });
+                } else {
+                    // The broker reports discovered clusters itself, because they are normal while it joins one.
+                    self.warn(slot, &error);
                 }
                 ListenerCounters::add(&self.counters.bad_hello);
-                self.warn(slot, &error);
             }
             Progress::Untrusted(error) => {
                 ListenerCounters::add(&self.counters.untrusted);

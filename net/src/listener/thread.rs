@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use tidemill_core::background;
 use tidemill_core::io::{BackendError, Io, IoError, PortableIo, Socket, Waker};
 use tidemill_core::time::Clock;
 
@@ -59,9 +60,7 @@ impl ListenerThread {
         let peer_listener = PeerListener::new(settings, listener, shard_of, handoffs).with_tls(tls);
         let counters = peer_listener.counters();
         let stopped = Arc::clone(&stop);
-        let thread = std::thread::Builder::new()
-            .name("tm-peers".into())
-            .spawn(move || run(peer_listener, io, &stopped))?;
+        let thread = background::spawn("tm-peers", move || run(peer_listener, io, &stopped))?;
         Ok(Self { address, stop, waker, thread: Some(thread), counters })
     }
 

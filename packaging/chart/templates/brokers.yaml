@@ -8,7 +8,7 @@ metadata:
   labels: {{- include "tidemill.labels" . | nindent 4 }}
 spec:
   serviceName: {{ $name }}-brokers
-  replicas: {{ .Values.brokers }}
+  replicas: {{ .Values.pods | default .Values.brokers }}
   # A broker is not ready until a quorum is running, so starting the pods in order would deadlock.
   podManagementPolicy: Parallel
   selector:

@@ -16,6 +16,11 @@
 {{- if get (.Values.settings | default dict) "oidc-issuer" }}
 {{- $_ := set $all "auth" "oidc" }}
 {{- end }}
+{{- /* Added pods must join, and the others no longer need to found a cluster. */ -}}
+{{- if .Values.pods }}
+{{- $_ := set $all "join" true }}
+{{- $_ := set $all "accept-peers" true }}
+{{- end }}
 {{- range $name, $value := .Values.settings }}
 {{- if not (kindIs "invalid" $value) }}
 {{- $_ := set $all $name $value }}

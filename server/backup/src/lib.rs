@@ -48,7 +48,9 @@ mod store;
 mod upload;
 mod verify;
 
-pub use archive::{ARCHIVE_INTERVAL, LogStream, Mark, Stored, keep_marks, log_archiver, marks_of};
+pub use archive::{
+    ARCHIVE_INTERVAL, ArchiveGaps, LogStream, Mark, Stored, keep_marks, log_archiver, marks_of,
+};
 pub use copies::{join_copy, restore_token};
 pub use creation::{Completed, Creation, begun, earlier_manifest, keep_partition};
 pub use error::BackupError;
@@ -56,7 +58,7 @@ pub use key::Key;
 pub use lock::{Holder, StoreLock};
 pub use manifest::{BackupId, Begun, Cut, FORMAT, KeptTopic, PartitionManifest};
 pub use moment::{Moment, Wanted, time_text};
-pub use overview::{Overview, State, delete, find, list, remove_unfinished};
+pub use overview::{Overview, State, clusters, delete, expired, find, list, remove_unfinished};
 pub use store::Store;
 pub use tidemill_objects::Location;
 pub use upload::{Progress, Source, upload};

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use ring::rand::{SecureRandom, SystemRandom};
 use serde::{Deserialize, Serialize};
+use tidemill_core::background;
 
 use crate::{BackupError, Store, manifest};
 
@@ -90,7 +91,7 @@ impl StoreLock {
         let (stop, stopped) = sync_channel(1);
         let is_lost = Arc::new(AtomicBool::new(false));
         let (kept, own, lost) = (Arc::clone(store), holder.clone(), Arc::clone(&is_lost));
-        let refreshing = std::thread::Builder::new().name("backup-lock".to_owned()).spawn(move || {
+        let refreshing = background::spawn("backup-lock", move || {
             while stopped.recv_timeout(REFRESH) == Err(RecvTimeoutError::Timeout) {
                 match manifest::read::<Holder>(&kept, NAME) {
                     Ok(Some(holder)) if holder == own => {

@@ -239,6 +239,7 @@ mod tests {
             ended_ms: Some(began_ms + 5),
             version: String::new(),
             cluster_name: String::new(),
+            cluster_id: None,
             partitions: vec![1],
             bytes: 1,
             sent_bytes: 1,

@@ -45,6 +45,8 @@ pub struct Overview {
     pub version: String,
     /// The cluster's name; empty for none.
     pub cluster_name: String,
+    /// The cluster's ID in hexadecimal; `None` when that is not known.
+    pub cluster_id: Option<String>,
     /// Its partitions.
     pub partitions: Vec<u32>,
     /// Bytes of snapshots and logs, as they are without compression.
@@ -88,6 +90,7 @@ impl Overview {
             ended_ms: None,
             version: String::new(),
             cluster_name: String::new(),
+            cluster_id: None,
             partitions: Vec::new(),
             bytes: 0,
             sent_bytes: 0,
@@ -109,6 +112,7 @@ impl Overview {
             ended_ms: Some(complete.ended_ms),
             version: complete.version,
             cluster_name: complete.cluster_name,
+            cluster_id: (complete.cluster_id != 0).then(|| format!("{:016x}", complete.cluster_id)),
             partitions: complete.partitions.into_iter().map(|(partition, _)| partition).collect(),
             bytes: complete.bytes,
             sent_bytes: complete.sent_bytes,
@@ -176,6 +180,35 @@ pub(crate) fn complete_backups(
         let complete = read::<Complete>(store, &id.object("complete")).transpose()?;
         Some(BackupError::of_object(complete).map(|complete| (id, complete)))
     }))
+}
+
+/// The clusters that have complete backups, each with its highest backup ID. The earliest releases recorded 0.
+///
+/// # Errors
+/// The store cannot be read.
+pub fn clusters(store: &Store) -> Result<BTreeMap<u64, BackupId>, BackupError> {
+    let mut clusters = BTreeMap::new();
+    for found in complete_backups(store)? {
+        let (id, complete) = found?;
+        clusters.extend(complete.map(|complete| (complete.cluster_id, id)));
+    }
+    Ok(clusters)
+}
+
+/// The backups of a cluster that no restore to `since_ms` or a later time needs, the oldest one first.
+///
+/// # Errors
+/// The store cannot be read.
+pub fn expired(store: &Store, cluster_id: u64, since_ms: i64) -> Result<Vec<BackupId>, BackupError> {
+    let mut earlier = Vec::new();
+    for found in complete_backups(store)? {
+        let (id, complete) = found?;
+        let complete = complete.ok().filter(|it| it.cluster_id == cluster_id && it.began_ms <= since_ms);
+        earlier.extend(complete.map(|complete| (complete.began_ms, id)));
+    }
+    earlier.sort_unstable();
+    earlier.pop();
+    Ok(earlier.into_iter().map(|(_, id)| id).collect())
 }
 
 /// Whether one is being made.

@@ -10,6 +10,7 @@ pub mod memory;
 mod nearest;
 mod peer_tls;
 mod placement;
+mod report;
 mod security;
 mod time_zone;
 
@@ -398,6 +399,10 @@ pub struct Settings {
     /// Create a backup whenever the newest one is this old. It must be the same on all brokers [default: never]
     #[arg(long, env = "TIDEMILL_BACKUP_INTERVAL_SECONDS", value_name = "N", help_heading = BACKUP)]
     pub backup_interval_seconds: Option<NonZeroU32>,
+    /// Delete the backups and the archived log that no restore to this many seconds ago or later needs. It must be the same
+    /// on all brokers [default: never]
+    #[arg(long, env = "TIDEMILL_BACKUP_RETENTION_SECONDS", value_name = "N", help_heading = BACKUP)]
+    pub backup_retention_seconds: Option<NonZeroU32>,
     /// Run as a standby of the cluster that archives its log to this backup store. The broker serves no clients until
     /// `tidemill standby promote`. It reads an encrypted store with --backup-key-file [default: not a standby]
     #[arg(long, env = "TIDEMILL_STANDBY_OF", value_name = "URL", help_heading = BACKUP)]
@@ -493,6 +498,10 @@ pub struct Config {
     pub sends_log: bool,
     /// The time between automatic backups.
     pub backup_interval_seconds: Option<NonZeroU32>,
+    /// The period for which backups are retained.
+    pub backup_retention_seconds: Option<NonZeroU32>,
+    /// The settings that the operator has given, as text.
+    pub given: BTreeMap<String, String>,
     /// The store that this broker follows until it is promoted.
     pub standby_of: Option<StoreSettings>,
     /// Whose clocks expressions and timers go by.
@@ -678,7 +687,7 @@ impl Settings {
     /// [`ConfigError`] naming the file or the setting.
     pub fn resolve(self) -> Result<Config, ConfigError> {
         let file = self.config.as_deref().map(Self::from_file).transpose()?.unwrap_or_default();
-        let cores = core_count();
+        let (cores, given) = (core_count(), report::given(&self, &file));
         let partitions = self.partitions.or(file.partitions);
         if let Some(count) = partitions {
             in_range("partitions", count as usize, limits::PARTITION_COUNT_MAX)?;
@@ -716,9 +725,15 @@ impl Settings {
         let backup = backup_store.map(with_key);
         let standby_of = self.standby_of.clone().or(file.standby_of.clone()).map(with_key);
         let backup_interval_seconds = self.backup_interval_seconds.or(file.backup_interval_seconds);
-        if let Some(seconds) = backup_interval_seconds.filter(|_| backup.is_none()) {
-            let (value, range) = (seconds.to_string(), "unset without a --backup-store".to_owned());
-            return Err(ConfigError::OutOfRange { setting: "backup-interval-seconds", value, range });
+        let backup_retention_seconds = self.backup_retention_seconds.or(file.backup_retention_seconds);
+        for (setting, seconds) in [
+            ("backup-interval-seconds", backup_interval_seconds),
+            ("backup-retention-seconds", backup_retention_seconds),
+        ] {
+            if let Some(seconds) = seconds.filter(|_| backup.is_none()) {
+                let (value, range) = (seconds.to_string(), "unset without a --backup-store".to_owned());
+                return Err(ConfigError::OutOfRange { setting, value, range });
+            }
         }
         let sends_log = self.backup_log.or(file.backup_log).unwrap_or(false);
         if sends_log && backup.is_none() {
@@ -773,6 +788,8 @@ impl Settings {
             backup,
             sends_log,
             backup_interval_seconds,
+            backup_retention_seconds,
+            given,
             standby_of,
             time_zone: TimeZone::resolve(self.time_zone.or(file.time_zone).as_deref())?,
             sinks: file.sinks,

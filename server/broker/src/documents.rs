@@ -57,7 +57,6 @@ pub(crate) fn start(
             document_bytes: wanted.document_bytes,
             quota_bytes: wanted.store_bytes.unwrap_or(default_quota),
             lifetime_ms: wanted.days.map(|days| i64::from(days) * DAY_MS),
-            cluster_id: identity.cluster_id,
         };
         Documents::start(settings, view.clone(), clock.clone(), registry).map_err(|error| error.to_string())
     };
@@ -92,12 +91,14 @@ fn failed(error: DocumentError) -> BackupError {
 /// Adds all documents to a manifest. It runs after the cut, so it includes every document that the backed-up state refers
 /// to, unless that was deleted meanwhile.
 pub(crate) fn back_up(
-    documents: &DocumentStore,
+    documents: &MaybeDocuments,
     manifest: &mut PartitionManifest,
     store: (&Store, Option<&PartitionManifest>),
     now_ms: i64,
     progress: &Progress,
 ) -> Result<(), BackupError> {
+    let Ok(documents) = documents else { return Ok(()) };
+    let documents = documents.store().map_err(failed)?;
     for groups in documents.groups(now_ms) {
         for group in groups.map_err(failed)? {
             let records = documents.records(&group).map(|record| record.map_err(failed));

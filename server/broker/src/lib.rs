@@ -8,6 +8,7 @@
 //! such as `/cluster`. The logic of a single replica is in `tidemill-partition`.
 
 pub mod backup;
+mod cluster_settings;
 pub mod config;
 mod documents;
 mod history;

@@ -1,22 +1,35 @@
-//! The catalog as this broker knows it: topics besides the default one, and changes of the cluster. The log of
-//! partition 1 decides about both. Brokers with a replica of it read committed rows from its tables, and its leader
+//! The catalog as this broker knows it: topics besides the default one, changes of the cluster, and metadata entries. The
+//! log of partition 1 decides about them. Brokers with a replica of it read committed rows from its tables, and its leader
 //! sends them to the others. A separate thread brings up new partitions, in order.
 //!
 //! Invariant: only committed rows are added. The list therefore only grows, and the lists of all brokers share a
 //! prefix. Only the stage of a row changes, and it never decreases.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::Topic;
 use tidemill_core::level::Level;
-use tidemill_record::value::{ClusterValue, TopicValue, Value};
+use tidemill_record::value::{ClusterValue, MetadataValue, TopicValue, Value};
 
-use super::{ClusterRow, ReplicaPlacement};
+use super::{ClusterRow, Metadata, ReplicaPlacement};
 
 /// Flag in the length of an encoded row: the row is a change of the cluster, not a topic.
 const CLUSTER_CHANGE_FLAG: u32 = 1 << 31;
+/// Flag in the length of an encoded row: the row is a metadata entry. One without a name has the store's revision.
+const METADATA_FLAG: u32 = 1 << 30;
+
+/// The committed rows of the catalog at one time.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CatalogContents {
+    /// The changes of the cluster.
+    pub changes: Vec<ClusterRow>,
+    /// All partition ranges except the initial one of the default topic.
+    pub topics: Vec<Topic>,
+    /// `None` in a frame from a leader that does not use the formats of release 0.4.
+    pub metadata: Option<Metadata>,
+}
 
 /// The catalog. Threads of a broker share it.
 #[derive(Debug)]
@@ -26,13 +39,16 @@ pub struct Catalog {
     count: AtomicUsize,
     topic_revision: AtomicU64,
     change: AtomicU64,
+    metadata_revision: AtomicU64,
     is_confirmed: AtomicBool,
+    has_metadata: AtomicBool,
 }
 
 #[derive(Debug)]
 struct Known {
     topics: Vec<Topic>,
     placement: ReplicaPlacement,
+    metadata: Arc<Metadata>,
     /// Number after the last partition.
     end: u32,
     is_closed: bool,
@@ -42,21 +58,65 @@ impl Catalog {
     /// A catalog with only the default topic, and with the placement from the data directory.
     pub fn new(default_partition_count: u32, placement: ReplicaPlacement) -> Self {
         let change = AtomicU64::new(placement.change());
-        let known =
-            Known { topics: Vec::new(), placement, end: default_partition_count + 1, is_closed: false };
+        let (metadata, end) = (Arc::default(), default_partition_count + 1);
+        let known = Known { topics: Vec::new(), placement, metadata, end, is_closed: false };
         Self {
             known: Mutex::new(known),
             grown: Condvar::new(),
             count: AtomicUsize::new(0),
             topic_revision: AtomicU64::new(0),
             change,
+            metadata_revision: AtomicU64::new(0),
             is_confirmed: AtomicBool::new(false),
+            has_metadata: AtomicBool::new(false),
         }
     }
 
-    /// Notes that the catalog has caught up with the leader of partition 1 at least once.
-    pub fn confirm(&self) {
-        self.is_confirmed.store(true, Ordering::Release);
+    /// Notes that the catalog has caught up with the leader of partition 1, and whether that leader has a metadata store.
+    pub fn confirm(&self, has_metadata: bool) {
+        if !self.is_confirmed() || (has_metadata && !self.has_metadata()) {
+            let _known = self.locked();
+            self.has_metadata.fetch_or(has_metadata, Ordering::AcqRel);
+            self.is_confirmed.store(true, Ordering::Release);
+            self.grown.notify_all();
+        }
+    }
+
+    /// Whether a leader that uses the formats of release 0.4 has confirmed the catalog.
+    pub fn has_metadata(&self) -> bool {
+        self.has_metadata.load(Ordering::Acquire)
+    }
+
+    /// The metadata entries. They are empty or outdated until the catalog is confirmed.
+    pub fn metadata(&self) -> Arc<Metadata> {
+        Arc::clone(&self.locked().metadata)
+    }
+
+    /// The revision of [`Catalog::metadata`].
+    pub fn metadata_revision(&self) -> u64 {
+        self.metadata_revision.load(Ordering::Acquire)
+    }
+
+    /// Waits until the metadata is newer than `revision`, for at most `time`. Returns `false` if the broker stops.
+    pub fn watch_metadata(&self, revision: u64, time: Duration) -> bool {
+        let is_idle = |known: &mut Known| !known.is_closed && known.metadata.revision() <= revision;
+        let waited = self.grown.wait_timeout_while(self.locked(), time, is_idle);
+        !waited.unwrap_or_else(PoisonError::into_inner).0.is_closed
+    }
+
+    /// Adds committed rows. A reader that gets the topics, the metadata and the placement in this order therefore finds
+    /// each of them at least as recent as the previous one.
+    pub fn learn_contents(&self, contents: CatalogContents) {
+        self.learn_changes(contents.changes);
+        if let Some(metadata) = contents.metadata {
+            let mut known = self.locked();
+            if metadata.revision() > known.metadata.revision() {
+                self.metadata_revision.store(metadata.revision(), Ordering::Release);
+                known.metadata = Arc::new(metadata);
+            }
+        }
+        self.learn(contents.topics.into_iter());
+        self.grown.notify_all();
     }
 
     /// Whether [`Catalog::confirm`] was called. Until then, the catalog may have a topic but lack its later moves.
@@ -150,11 +210,21 @@ impl Catalog {
         self.locked().topics.clone()
     }
 
-    /// Waits until the catalog differs from these topics or this placement. Returns `false` if the broker stops instead.
-    pub fn wait_for_change(&self, topics: &[Topic], placement: &ReplicaPlacement) -> bool {
-        let idle =
-            |known: &mut Known| !known.is_closed && known.topics == topics && known.placement == *placement;
-        !self.grown.wait_while(self.locked(), idle).unwrap_or_else(PoisonError::into_inner).is_closed
+    /// Waits until the catalog differs from these topics, this placement or this state of confirmation, for at most
+    /// `time`. Returns `false` if the broker stops instead.
+    pub fn wait_for_change(
+        &self,
+        (topics, placement, is_confirmed): (&[Topic], &ReplicaPlacement, bool),
+        time: Duration,
+    ) -> bool {
+        let is_idle = |known: &mut Known| {
+            !known.is_closed
+                && known.topics == topics
+                && known.placement == *placement
+                && self.is_confirmed() == is_confirmed
+        };
+        let waited = self.grown.wait_timeout_while(self.locked(), time, is_idle);
+        !waited.unwrap_or_else(PoisonError::into_inner).0.is_closed
     }
 
     /// Sleeps for `time`; `true` when the broker stops meanwhile.
@@ -170,8 +240,8 @@ impl Catalog {
         self.grown.notify_all();
     }
 
-    /// Encodes the catalog for another broker: changes of the cluster, then topics, each after its length.
-    pub fn encode(&self) -> Vec<u8> {
+    /// Encodes the catalog for another broker: changes of the cluster, topics and metadata, each row after its length.
+    pub fn encode(&self, level: Level) -> Vec<u8> {
         let mut bytes = Vec::new();
         let known = self.locked();
         for row in known.placement.rows() {
@@ -180,24 +250,37 @@ impl Catalog {
         for topic in &known.topics {
             put_behind_length(&mut bytes, 0, |bytes| topic.to_record().put(bytes));
         }
+        if level >= Level::RELEASE_0_4 {
+            let store =
+                MetadataValue { revision: known.metadata.revision() as i64, ..MetadataValue::default() };
+            for value in std::iter::once(store).chain(known.metadata.values()) {
+                put_behind_length(&mut bytes, METADATA_FLAG, |bytes| value.put(bytes));
+            }
+        }
         bytes
     }
 
     /// Decodes the catalog of another broker; `None` for invalid bytes.
-    pub fn decode(mut bytes: &[u8]) -> Option<(Vec<ClusterRow>, Vec<Topic>)> {
-        let (mut changes, mut topics) = (Vec::new(), Vec::new());
+    pub fn decode(mut bytes: &[u8]) -> Option<CatalogContents> {
+        let (mut changes, mut topics, mut values) = (Vec::new(), Vec::new(), Vec::new());
         while !bytes.is_empty() {
             let (length, rest) = bytes.split_first_chunk::<4>()?;
             let length = u32::from_le_bytes(*length);
-            let (record, rest) = rest.split_at_checked((length & !CLUSTER_CHANGE_FLAG) as usize)?;
-            if length & CLUSTER_CHANGE_FLAG != 0 {
-                changes.push(ClusterRow::of_record(&ClusterValue::take(record).ok()?)?);
-            } else {
-                topics.push(Topic::of_record(&TopicValue::take(record).ok()?)?);
+            let flags = length & (CLUSTER_CHANGE_FLAG | METADATA_FLAG);
+            let (record, rest) = rest.split_at_checked((length - flags) as usize)?;
+            match flags {
+                0 => topics.push(Topic::of_record(&TopicValue::take(record).ok()?)?),
+                CLUSTER_CHANGE_FLAG => {
+                    changes.push(ClusterRow::of_record(&ClusterValue::take(record).ok()?)?)
+                }
+                METADATA_FLAG => values.push(MetadataValue::take(record).ok().filter(|it| it.revision >= 0)?),
+                _ => return None,
             }
             bytes = rest;
         }
-        Some((changes, topics))
+        let mut values = values.into_iter();
+        let metadata = values.next().map(|store| Metadata::new(store.revision, values));
+        Some(CatalogContents { changes, topics, metadata })
     }
 }
 
@@ -236,10 +319,13 @@ mod tests {
         catalog.learn([deleted.clone()].into_iter());
         catalog.learn([a.clone()].into_iter());
         assert_eq!(catalog.topics(), [deleted, b.clone()], "a stage never decreases");
-        assert!(catalog.wait_for_change(&[a, b], &founded));
+        assert!(catalog.wait_for_change((&[a, b], &founded, false), Duration::MAX));
         assert!(!catalog.pause(Duration::ZERO));
         catalog.close();
-        assert!(!catalog.wait_for_change(&[], &founded) && catalog.pause(Duration::from_secs(60)));
+        assert!(
+            !catalog.wait_for_change((&[], &founded, false), Duration::MAX)
+                && catalog.pause(Duration::from_secs(60))
+        );
     }
 
     #[test]
@@ -266,12 +352,21 @@ mod tests {
         let rows = vec![roster, moved];
         catalog.learn_changes(rows.clone());
         assert_eq!(catalog.change(), 2);
-        let bytes = catalog.encode();
-        assert_eq!(Catalog::decode(&bytes), Some((rows, catalog.topics())));
-        assert_eq!(Catalog::decode(&[]), Some((Vec::new(), Vec::new())));
+        let bytes = catalog.encode(Level::RELEASE_0_3);
+        let mut contents = CatalogContents { changes: rows, topics: catalog.topics(), metadata: None };
+        assert_eq!(Catalog::decode(&bytes).as_ref(), Some(&contents));
+        assert_eq!(Catalog::decode(&[]), Some(CatalogContents::default()));
         for length in 1..bytes.len() {
             let cut = Catalog::decode(&bytes[..length]);
-            assert!(cut.is_none_or(|(rows, topics)| rows.len() + topics.len() < 4), "cut at {length}");
+            assert!(cut.is_none_or(|it| it.changes.len() + it.topics.len() < 4), "cut at {length}");
         }
+        contents.metadata = Some(Metadata::new(9, [MetadataValue { name: "a", revision: 4, content: "b" }]));
+        catalog.learn_contents(contents.clone());
+        catalog.learn_contents(CatalogContents { metadata: Some(Metadata::new(8, [])), ..contents.clone() });
+        assert_eq!(
+            Catalog::decode(&catalog.encode(Level::RELEASE_0_4)),
+            Some(contents),
+            "the newer one stays"
+        );
     }
 }

@@ -2,11 +2,12 @@
 //! is written to a temporary file and renamed before the broker acts on a change. Missing changes are read from the
 //! catalog again.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::fs;
+use std::io;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use tidemill_core::io::{RealFiles, replace_file};
 
 use super::{ClusterRow, ReplicaPlacement};
 
@@ -48,12 +49,7 @@ pub fn load(directory: &Path, founder_count: u32) -> io::Result<ReplicaPlacement
 pub fn save(directory: &Path, placement: &ReplicaPlacement) -> io::Result<()> {
     let contents = Contents { change: placement.rows().cloned().collect() };
     let text = toml::to_string(&contents).map_err(io::Error::other)?;
-    let aside = directory.join("cluster.new");
-    let mut file = File::create(&aside)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(&aside, directory.join(NAME))?;
-    File::open(directory)?.sync_all()
+    Ok(replace_file(&RealFiles, &directory.join(NAME), text.as_bytes())?)
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use tidemill_net::gossip::{
 use tidemill_net::limits::CONTACT_NODE_FIRST;
 
 use super::foreign_brokers::ForeignBrokers;
+use super::founding::Announcement;
 use super::peer_frames::PeerFrameKind;
 use super::{BROKER_COUNT_MAX, ClusterView, HostNames, Peer};
 
@@ -23,8 +24,8 @@ const ADDRESSES_MS: u64 = 1_000;
 /// Settings of the gossip driver.
 #[derive(Debug)]
 pub struct GossipSettings {
-    /// Hash of the cluster's name and of all settings that brokers must agree on.
-    pub cluster_id: u64,
+    /// Hash of the initial settings that brokers must agree on. Messages carry it combined with the cluster ID.
+    pub shape_id: u64,
     /// This broker.
     pub me: Member,
     /// Peer addresses of contact points.
@@ -41,13 +42,16 @@ pub struct GossipSettings {
 pub struct GossipDriver {
     gossip: Gossip,
     cluster_id: u64,
+    shape_id: u64,
+    seed: u64,
     foreign_brokers: ForeignBrokers,
     view: Arc<ClusterView>,
     host_names: HostNames,
     contacts: Vec<String>,
     keep: Sender<Vec<Member>>,
     told_version: Option<(u64, DiskHealth)>,
-    announced: (Level, bool),
+    announced: (Level, bool, Option<Announcement>),
+    has_unsaved_members: bool,
     next_status_ms: u64,
     next_addresses_ms: u64,
     bytes: Vec<u8>,
@@ -56,19 +60,26 @@ pub struct GossipDriver {
 impl GossipDriver {
     /// Starts at `now_ms` of the monotonic clock.
     pub fn new(settings: GossipSettings, view: Arc<ClusterView>, host_names: HostNames, now_ms: u64) -> Self {
-        let GossipSettings { cluster_id, me, mut contacts, known, seed, keep } = settings;
+        let GossipSettings { shape_id, mut me, mut contacts, known, seed, keep } = settings;
         contacts.retain(|contact| *contact != me.peer_address);
-        let settings = Settings::new(cluster_id, me, contacts.clone(), seed);
+        // In this order, a change in between is announced later.
+        let announced = (view.level().get(), view.map().placement_change() > 0, view.candidate());
+        let cluster_id = view.cluster_id();
+        me.version = view.announced_release();
+        let settings = Settings::new(cluster_id ^ shape_id, me, contacts.clone(), seed);
         Self {
             gossip: Gossip::new(settings, known, now_ms),
             cluster_id,
+            shape_id,
+            seed,
             foreign_brokers: ForeignBrokers::default(),
-            announced: (view.level().get(), false),
+            announced,
             view,
             host_names,
             contacts,
             keep,
             told_version: None,
+            has_unsaved_members: false,
             next_status_ms: 0,
             next_addresses_ms: 0,
             bytes: Vec::new(),
@@ -77,6 +88,9 @@ impl GossipDriver {
 
     /// Executes everything that is due and sends the messages.
     pub fn on_turn(&mut self, hub: &mut PeerHub, now_ms: u64) {
+        if self.view.cluster_id() != self.cluster_id {
+            self.restart(now_ms);
+        }
         if now_ms >= self.next_status_ms {
             self.next_status_ms = now_ms + STATUS_MS;
             self.publish_status();
@@ -85,10 +99,25 @@ impl GossipDriver {
         self.deliver(hub, now_ms);
     }
 
+    /// Forgets all members, because the broker has adopted a cluster ID that they may not have.
+    fn restart(&mut self, now_ms: u64) {
+        let me = self.gossip.member(self.gossip.node()).expect("a member knows itself");
+        let me =
+            Member { incarnation: me.incarnation + 1, version: self.view.announced_release(), ..me.clone() };
+        self.cluster_id = self.view.cluster_id();
+        let settings = Settings::new(self.cluster_id ^ self.shape_id, me, self.contacts.clone(), self.seed);
+        self.gossip = Gossip::new(settings, Vec::new(), now_ms);
+        (self.told_version, self.next_status_ms, self.next_addresses_ms) = (None, 0, 0);
+    }
+
     /// Handles a message of another broker.
     pub fn on_frame(&mut self, body: &[u8], now_ms: u64) {
         match codec::decode(body) {
-            Ok(message) if message.cluster_id != self.cluster_id => self.ignore(&message, now_ms),
+            // The hub has adopted the new ID before this driver.
+            Ok(_) if self.view.cluster_id() != self.cluster_id => {}
+            Ok(message) if message.cluster_id != self.cluster_id ^ self.shape_id => {
+                self.ignore(&message, now_ms)
+            }
             Ok(message) => self.gossip.receive(now_ms, message),
             Err(error) => tracing::warn!("received an invalid gossip message: {error}"),
         }
@@ -122,9 +151,17 @@ impl GossipDriver {
     }
 
     fn publish_status(&mut self) {
-        let current = (self.view.level().get(), self.view.map().placement_change() > 0);
+        let current =
+            (self.view.level().get(), self.view.map().placement_change() > 0, self.view.candidate());
         if std::mem::replace(&mut self.announced, current) != current {
-            self.gossip.set_version(self.view.announced_release());
+            let release = self.view.announced_release();
+            // Under the candidates' ID, a member's version would look like that of an existing cluster.
+            if self.view.cluster_id() != self.cluster_id {
+                return;
+            }
+            self.gossip.set_version(release);
+            // A new status is sent at once, together with the version.
+            (self.told_version, self.next_addresses_ms) = (None, 0);
         }
         let disk = match (self.view.is_disk_full(), self.view.is_disk_slow()) {
             (true, _) => DiskHealth::Full,
@@ -142,11 +179,10 @@ impl GossipDriver {
 
     fn deliver(&mut self, hub: &mut PeerHub, now_ms: u64) {
         let output = self.gossip.take_output();
-        let mut members_changed = false;
         for event in &output.events {
             match event {
                 Event::Member(node) => {
-                    members_changed = true;
+                    self.has_unsaved_members = true;
                     self.log_state(*node);
                 }
                 Event::Status(_) => {}
@@ -159,7 +195,8 @@ impl GossipDriver {
             self.next_addresses_ms = now_ms + ADDRESSES_MS;
             self.update_peers(hub);
         }
-        if members_changed {
+        if self.has_unsaved_members && self.view.founded_id() == Some(self.cluster_id) {
+            self.has_unsaved_members = false;
             let me = self.gossip.node();
             let others = self.gossip.members().map(|(member, _)| member);
             let others = others.filter(|member| member.node != me && member.state != MemberState::Left);
@@ -212,7 +249,7 @@ impl GossipDriver {
         for peer in &peers {
             hub.set_peer(peer.member.node, &peer.addresses);
         }
-        self.view.set_peers(peers);
+        self.view.set_peers_of(self.cluster_id, peers);
     }
 }
 
@@ -238,7 +275,7 @@ mod tests {
         let view = Arc::new(ClusterView::new(1, String::new(), map));
         let (keep, _kept) = std::sync::mpsc::channel();
         let settings =
-            GossipSettings { cluster_id: 7, me: member(1), contacts: vec![], known: vec![], seed: 1, keep };
+            GossipSettings { shape_id: 7, me: member(1), contacts: vec![], known: vec![], seed: 1, keep };
         let mut gossip_driver = GossipDriver::new(settings, view, HostNames::default(), 0);
         for (cluster_id, node, is_ignored) in [(7, 2, false), (8, 3, true)] {
             let updates = vec![Update::Member(member(node))];

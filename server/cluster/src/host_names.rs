@@ -6,6 +6,7 @@ use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use tidemill_core::background;
 use tidemill_net::limits::{ADDRESS_COUNT_MAX, PEER_COUNT_MAX};
 
 /// Interval for resolving all names again.
@@ -38,7 +39,7 @@ impl HostNames {
     pub fn start() -> std::io::Result<Self> {
         let host_names = Self::default();
         let shared = host_names.shared.clone();
-        std::thread::Builder::new().name("names".into()).spawn(move || look_up(&shared))?;
+        background::spawn("names", move || look_up(&shared))?;
         Ok(host_names)
     }
 

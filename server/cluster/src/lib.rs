@@ -1,8 +1,9 @@
 //! The cluster as one broker sees it: members, replica placement, leaders and topics.
 //!
-//! [`Distribution`] computes the initial placement of partitions, and the [`Catalog`] records topics and later
-//! placement changes. [`ClusterView`] holds the status of all brokers, and [`Leaders`] holds the current leader of each
-//! partition. The [`peer_rpc`] module sends typed requests to other brokers.
+//! [`Distribution`] computes the initial placement of partitions, and the [`Catalog`] records topics, later
+//! placement changes and all other [`Metadata`]. The [`founding`] module decides a cluster's ID. [`ClusterView`] holds
+//! the status of all brokers, and [`Leaders`] holds the current leader of each partition.
+//! The [`peer_rpc`] module sends typed requests to other brokers.
 //!
 //! All threads of a broker share this state. Shards publish the roles of their replicas, gossip updates the status of
 //! other brokers, and the gateway reads both. This crate does not depend on the contents of partitions or on clients.
@@ -15,6 +16,7 @@ pub mod cut;
 mod distribution;
 mod following;
 mod foreign_brokers;
+pub mod founding;
 mod gossip;
 mod growth;
 mod host_names;
@@ -24,9 +26,11 @@ mod leaders;
 mod live_leaders;
 mod map;
 pub mod members_file;
+mod metadata;
 pub mod peer_frames;
 pub mod peer_rpc;
 mod placement;
+mod problems;
 mod release;
 mod shard_assignment;
 mod topics;
@@ -36,7 +40,7 @@ mod view;
 mod zone_changes;
 
 pub use broker_id::BrokerId;
-pub use catalog::Catalog;
+pub use catalog::{Catalog, CatalogContents};
 pub use changes::{ChangeError, ChangeRequest};
 pub use distribution::{BROKER_COUNT_MAX, Distribution, DistributionError};
 pub use following::{LaggingReplica, ReplicaNotFollowing};
@@ -48,6 +52,8 @@ pub use leaders::Leaders;
 pub use map::PartitionMap;
 pub use tidemill_net::frame::VERSION as PEER_PROTOCOL_VERSION;
 
+pub use metadata::{METADATA_RESEND_INTERVAL, Metadata, MetadataError, MetadataWriter};
+pub use problems::{Problem, Problems};
 pub use release::Release;
 
 pub use placement::{ClusterRow, ReplicaPlacement, joined};
@@ -57,7 +63,7 @@ pub use view::{ClusterView, Condition, Peer, SHARD_PARTITION_COUNT_MAX, ViewTopo
 #[cfg(test)]
 pub(crate) use view::tests::peer as test_peer;
 
-/// The id of a cluster with this name. All brokers compute the same id.
+/// The default ID for a cluster name. Candidates connect with it, and clusters that releases up to 0.3 founded have it.
 pub fn cluster_id_of(name: &str) -> u64 {
     twox_hash::XxHash3_64::oneshot(name.as_bytes())
 }

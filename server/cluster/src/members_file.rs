@@ -1,12 +1,13 @@
 //! `members.toml` in the data directory: the last known brokers, so that a restarted broker needs no contact points. A
 //! helper thread writes a temporary file and renames it. Gossip restores lost members.
 
-use std::fs::{self, File};
-use std::io::Write;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, Sender, channel};
 
 use serde::{Deserialize, Serialize};
+use tidemill_core::background;
+use tidemill_core::io::{RealFiles, replace_file};
 use tidemill_net::gossip::{MEMBER_COUNT_MAX, Member, MemberState, TEXT_BYTES_MAX};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -66,11 +67,7 @@ fn save(directory: &Path, members: &[Member]) -> std::io::Result<()> {
         version: member.version.clone(),
     });
     let text = toml::to_string(&Contents { broker: broker.collect() }).map_err(std::io::Error::other)?;
-    let aside = directory.join("members.new");
-    let mut file = File::create(&aside)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(&aside, place(directory))
+    Ok(replace_file(&RealFiles, &place(directory), text.as_bytes())?)
 }
 
 /// Starts a helper thread that stores the latest members it receives. It ends when the sender is dropped.
@@ -79,7 +76,7 @@ fn save(directory: &Path, members: &[Member]) -> std::io::Result<()> {
 /// The system gives no thread.
 pub fn keeper(directory: PathBuf) -> std::io::Result<Sender<Vec<Member>>> {
     let (sender, receiver) = channel();
-    std::thread::Builder::new().name("members".into()).spawn(move || keep(&directory, &receiver))?;
+    background::spawn("members", move || keep(&directory, &receiver))?;
     Ok(sender)
 }
 

@@ -3,8 +3,9 @@
 //! ```text
 //!   forwarded request, answer   gateway thread u8 (255: all) │ 0 0 0 │ tag of the inner frame u32 │ inner frame
 //!   partition command           the record
-//!   topics                      changes of the cluster, then topics: each record after its length u32, whose
-//!                               highest bit is set for changes
+//!   topics                      changes of the cluster, topics and metadata: each record after its length u32, in
+//!                               which bit 31 is set for changes and bit 30 for metadata
+//!   metadata put                intent u8 │ a `MetadataValue`, for the leader of partition 1
 //!   cluster change              intent u8 │ a `ClusterValue`, for the leader of partition 1
 //!   heartbeats                  a batch of them, or of answers, as `tidemill_raft::message::batch` writes it
 //!   question, reply             number of the question u64 │ what is asked of the broker's history, or its answer;
@@ -52,11 +53,13 @@ pub enum PeerFrameKind {
     Reply = 36,
     /// A query or an order of a zone failover, or its response. Since release 0.3.
     Failover = 37,
+    /// A change of a metadata entry, for the leader of partition 1. Since release 0.4.
+    MetadataPut = 38,
 }
 
 impl PeerFrameKind {
     /// All kinds.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 17] = [
         Self::LagNotice,
         Self::Consensus,
         Self::StateDigests,
@@ -73,6 +76,7 @@ impl PeerFrameKind {
         Self::Question,
         Self::Reply,
         Self::Failover,
+        Self::MetadataPut,
     ];
 
     /// The number in the protocol.

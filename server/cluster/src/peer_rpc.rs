@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tidemill_core::background;
 use tidemill_core::wake::Waker;
 
 use crate::BrokerId;
@@ -44,6 +45,8 @@ pub enum ServiceId {
     AuditCopy,
     /// The definitions, positions and status of exporters. Its requests start with the byte 5.
     Exporters,
+    /// The effective settings of a broker. Its requests start with the byte 6.
+    Settings,
 }
 
 impl ServiceId {
@@ -55,11 +58,12 @@ impl ServiceId {
             Self::HistoryCopy => &[3],
             Self::AuditCopy => &[4],
             Self::Exporters => &[5],
+            Self::Settings => &[6],
         }
     }
 
     fn of(request: &[u8]) -> Self {
-        [Self::Backup, Self::Audit, Self::HistoryCopy, Self::AuditCopy, Self::Exporters]
+        [Self::Backup, Self::Audit, Self::HistoryCopy, Self::AuditCopy, Self::Exporters, Self::Settings]
             .into_iter()
             .find(|id| request.starts_with(id.prefix()))
             .unwrap_or(Self::History)
@@ -182,17 +186,14 @@ impl PeerRpc {
         for _ in 0..thread_count {
             let (rpc, queue, handler) = (self.clone(), queue.clone(), handler.clone());
             let next = move || lock(&queue).recv().ok();
-            std::thread::Builder::new().name(format!("rpc-{:?}", R::SERVICE).to_lowercase()).spawn(
-                move || {
-                    while let Some((broker, id, request)) = next() {
-                        let response = R::decode(&request).and_then(&handler);
-                        let bytes =
-                            response.map(|it| serde_json::to_vec(&it).expect("responses are plain data"));
-                        // If the queue is full, the caller times out.
-                        rpc.send(broker, PeerFrameKind::Reply, id, &bytes.unwrap_or_default());
-                    }
-                },
-            )?;
+            background::spawn(&format!("rpc-{:?}", R::SERVICE).to_lowercase(), move || {
+                while let Some((broker, id, request)) = next() {
+                    let response = R::decode(&request).and_then(&handler);
+                    let bytes = response.map(|it| serde_json::to_vec(&it).expect("responses are plain data"));
+                    // If the queue is full, the caller times out.
+                    rpc.send(broker, PeerFrameKind::Reply, id, &bytes.unwrap_or_default());
+                }
+            })?;
         }
         Ok(())
     }

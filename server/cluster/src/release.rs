@@ -1,10 +1,13 @@
 //! The releases of brokers, which they tell by gossip: `0.2.0`, and `0.2.0+0.2.0` once the broker uses the formats of
 //! 0.2.0. A broker with a zone appends it, as in `0.3.0+0.3.0+west`. A broker that has stored a change of the
-//! cluster then appends `+changed`, after an empty zone if it has none. Release 0.1 announces only its version.
+//! cluster then appends `+changed`, after an empty zone if it has none, and a candidate appends `+new=TOKEN-PROPOSAL`.
+//! Release 0.1 announces only its version.
 
 use tidemill_core::level::Level;
 use tidemill_net::gossip::Member;
 use tidemill_record::value::is_zone_name;
+
+use crate::founding::Announcement;
 
 /// What a broker runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,12 +22,18 @@ pub struct Release {
     pub zone: Option<String>,
     /// Whether it has stored a change of the cluster.
     pub has_changes: bool,
+    /// Its announcement, while it belongs to no cluster.
+    pub candidate: Option<Announcement>,
 }
 
 impl crate::ClusterView {
     /// The version string that this broker announces.
     pub fn announced_release(&self) -> String {
         let agreed = self.level().get();
+        if let Some(Announcement { token, proposal }) = self.candidate() {
+            let release = Release::own(agreed, Some(self.zone().unwrap_or_default()));
+            return format!("{release}+new={token:x}-{proposal:x}");
+        }
         if self.map().placement_change() == 0 || agreed < Level::RELEASE_0_3 {
             return Release::own(agreed, self.zone());
         }
@@ -48,7 +57,13 @@ impl Release {
         let (version, agreed) = member.version.split_once('+').unwrap_or((&member.version, ""));
         let (agreed, zone) = agreed.split_once('+').unwrap_or((agreed, ""));
         let (zone, flags) = zone.split_once('+').unwrap_or((zone, ""));
+        let candidate = flags.split('+').find_map(|flag| {
+            let (token, proposal) = flag.strip_prefix("new=")?.split_once('-')?;
+            let number = |text| u64::from_str_radix(text, 16).ok();
+            Some(Announcement { token: number(token)?, proposal: number(proposal)? })
+        });
         Self {
+            candidate,
             has_changes: flags.split('+').any(|flag| flag == "changed"),
             zone: is_zone_name(zone).then(|| zone.to_owned()),
             version: version.to_owned(),

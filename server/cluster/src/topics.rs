@@ -178,6 +178,7 @@ pub struct TopicDirectory {
     broker_count: AtomicU32,
     partition_count_max: u32,
     level: AgreedLevel,
+    is_complete: AtomicBool,
 }
 
 impl TopicDirectory {
@@ -195,6 +196,7 @@ impl TopicDirectory {
             broker_count: AtomicU32::new(1),
             partition_count_max: PARTITION_COUNT_MAX as u32,
             level: AgreedLevel::default(),
+            is_complete: AtomicBool::new(true),
         }
     }
 
@@ -213,6 +215,16 @@ impl TopicDirectory {
     /// The formats that all brokers can read.
     pub fn level(&self) -> Level {
         self.level.get()
+    }
+
+    /// Whether the directory has caught up with the catalog since the start. Until then, a missing topic may exist.
+    pub fn is_complete(&self) -> bool {
+        self.is_complete.load(Ordering::Acquire)
+    }
+
+    /// Sets [`TopicDirectory::is_complete`].
+    pub fn set_complete(&self, is_complete: bool) {
+        self.is_complete.store(is_complete, Ordering::Release);
     }
 
     /// Updates the number of brokers.

@@ -2,12 +2,13 @@
 //! are available without the catalog. The file is written to a temporary file and renamed. Missing topics are read from
 //! the catalog again.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::fs;
+use std::io;
 use std::path::Path;
 
 use crate::{Policy, Topic};
 use serde::{Deserialize, Serialize};
+use tidemill_core::io::{RealFiles, replace_file};
 use tidemill_core::limits::PARTITION_COUNT_MAX;
 use tidemill_record::TopicStage;
 
@@ -92,12 +93,7 @@ pub fn save(directory: &Path, topics: &[Topic]) -> io::Result<()> {
         stage: (topic.stage != TopicStage::Active).then(|| topic.stage.name().to_owned()),
     });
     let text = toml::to_string(&Contents { topic: topic.collect() }).map_err(io::Error::other)?;
-    let aside = directory.join("topics.new");
-    let mut file = File::create(&aside)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(&aside, directory.join("topics.toml"))?;
-    File::open(directory)?.sync_all()
+    Ok(replace_file(&RealFiles, &directory.join("topics.toml"), text.as_bytes())?)
 }
 
 #[cfg(test)]

@@ -11,9 +11,11 @@ use crate::topology::{Broker, Health, Replica, Role, Topology, TopologySource};
 use crate::{Topic, TopicDirectory};
 use tidemill_core::level::{AgreedLevel, Level};
 use tidemill_core::limits::{PARTITION_COUNT_MAX, PARTITIONS_PER_SHARD_MAX};
+use tidemill_net::Discovery;
 use tidemill_net::gossip::{DiskHealth, Member, MemberState, PartitionRole, RoleKind, Status};
 
-use super::{Catalog, LaggingReplica, Leaders, PartitionMap, Release};
+use super::founding::Announcement;
+use super::{Catalog, LaggingReplica, Leaders, PartitionMap, Problems, Release};
 
 /// Maximum number of partitions of one shard.
 pub const SHARD_PARTITION_COUNT_MAX: u32 = PARTITIONS_PER_SHARD_MAX as u32;
@@ -37,8 +39,11 @@ pub struct ClusterView {
     /// Address of this broker for clients.
     gateway_address: String,
     zone: Option<String>,
-    /// The id that clients see in the topology; empty for none.
-    cluster_id: String,
+    /// The cluster's ID; that of its name while this broker is a candidate, and 0 for none.
+    cluster_id: AtomicU64,
+    candidate: Mutex<Option<Announcement>>,
+    discovery: Discovery,
+    problems: Problems,
     map: PartitionMap,
     /// The formats that this broker writes and sends.
     level: AgreedLevel,
@@ -106,7 +111,10 @@ impl ClusterView {
             node,
             gateway_address,
             zone: None,
-            cluster_id: String::new(),
+            cluster_id: AtomicU64::new(0),
+            candidate: Mutex::default(),
+            discovery: Discovery::default(),
+            problems: Problems::default(),
             level,
             catalog: Catalog::new(default.partition_count(), placement),
             topic_directory: Arc::new(topic_directory),
@@ -133,10 +141,48 @@ impl ClusterView {
         self.zone.as_deref()
     }
 
-    /// Sets the id that clients see in the topology.
+    /// Sets the cluster ID from the data directory, and the discovery that the broker's connections share.
     #[must_use]
-    pub fn with_cluster_id(self, id: u64) -> Self {
-        Self { cluster_id: format!("{id:016x}"), ..self }
+    pub fn with_cluster_id(self, id: u64, discovery: Discovery) -> Self {
+        Self { cluster_id: AtomicU64::new(id), discovery, ..self }
+    }
+
+    /// The cluster's ID. It changes at most once, when a candidate founds or joins a cluster, before any replica is open.
+    pub fn cluster_id(&self) -> u64 {
+        self.cluster_id.load(Ordering::Acquire)
+    }
+
+    /// The IDs of other clusters with the same name.
+    pub fn discovery(&self) -> &Discovery {
+        &self.discovery
+    }
+
+    /// This broker's announcement, while it belongs to no cluster.
+    pub fn candidate(&self) -> Option<Announcement> {
+        *self.candidate.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+    }
+
+    /// Sets the announcement of a candidate.
+    pub fn announce(&self, announcement: Announcement) {
+        *self.candidate.lock().unwrap_or_else(std::sync::PoisonError::into_inner) = Some(announcement);
+    }
+
+    /// Makes a candidate a member of a cluster.
+    pub fn adopt_cluster_id(&self, id: u64) {
+        let mut candidate = self.candidate.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        assert!(candidate.take().is_some(), "a member never changes its cluster");
+        self.cluster_id.store(id, Ordering::Release);
+        self.discovery.adopt(id);
+    }
+
+    /// The cluster's ID, unless this broker is a candidate.
+    pub fn founded_id(&self) -> Option<u64> {
+        self.candidate().is_none().then(|| self.cluster_id())
+    }
+
+    /// The conditions that need an operator.
+    pub fn problems(&self) -> &Problems {
+        &self.problems
     }
 
     /// This broker, from 1.
@@ -197,10 +243,17 @@ impl ClusterView {
 
     /// Replaces the list of other brokers.
     pub fn set_peers(&self, peers: Vec<Peer>) {
-        if let Some(agreed) = peers.iter().map(|peer| Release::of(&peer.member).agreed).max() {
+        self.set_peers_of(self.cluster_id(), peers);
+    }
+
+    /// Replaces the list with brokers that connect with this cluster ID. Their formats and leaders count only if that is
+    /// this broker's cluster.
+    pub(crate) fn set_peers_of(&self, cluster_id: u64, peers: Vec<Peer>) {
+        let members = if self.founded_id() == Some(cluster_id) { &peers[..] } else { &[] };
+        if let Some(agreed) = members.iter().map(|peer| Release::of(&peer.member).agreed).max() {
             self.catalog.raise_level(agreed);
         }
-        for peer in &peers {
+        for peer in members {
             let roles = peer.status.iter().flat_map(|status| &status.roles);
             for role in roles.filter(|role| role.role == RoleKind::Leader) {
                 self.leaders.note(u32::from(role.partition), peer.member.node, role.term);
@@ -352,7 +405,11 @@ impl TopologySource for ViewTopology {
             cluster_size: placement.brokers().len() as u32,
             partition_count: view.topic_directory.topics()[0].partitions().count() as u32,
             replication_factor: placement.layout().factor(1, distribution.replication_factor()),
-            cluster_id: view.cluster_id.clone(),
+            cluster_id: view
+                .founded_id()
+                .filter(|id| *id != 0)
+                .map(|id| format!("{id:016x}"))
+                .unwrap_or_default(),
         }
     }
 

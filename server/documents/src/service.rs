@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ring::rand::{SecureRandom, SystemRandom};
 use tidemill_cluster::{BrokerId, ClusterView};
+use tidemill_core::background;
 use tidemill_core::level::Level;
 use tidemill_core::metrics::{Gauge, Registry};
 use tidemill_core::time::Clock;
@@ -22,6 +23,7 @@ use crate::{Document, DocumentError, DocumentStore, NewDocument, Page};
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 /// The delay after a sweep has failed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+const FOUNDING_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A listing that took longer than this is not repeated for an upload until ten times its duration has passed.
 const SLOW_LISTING_NS: u64 = 250_000_000;
 
@@ -38,8 +40,6 @@ pub struct Settings {
     pub quota_bytes: u64,
     /// The lifetime of documents that specify no expiry; `None` for no limit.
     pub lifetime_ms: Option<i64>,
-    /// The id of the cluster.
-    pub cluster_id: u64,
 }
 
 /// The documents of a cluster, as one broker serves them.
@@ -114,6 +114,10 @@ impl Documents {
         });
         let weak = Arc::downgrade(&documents);
         let maintain = move || {
+            // The registration has the cluster's ID.
+            while weak.upgrade().is_some_and(|documents| documents.view.candidate().is_some()) {
+                std::thread::sleep(FOUNDING_POLL_INTERVAL);
+            }
             let mut is_failing = false;
             while let Some(result) = weak.upgrade().map(|documents| documents.maintain()) {
                 match &result {
@@ -127,7 +131,7 @@ impl Documents {
                 std::thread::sleep(if is_failing { RETRY_INTERVAL } else { SWEEP_INTERVAL });
             }
         };
-        let thread = std::thread::Builder::new().name("document-sweep".to_owned()).spawn(maintain);
+        let thread = background::spawn("document-sweep", maintain);
         thread.map_err(|error| DocumentError::Unavailable(format!("cannot start a thread: {error}")))?;
         Ok(documents)
     }
@@ -137,9 +141,13 @@ impl Documents {
         self.settings.document_bytes
     }
 
-    /// The store, for backups.
-    pub fn store(&self) -> &DocumentStore {
-        &self.store
+    /// The store, for a backup.
+    ///
+    /// # Errors
+    /// It is not the store of the other running brokers, so it may lack their documents.
+    pub fn store(&self) -> Result<&DocumentStore, DocumentError> {
+        lock(&self.sharing).clear();
+        self.check_sharing(&self.peers()).map(|()| &self.store)
     }
 
     fn now_ms(&self) -> i64 {
@@ -147,7 +155,7 @@ impl Documents {
     }
 
     fn registration(&self, broker: BrokerId) -> String {
-        format!("brokers/{:016x}-{broker}", self.settings.cluster_id)
+        format!("brokers/{:016x}-{broker}", self.view.cluster_id())
     }
 
     fn maintain(&self) -> Result<(), DocumentError> {
@@ -189,6 +197,10 @@ impl Documents {
         if self.view.level().get() < Level::RELEASE_0_3 {
             return Err(DocumentError::UpgradeUnfinished);
         }
+        self.check_sharing(peers)
+    }
+
+    fn check_sharing(&self, peers: &[BrokerId]) -> Result<(), DocumentError> {
         for peer in peers.iter().filter(|peer| self.view.is_reachable_broker(peer.node())) {
             let is_known = lock(&self.sharing).contains(peer);
             if !is_known && self.store.objects.find(&self.registration(*peer))?.is_none() {

@@ -7,9 +7,9 @@
 //!                         SharedState ─▶ sinks/state.json, and every other broker
 //! ```
 //!
-//! [`Exporters`] starts and stops the sinks that the configuration file and the API define. Each type of sink is a module
-//! of `targets`. Most of them write one JSON document per record, and share the filtering, masking, batching and
-//! dead-letter handling in `documents`.
+//! [`Exporters`] starts and stops the sinks that the configuration file and the metadata store define. Each type of sink
+//! is a module of `targets`. Most of them write one JSON document per record, and share the filtering, masking, batching
+//! and dead-letter handling in `documents`.
 //!
 //! Invariants
 //! 1. A checkpoint is stored only after the target has acknowledged all records up to its position. Every checkpoint is

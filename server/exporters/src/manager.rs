@@ -1,6 +1,6 @@
 //! Starts, stops and controls the exporters of a broker.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::Value;
-use tidemill_cluster::ClusterView;
 use tidemill_cluster::peer_rpc::PeerRpc;
+use tidemill_cluster::{ClusterView, Metadata, MetadataError, MetadataWriter};
+use tidemill_core::background;
 use tidemill_core::level::Level;
 use tidemill_core::time::Clock;
 use tidemill_history::{History, Masks};
@@ -23,13 +24,16 @@ use crate::history_sinks::HistorySinks;
 use crate::leader::{Broker, LeaderOnly};
 use crate::limits::{EXPORTER_COUNT_MAX, LOG_BYTES_MIN};
 use crate::peers::Peers;
-use crate::state::{Entry, Item, SharedState};
+use crate::state::{Entry, Item, SharedState, prune_tombstones};
 use crate::targets::Environment;
 
 /// How often the state is saved and sent to the peers. This much may be exported again after a crash.
 const SYNC_INTERVAL: Duration = Duration::from_millis(500);
 /// The longest time that a record waits for its batch to fill.
 const FLUSH_AFTER: Duration = Duration::from_millis(200);
+
+/// The metadata entry with the entries of all sinks. A single one makes the import from earlier releases atomic.
+const SINKS_ENTRY: &str = "sinks";
 
 /// The broker's settings for exporters.
 pub struct Settings {
@@ -43,6 +47,10 @@ pub struct Settings {
     pub masks: Masks,
     /// The history, unless it is off.
     pub history: Option<History>,
+    /// Whether this broker was a standby. Its cluster has replaced the primary, and therefore takes over its sinks.
+    pub is_promoted: bool,
+    /// Stores the definitions.
+    pub metadata: MetadataWriter,
     /// The default for the log that is retained per partition, in bytes.
     pub log_bytes: u64,
 }
@@ -58,6 +66,10 @@ pub fn validate(configured: &BTreeMap<String, Value>) -> Result<(), String> {
     configured
         .iter()
         .try_for_each(|(name, settings)| Definition::parse(name, settings, &environment).map(drop))
+}
+
+fn encode(entries: BTreeMap<String, Entry>) -> String {
+    serde_json::to_string(&entries).expect("entries are plain data")
 }
 
 fn check_count(count: usize) -> Result<(), String> {
@@ -152,9 +164,10 @@ impl Exporters {
                 last_error = error;
                 shared.reconcile(&mut shared.lock());
                 shared.broker.peers.push();
+                shared.import();
             }
         };
-        std::thread::Builder::new().name("exporters".into()).spawn(synchronize).map_err(no_thread)?;
+        background::spawn("exporters", synchronize).map_err(no_thread)?;
         Ok(exporters)
     }
 
@@ -191,9 +204,11 @@ impl Exporters {
     /// Makes the running sinks match the configuration file and the shared state. The file wins if both have a name.
     fn reconcile(&self, running: &mut Option<BTreeMap<String, Running>>) {
         let Some(running) = running else { return };
+        self.install_committed();
         let (sinks, mut entries) = (&self.broker.sinks, self.broker.state.entries());
         for (name, settings) in &self.settings.configured {
-            entries.entry(name.clone()).or_default().definition = Some(settings.clone());
+            let entry = entries.entry(name.clone()).or_default();
+            (entry.definition, entry.cluster_id) = (Some(settings.clone()), 0);
         }
         entries.retain(|_, entry| entry.definition.is_some());
         running.retain(|name, sink| {
@@ -206,8 +221,15 @@ impl Exporters {
         let now_ms = self.broker.clock.wall().ms();
         for (name, entry) in entries {
             let pause = u64::try_from(entry.paused_until_ms - now_ms).ok().map(Duration::from_millis);
-            sinks.control(&name, pause, entry.skips);
+            let is_inherited = entry.is_inherited_by(self.broker.view.cluster_id());
+            sinks.control(&name, if is_inherited { Some(SINK_PAUSE_MAX) } else { pause }, entry.skips);
             running.entry(name.clone()).or_insert_with(|| {
+                if is_inherited && !self.settings.is_promoted {
+                    tracing::warn!(
+                        sink = name,
+                        "a restored sink is paused; resume it, add it again or remove it"
+                    );
+                }
                 let definition = self.start_sink(&name, &entry);
                 if let Err(error) = &definition {
                     tracing::error!("cannot start {error}");
@@ -243,30 +265,94 @@ impl Exporters {
         Ok(definition)
     }
 
-    /// Changes the entry of an exporter, and sends it to the reachable brokers. `change` also gets the time and the names
-    /// of all exporters.
+    /// The committed entries, or else those that brokers of release 0.3 have exchanged.
+    fn entries_in(&self, metadata: &Metadata) -> Result<BTreeMap<String, Entry>, String> {
+        let Some(text) = metadata.get(SINKS_ENTRY) else {
+            let mut entries = self.broker.state.entries();
+            entries.values_mut().for_each(|entry| entry.cluster_id = self.broker.view.cluster_id());
+            return Ok(entries);
+        };
+        serde_json::from_str(text)
+            .map_err(|error| format!("the stored sink definitions are malformed: {error}"))
+    }
+
+    /// An unconfirmed catalog may be older than this broker's copy.
+    fn install_committed(&self) {
+        let (catalog, state) = (self.broker.view.catalog(), &self.broker.state);
+        let (is_confirmed, metadata) = (catalog.is_confirmed(), catalog.metadata());
+        let revision = metadata.revision_of(SINKS_ENTRY);
+        if is_confirmed && revision > 0 && !state.has_revision(revision) {
+            let entries = self.entries_in(&metadata).unwrap_or_else(|error| {
+                tracing::error!("{error}; keeping the previous ones");
+                state.entries()
+            });
+            state.install(revision, entries);
+        }
+    }
+
+    /// Stores the entries of release 0.3 once the upgrade is finished, and those of the primary after a promotion.
+    fn import(&self) {
+        let (view, entries) = (&self.broker.view, self.broker.state.entries());
+        let is_missing = view.catalog().metadata().get(SINKS_ENTRY).is_none();
+        let is_inherited =
+            |entry: &Entry| self.settings.is_promoted && entry.is_inherited_by(view.cluster_id());
+        let is_needed = entries.values().any(|entry| is_missing || is_inherited(entry));
+        if is_needed && view.catalog().has_metadata() && view.own_term(1).is_some() {
+            // The next call repeats it.
+            let _ = self.settings.metadata.update(SINKS_ENTRY, |metadata| {
+                let mut entries = self.entries_in(metadata)?;
+                entries
+                    .values_mut()
+                    .filter(|it| is_inherited(it))
+                    .for_each(|it| it.cluster_id = view.cluster_id());
+                Ok(encode(entries))
+            });
+        }
+    }
+
+    /// Changes the entry of an exporter on all brokers. `change` also gets the time and the names of all exporters.
     fn change(
         &self,
         name: &str,
-        change: impl FnOnce(&mut Entry, i64, Vec<&str>) -> Result<(), String>,
-    ) -> Result<(), String> {
-        let (mut running, state) = (self.lock(), &self.broker.state);
-        self.reconcile(&mut running);
-        let names = running.as_ref().ok_or("the broker is stopping")?.keys().map(String::as_str).collect();
-        let mut entry = state.entry(name).unwrap_or_default();
-        // The version must increase even if another broker's clock is ahead.
-        let now_ms = self.broker.clock.wall().ms().max(entry.version.0 + 1);
-        change(&mut entry, now_ms, names)?;
-        entry.version = (now_ms, self.broker.view.node());
-        state.merge([Item::Sink(name.to_owned(), entry)], true);
+        change: impl Fn(&mut Entry, i64, Vec<&str>) -> Result<(), String>,
+    ) -> Result<(), MetadataError> {
+        let (view, state) = (&self.broker.view, &self.broker.state);
+        let changed = |entries: &BTreeMap<String, Entry>| {
+            let defined =
+                entries.iter().filter(|(_, entry)| entry.definition.is_some()).map(|(name, _)| name);
+            let names =
+                BTreeSet::from_iter(defined.chain(self.settings.configured.keys()).map(String::as_str));
+            let mut entry = entries.get(name).cloned().unwrap_or_default();
+            // The version must increase even if another broker's clock is ahead.
+            let now_ms = self.broker.clock.wall().ms().max(entry.version.0 + 1);
+            change(&mut entry, now_ms, Vec::from_iter(names))?;
+            Ok::<_, String>(Entry { version: (now_ms, view.node()), ..entry })
+        };
+        if view.level().get() >= Level::RELEASE_0_4 {
+            self.settings.metadata.update(SINKS_ENTRY, |metadata| {
+                let mut entries = self.entries_in(metadata)?;
+                entries.insert(name.to_owned(), changed(&entries)?);
+                prune_tombstones(&mut entries, |entry| entry);
+                Ok(encode(entries))
+            })?;
+            self.reconcile(&mut self.lock());
+            return Ok(());
+        }
+        // Until the upgrade is finished, the entry is sent to the brokers that are reachable, as release 0.3 does.
+        if !view.live_leaders().contains_key(&1) || !view.topic_directory().is_complete() {
+            return Err(MetadataError::Unavailable);
+        }
+        let mut running = self.lock();
+        state.merge([Item::Sink(name.to_owned(), changed(&state.entries())?)], true);
         let saved = state.save();
         self.reconcile(&mut running);
         drop(running);
         self.broker.peers.push();
-        saved
+        Ok(saved?)
     }
 
     fn is_exporter(&self, name: &str) -> bool {
+        self.reconcile(&mut self.lock());
         self.settings.configured.contains_key(name)
             || self.broker.state.entry(name).is_some_and(|it| it.definition.is_some())
     }
@@ -275,8 +361,12 @@ impl Exporters {
     ///
     /// # Errors
     /// The definition is invalid, or the name is in use.
-    pub fn add(&self, name: &str, settings: Value) -> Result<(), String> {
-        self.change(name, |entry, now_ms, names| {
+    pub fn add(&self, name: &str, settings: Value) -> Result<(), MetadataError> {
+        let cluster_id = self.broker.view.cluster_id();
+        self.change(name, |entry, now_ms, mut names| {
+            if entry.is_inherited_by(cluster_id) && !self.settings.configured.contains_key(name) {
+                names.retain(|other| *other != name);
+            }
             if names.contains(&name) {
                 return Err(format!("sink '{name}' already exists"));
             }
@@ -287,7 +377,12 @@ impl Exporters {
             }
             check_count(names.len() + 1)?;
             self.parse(name, &settings)?;
-            *entry = Entry { generation: now_ms, definition: Some(settings), ..Entry::default() };
+            *entry = Entry {
+                generation: now_ms,
+                definition: Some(settings.clone()),
+                cluster_id,
+                ..Entry::default()
+            };
             Ok(())
         })
     }
@@ -296,14 +391,14 @@ impl Exporters {
     ///
     /// # Errors
     /// It does not exist, or the configuration file defines it.
-    pub fn remove(&self, name: &str) -> Result<(), String> {
+    pub fn remove(&self, name: &str) -> Result<(), MetadataError> {
         if self.settings.configured.contains_key(name) {
-            return Err(format!(
+            return Err(MetadataError::Invalid(format!(
                 "sink '{name}' is defined in the configuration file; remove it there and restart the brokers"
-            ));
+            )));
         }
         if !self.is_exporter(name) {
-            return self.broker.sinks.remove(name);
+            return Ok(self.broker.sinks.remove(name)?);
         }
         self.change(name, |entry, now_ms, _| {
             *entry = Entry { generation: now_ms, ..Entry::default() };
@@ -315,11 +410,11 @@ impl Exporters {
     fn control(
         &self,
         name: &str,
-        change: impl FnOnce(&mut Entry, i64),
+        change: impl Fn(&mut Entry, i64),
         built_in: impl FnOnce(&Sinks) -> Result<(), UnknownSink>,
-    ) -> Result<(), String> {
+    ) -> Result<(), MetadataError> {
         if !self.is_exporter(name) {
-            return built_in(&self.broker.sinks).map_err(|error| error.to_string());
+            return built_in(&self.broker.sinks).map_err(|error| error.to_string().into());
         }
         self.change(name, |entry, now_ms, _| {
             change(entry, now_ms);
@@ -331,7 +426,7 @@ impl Exporters {
     ///
     /// # Errors
     /// It does not exist.
-    pub fn pause(&self, name: &str, time: Duration) -> Result<(), String> {
+    pub fn pause(&self, name: &str, time: Duration) -> Result<(), MetadataError> {
         let time_ms = time.min(SINK_PAUSE_MAX).as_millis() as i64;
         self.control(
             name,
@@ -344,7 +439,7 @@ impl Exporters {
     ///
     /// # Errors
     /// It does not exist.
-    pub fn skip(&self, name: &str) -> Result<(), String> {
+    pub fn skip(&self, name: &str) -> Result<(), MetadataError> {
         self.control(name, |entry, _| entry.skips = true, |sinks| sinks.skip(name))
     }
 
@@ -352,10 +447,13 @@ impl Exporters {
     ///
     /// # Errors
     /// It does not exist.
-    pub fn resume(&self, name: &str) -> Result<(), String> {
+    pub fn resume(&self, name: &str) -> Result<(), MetadataError> {
         self.control(
             name,
-            |entry, _| (entry.paused_until_ms, entry.skips) = (0, false),
+            |entry, _| {
+                (entry.paused_until_ms, entry.skips, entry.cluster_id) =
+                    (0, false, self.broker.view.cluster_id())
+            },
             |sinks| sinks.resume(name),
         )
     }
@@ -365,6 +463,7 @@ impl Exporters {
     /// # Errors
     /// It is not, or there is no such exporter.
     pub fn test(&self, name: &str) -> Result<String, String> {
+        self.reconcile(&mut self.lock());
         let definition = self.lock().as_ref().and_then(|running| Some(running.get(name)?.definition.clone()));
         let definition =
             definition.ok_or_else(|| format!("sink '{name}' does not exist, or is built in"))??;

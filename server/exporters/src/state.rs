@@ -1,15 +1,17 @@
 //! The state that brokers share about exporters: definitions, operators' commands and checkpoints.
 //!
 //! Each item has a version, and the higher version wins, so the order in which brokers exchange items does not matter.
+//! Once the metadata store has the definitions and commands, this state only holds a copy of them.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use tidemill_core::io::{Files, IoError, RealFiles, replace_file};
 use tidemill_sinks::Place;
 
 use crate::limits::TOMBSTONE_COUNT_MAX;
@@ -30,6 +32,17 @@ pub struct Entry {
     pub paused_until_ms: i64,
     /// Whether it skips records although its policy is backpressure.
     pub skips: bool,
+    /// The cluster that has added or resumed it; 0 if that is unknown.
+    #[serde(default)]
+    pub cluster_id: u64,
+}
+
+impl Entry {
+    /// Whether the definition comes from a backup of another cluster. This cluster may be a test copy, so the sink must not
+    /// export until an operator has decided where to.
+    pub fn is_inherited_by(&self, cluster_id: u64) -> bool {
+        self.definition.is_some() && self.cluster_id != 0 && self.cluster_id != cluster_id
+    }
 }
 
 /// The acknowledged position of a sink on one partition.
@@ -78,6 +91,8 @@ struct Items {
     /// The positions in the file.
     persisted: BTreeMap<(String, u32), Checkpoint>,
     change_count: u64,
+    /// The revision of the metadata entry that `sinks` is a copy of; 0 while peers may still change them.
+    revision: u64,
 }
 
 /// This broker's copy of the state.
@@ -130,13 +145,14 @@ impl SharedState {
             let number = items.change_count + 1;
             match item {
                 Item::Sink(name, entry)
-                    if items.sinks.get(&name).is_none_or(|(old, _)| old.version < entry.version) =>
+                    if items.revision == 0
+                        && items.sinks.get(&name).is_none_or(|(old, _)| old.version < entry.version) =>
                 {
                     items
                         .checkpoints
                         .retain(|(of, _), (it, _)| *of != name || it.generation >= entry.generation);
                     items.sinks.insert(name, (entry, number));
-                    items.prune_tombstones();
+                    prune_tombstones(&mut items.sinks, |(entry, _)| entry);
                 }
                 Item::Checkpoint(name, partition, checkpoint)
                     if checkpoint.generation >= items.generation(&name) =>
@@ -155,6 +171,20 @@ impl SharedState {
             }
             items.change_count = number;
         }
+    }
+
+    /// Whether the entries are those of this revision of the metadata entry.
+    pub fn has_revision(&self, revision: u64) -> bool {
+        self.lock().revision == revision
+    }
+
+    /// Replaces all entries with the committed ones, and drops the checkpoints of other generations.
+    pub fn install(&self, revision: u64, entries: BTreeMap<String, Entry>) {
+        let items = &mut *self.lock();
+        let generation = |name: &String| entries.get(name).map_or(0, |entry| entry.generation);
+        items.checkpoints.retain(|(name, _), (checkpoint, _)| checkpoint.generation == generation(name));
+        items.sinks = entries.into_iter().map(|(name, entry)| (name, (entry, 0))).collect();
+        (items.revision, items.change_count) = (revision, items.change_count + 1);
     }
 
     /// The items that changed after change number `after`, or all items, and the current change number.
@@ -202,7 +232,7 @@ impl SharedState {
         let (items, change_count) = self.changes(None);
         let stored = Stored { format: FORMAT, items };
         let bytes = serde_json::to_vec(&stored).expect("items are plain data");
-        replace_file(&self.path, &bytes)
+        write(&self.path, &bytes)
             .map_err(|error| format!("cannot write {}: {error}", self.path.display()))?;
         *saved = change_count;
         let checkpoints = stored.items.into_iter().filter_map(|item| match item {
@@ -218,29 +248,20 @@ impl Items {
     fn generation(&self, name: &str) -> i64 {
         self.sinks.get(name).map_or(0, |(entry, _)| entry.generation)
     }
+}
 
-    fn prune_tombstones(&mut self) {
-        let tombstones = self.sinks.iter().filter(|(_, (entry, _))| entry.definition.is_none());
-        let oldest =
-            tombstones.clone().min_by_key(|(_, (entry, _))| entry.version).map(|(name, _)| name.clone());
-        if let Some(name) = oldest.filter(|_| tombstones.count() > TOMBSTONE_COUNT_MAX) {
-            self.sinks.remove(&name);
-        }
+/// Removes the oldest entry without a definition if there are too many.
+pub fn prune_tombstones<T>(sinks: &mut BTreeMap<String, T>, entry: fn(&T) -> &Entry) {
+    let tombstones = sinks.iter().filter(|(_, it)| entry(it).definition.is_none());
+    let oldest = tombstones.clone().min_by_key(|(_, it)| entry(it).version).map(|(name, _)| name.clone());
+    if let Some(name) = oldest.filter(|_| tombstones.count() > TOMBSTONE_COUNT_MAX) {
+        sinks.remove(&name);
     }
 }
 
-fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let (directory, temporary) =
-        (path.parent().expect("the file is in a directory"), path.with_extension("new"));
-    if !path.exists() {
-        fs::create_dir_all(directory)?;
-        File::open(directory.join(".."))?.sync_all()?;
-    }
-    let mut file = File::create(&temporary)?;
-    file.write_all(bytes)?;
-    file.sync_data()?;
-    fs::rename(temporary, path)?;
-    File::open(directory)?.sync_all()
+fn write(path: &Path, bytes: &[u8]) -> Result<(), IoError> {
+    RealFiles.create_directories(path.parent().expect("the file is in a directory"))?;
+    replace_file(&RealFiles, path, bytes)
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ use axum::Router;
 use tidemill_auth::Guard;
 use tidemill_cluster::topology::TopologySource;
 use tidemill_cluster::{Topic, TopicDirectory};
+use tidemill_core::background;
 use tidemill_core::limits::{
     CLIENT_CONNECTION_COUNT_MAX, GATEWAY_COUNT_MAX, HTTP_CONNECTION_COUNT_MAX, OPEN_REQUEST_COUNT_MAX,
     PARKED_POLL_MS_DEFAULT,
@@ -242,8 +243,7 @@ impl Gateway {
                 shutdown: receiver.clone(),
                 started: started.clone(),
             };
-            let builder = std::thread::Builder::new().name(format!("gateway-{index}"));
-            handle.threads.push(builder.spawn(move || run(plan))?);
+            handle.threads.push(background::spawn(&format!("gateway-{index}"), move || run(plan))?);
         }
         drop(started);
         if starts.iter().take(handle.threads.len()).count() < handle.threads.len() {

@@ -6,6 +6,7 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use crate::limits::FILE_LOOK_NS;
+use tidemill_core::background;
 
 /// What tells one content of some files from another.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -30,7 +31,6 @@ pub(crate) fn watch<T: Send + Sync + 'static>(
     what: Weak<T>,
     look: impl Fn(&T) + Send + 'static,
 ) -> std::io::Result<()> {
-    let thread = std::thread::Builder::new().name(name.to_owned());
     let work = move || {
         while let Some(what) = what.upgrade() {
             look(&what);
@@ -38,5 +38,5 @@ pub(crate) fn watch<T: Send + Sync + 'static>(
             std::thread::sleep(Duration::from_nanos(FILE_LOOK_NS));
         }
     };
-    thread.spawn(work).map(drop)
+    background::spawn(name, work).map(drop)
 }

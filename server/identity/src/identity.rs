@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use thiserror::Error;
+use tidemill_core::background;
 use tidemill_core::time::Clock;
 use tokio::sync::oneshot;
 
@@ -179,8 +180,7 @@ impl Identity {
         let tasks = Arc::new(Mutex::new(tasks));
         for number in 0..VERIFIER_THREAD_COUNT {
             let (shared, tasks) = (shared.clone(), tasks.clone());
-            let thread = std::thread::Builder::new().name(format!("identity-{number}"));
-            thread.spawn(move || verify_all(&shared, &tasks))?;
+            background::spawn(&format!("identity-{number}"), move || verify_all(&shared, &tasks))?;
         }
         Ok(Self {
             shared,

@@ -5,6 +5,7 @@ use tidemill_core::level::Level;
 use tidemill_core::time::Now;
 use tidemill_engine::{Command, Effects, Engine, Pending, Processed};
 use tidemill_journal::LogPosition;
+use tidemill_journal::count_with_jump;
 use tidemill_raft::{Change, ConfigurationChange, EntryKind, EntryMeta, ProposeError, Transition};
 use tidemill_record::frame::encoded;
 use tidemill_record::value::{ClusterValue, JobValue};
@@ -207,7 +208,8 @@ impl Partition {
         let (records, spare) = scratch.split_at_mut(length);
         let is_compact = self.state.engine.agreed_level() >= Level::RELEASE_0_3;
         let payload = if is_compact { self.compactor.compact(records, spare) } else { records };
-        let meta = self.log.append(term, first, payload, record_count, EntryKind::Normal);
+        let stored_count = count_with_jump(record_count, processed.skipped_positions());
+        let meta = self.log.append(term, first, payload, stored_count, EntryKind::Normal);
         assert_eq!(meta.index.get(), index, "the entry has the index that it was processed for");
         self.consensus.raft.propose(&meta).expect("it was asked before the entry was appended");
         self.cache_last(meta.index);
@@ -326,10 +328,17 @@ impl Partition {
         assert!(self.is_serving() && self.membership.is_forced(), "a leader with an order");
         if self.forced_at > self.consensus.term_start {
             if self.log.committed().min(self.state.applied()) >= self.forced_at {
-                tracing::warn!(
-                    partition = self.id,
-                    "forced recovery is complete; the partition continues with this replica's data"
-                );
+                if self.settings.engine.is_restored {
+                    tracing::info!(
+                        partition = self.id,
+                        "recovery is complete; the partition accepts commands"
+                    );
+                } else {
+                    tracing::warn!(
+                        partition = self.id,
+                        "forced recovery is complete; the partition continues with this replica's data"
+                    );
+                }
                 self.membership.join.finish_forced(&mut self.hard_state);
                 let hints = self.commit_hints();
                 self.hard_state.write_hints(hints, true);

@@ -72,6 +72,6 @@ pub use recovery::{
     BrokerSurvey, FailoverOrder, FailoverVerdict, ReplicaReport, ReplicaSurvey, StoppedReplica, Verdict,
     judge, judge_failover,
 };
-pub use settings::{ConsensusSettings, PartitionSettings};
+pub use settings::{ConsensusSettings, EmptyReplica, PartitionSettings};
 pub use spill::{ColdFileSettings, SpillFiles};
 pub use state_machine::{EffectKind, MemoryRoom, Pressure, QueryMetrics, Refusal, aborted};

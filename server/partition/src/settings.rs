@@ -11,6 +11,17 @@ use tidemill_raft::{Configuration, MemberSet, NodeId};
 use crate::snapshot::{Helper, SnapshotSettings};
 use crate::{ComparisonMetrics, LagMetrics, QueryMetrics, RecordMetrics};
 
+/// What a replica does if it has no files yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EmptyReplica {
+    /// It starts as a voter. The caller guarantees that its broker has never had a replica of the partition.
+    Founds,
+    /// It waits until a leader adds it as a learner.
+    Joins,
+    /// It asks the other founders (`membership/bootstrap.rs`), as the brokers of releases up to 0.3 expect.
+    Asks,
+}
+
 /// A replica's place in its group, and the group's clock.
 #[derive(Clone, Debug)]
 pub struct ConsensusSettings {
@@ -23,6 +34,8 @@ pub struct ConsensusSettings {
     /// Whether the group has been moved, or may have been. Then its founders no longer matter, and a replica with an
     /// empty disk joins as a learner.
     pub has_moved: bool,
+    /// What the replica does without files, if it is a founder and the group has not moved.
+    pub if_empty: EmptyReplica,
     /// The zone of each broker, as a number. Empty if the cluster has no zones.
     pub zones: Vec<(NodeId, u32)>,
     /// 0 for the replica that should lead, 1 for the next one, and so on.
@@ -64,6 +77,7 @@ impl ConsensusSettings {
             founders: Configuration::of_voters(members),
             target: members,
             has_moved: false,
+            if_empty: EmptyReplica::Asks,
             zones: Vec::new(),
             rank: rank as u32,
             tick_ns: TICK_NS_DEFAULT,

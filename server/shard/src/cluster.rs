@@ -134,6 +134,7 @@ impl BrokerShard {
         let Some(part) = &mut self.cluster else { return };
         let remote = self.outbound.remote().expect("a shard of a cluster has connections");
         let now_ns = context.now.monotonic_ns;
+        remote.hub.set_cluster_id(remote.view.cluster_id());
         remote.hub.adopt_all(&part.adoptions);
         let version = remote.view.peers_version();
         if version != part.peers_version {
@@ -142,12 +143,15 @@ impl BrokerShard {
             let full = remote.view.brokers_with_full_disk().into_iter();
             let full: Vec<NodeId> = full.map(|broker| NodeId::new(u64::from(broker) + 1)).collect();
             self.partitions.iter_mut().for_each(|partition| partition.set_full_peers(&full));
+            let mut receivers = Vec::new();
             for peer in remote.view.peers() {
                 remote.hub.set_peer(peer.member.node, &peer.addresses);
                 if peer.member.state.is_reachable() {
                     remote.reachable.push(peer.member.node);
+                    receivers.push((peer.member.node, peer.member.incarnation));
                 }
             }
+            self.catalog_watch.set_receivers(receivers);
         }
         if let Some(gossip) = &mut part.gossip
             && !context.stopping

@@ -4,6 +4,7 @@
 //! A shard reads one ring from each gateway thread, and then one from each shard, including itself, for commands between
 //! partitions. A frame for a partition that another broker leads is forwarded to that broker.
 
+mod catalog_commands;
 mod cluster;
 mod coalesced_heartbeats;
 mod congestion;
@@ -212,6 +213,12 @@ impl BrokerShard {
                 format!(
                     "partition {partition_id} is still loading after a restart; see /health for its progress"
                 )
+            }
+            None if self.view.candidate().is_some() => {
+                "this broker has not founded or joined a cluster yet; see /health for the reason".to_owned()
+            }
+            None if u32::try_from(partition_id).is_ok_and(|id| self.view.map().is_held(id)) => {
+                format!("partition {partition_id} has no leader, and is not open on this broker; see /health")
             }
             None => format!(
                 "partition {partition_id} is hosted by other brokers, and this broker cannot reach its leader"

@@ -6,10 +6,9 @@ use std::sync::mpsc::Receiver;
 
 use tidemill_core::level::Level;
 use tidemill_core::shard::Context;
-use tidemill_engine::Command;
 use tidemill_raft::NodeId;
+use tidemill_record::ClusterIntent;
 use tidemill_record::value::{ClusterValue, Value};
-use tidemill_record::{ClusterIntent, Intent, ValueType};
 
 use super::BrokerShard;
 use super::failover::{Coordinator, FailoverHandle};
@@ -175,7 +174,7 @@ impl BrokerShard {
     pub(super) fn submit_change(&mut self, context: &Context<'_>, row: &ClusterRow) {
         let mut value = Vec::new();
         row.put(&mut value);
-        self.submit_to_catalog(context, ClusterIntent::Change, &value);
+        self.submit_to_catalog(context, PeerFrameKind::ClusterChange, ClusterIntent::Change.into(), &value);
     }
 
     /// The next move, when this is the leader of the catalog and knows all that it holds.
@@ -212,63 +211,7 @@ impl BrokerShard {
     fn submit_value(&mut self, context: &Context<'_>, intent: ClusterIntent, value: &ClusterValue<'_>) {
         let mut bytes = Vec::new();
         value.put(&mut bytes);
-        self.submit_to_catalog(context, intent, &bytes);
-    }
-
-    /// Hands a command to the leader of the catalog, wherever that is. The caller repeats it if it is lost.
-    fn submit_to_catalog(&mut self, context: &Context<'_>, intent: ClusterIntent, value: &[u8]) {
-        if self.serving(CATALOG_PARTITION).is_some() {
-            return self.on_cluster_command(context, intent.into(), value);
-        }
-        let partition = CATALOG_PARTITION as u32;
-        let (elsewhere, node) = (self.outbound.leads_elsewhere(partition), self.outbound.node());
-        let Some(remote) = self.outbound.remote() else { return };
-        let head = [Intent::from(intent).0];
-        match elsewhere {
-            Some(leader) => {
-                let _ = remote.hub.send(
-                    leader,
-                    partition,
-                    PeerFrameKind::ClusterChange.number(),
-                    &[&head, value],
-                );
-            }
-            None if remote.view.map().is_held(partition) => {
-                let shard = remote.view.map().shard_of(partition);
-                if shard != usize::from(remote.hub.settings().shard) {
-                    let body = [&head[..], value].concat();
-                    self.outbound.pass_to_shard(
-                        shard,
-                        [node, partition, u32::from(PeerFrameKind::ClusterChange.number())],
-                        &body,
-                    );
-                }
-            }
-            None => {}
-        }
-    }
-
-    /// Another broker or shard requests a change.
-    pub(super) fn on_cluster_change(&mut self, context: &Context<'_>, from: u32, body: &[u8]) {
-        match body.split_first() {
-            Some((intent, value)) if ClusterValue::take(value).is_ok() => {
-                self.on_cluster_command(context, Intent(*intent), value);
-            }
-            _ => tracing::warn!(broker = from - 1, "cannot decode a cluster change from another broker"),
-        }
-    }
-
-    fn on_cluster_command(&mut self, context: &Context<'_>, intent: Intent, value: &[u8]) {
-        let known = [ClusterIntent::Change, ClusterIntent::Move, ClusterIntent::Arrive];
-        let is_known = known.into_iter().any(|it| Intent::from(it) == intent);
-        let Some(place) = self.serving(CATALOG_PARTITION).filter(|_| is_known) else { return };
-        let partition = &mut self.partitions[place];
-        if partition.has_room() {
-            let value_type = ValueType::Cluster;
-            let command =
-                Command { value_type, intent, key: -1, operation_reference: -1, request_id: -1, value };
-            partition.process(&command, context.now, -1, &mut self.scratch);
-        }
+        self.submit_to_catalog(context, PeerFrameKind::ClusterChange, intent.into(), &bytes);
     }
 }
 

@@ -149,7 +149,9 @@ impl BrokerShard {
             PeerFrameKind::Ping if body == CONGESTION => self.on_congestion(from),
             PeerFrameKind::Ping => {}
             PeerFrameKind::Topics => self.on_topics(from, partition, body),
-            PeerFrameKind::ClusterChange => self.on_cluster_change(context, from, body),
+            PeerFrameKind::ClusterChange | PeerFrameKind::MetadataPut => {
+                self.on_catalog_command(context, (from, kind), body);
+            }
             PeerFrameKind::Failover => self.on_failover_message(context, from, partition, body),
             PeerFrameKind::Question | PeerFrameKind::Reply => {
                 let part = self.cluster.as_ref();

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use tidemill_cluster::ClusterView;
 use tidemill_core::io::Files;
 use tidemill_journal::Identity;
 use tidemill_partition::ColdFileSettings;
@@ -19,19 +20,24 @@ pub struct WithStates {
     sink: Arc<dyn OpenSink>,
     files: Arc<dyn Files>,
     data_dir: PathBuf,
-    cluster: u64,
+    view: Arc<ClusterView>,
     /// One state at a time is loaded, because the indexes of each take as much memory as the partition's own.
     turn: Arc<Mutex<()>>,
 }
 
 impl WithStates {
     /// For the partitions of a cluster that lie in this data directory.
-    pub fn new(sink: Arc<dyn OpenSink>, files: Arc<dyn Files>, data_dir: &Path, cluster: u64) -> Self {
-        Self { sink, files, data_dir: data_dir.to_owned(), cluster, turn: Arc::default() }
+    pub fn new(
+        sink: Arc<dyn OpenSink>,
+        files: Arc<dyn Files>,
+        data_dir: &Path,
+        view: Arc<ClusterView>,
+    ) -> Self {
+        Self { sink, files, data_dir: data_dir.to_owned(), view, turn: Arc::default() }
     }
 
     fn place_of(&self, partition: u32) -> (PathBuf, Identity) {
-        let identity = Identity { cluster: self.cluster, partition };
+        let identity = Identity { cluster: self.view.cluster_id(), partition };
         (partition_path(&self.data_dir, partition).join("snapshots"), identity)
     }
 }

@@ -12,13 +12,15 @@ use tidemill_journal::{JournalHandle, LogHold};
 
 use super::BrokerShard;
 use tidemill_cluster::peer_frames::PeerFrameKind;
-use tidemill_cluster::{Catalog, ClusterRow};
+use tidemill_cluster::{Catalog, CatalogContents, ClusterRow, Metadata};
 use tidemill_partition::{Partition, PartitionSettings};
 
 /// The partition that keeps the catalog of topics.
 pub(super) const CATALOG_PARTITION: i64 = 1;
 /// The interval at which the leader of the catalog repeats it to all brokers.
 const BROADCAST_INTERVAL_NS: u64 = 5_000_000_000;
+/// After a broker has started, the interval is halved this many times, and then doubles with each broadcast.
+const EARLY_BROADCAST_COUNT: u32 = 5;
 
 /// What a shard is asked to do besides serving.
 pub enum ShardOrder {
@@ -33,6 +35,8 @@ pub enum ShardOrder {
         /// Room on the disk that all journals need to go on, bytes.
         reserved_bytes: u64,
     },
+    /// Pass the value of a METADATA PUT command to the leader of partition 1. It may be lost.
+    PutMetadata(Vec<u8>),
     /// Run a step of a backup's cut, and report the status of the partitions that this shard leads.
     Cut(CutStep, Sender<Vec<LeaderStatus>>),
 }
@@ -46,8 +50,8 @@ pub struct OpenedLog {
     pub hold: LogHold,
 }
 
-/// The numbers of changes to the topics and to the cluster.
-type Revision = (u64, u64);
+/// The revisions of the topics, the placement and the metadata.
+type Revision = (u64, u64, u64);
 
 /// A copy of the catalog in the tables of partition 1, which may not be committed yet.
 #[derive(Debug)]
@@ -56,8 +60,7 @@ struct CatalogCopy {
     /// The replica's term and applied index at the time of the copy.
     term: u64,
     index: u64,
-    changes: Vec<ClusterRow>,
-    topics: Vec<Topic>,
+    contents: CatalogContents,
 }
 
 /// The state of the shard that publishes the catalog.
@@ -65,9 +68,23 @@ struct CatalogCopy {
 pub struct CatalogWatch {
     uncommitted: Option<CatalogCopy>,
     published: Revision,
-    /// The revision of the last broadcast, if that was confirmed.
-    broadcast: Option<Revision>,
+    /// The revision and the formats of the last broadcast, if that was confirmed.
+    broadcast: Option<(Revision, Level)>,
+    /// The reachable brokers and their incarnations.
+    receivers: Vec<(u32, u64)>,
     next_broadcast_ns: u64,
+    /// The number of early broadcasts that are left.
+    repeat_count: u32,
+}
+
+impl CatalogWatch {
+    /// Schedules broadcasts if a broker has started, because it may not know the catalog, and may not be connected yet.
+    pub(super) fn set_receivers(&mut self, receivers: Vec<(u32, u64)>) {
+        if receivers.iter().any(|receiver| !self.receivers.contains(receiver)) {
+            (self.next_broadcast_ns, self.repeat_count) = (0, EARLY_BROADCAST_COUNT);
+        }
+        self.receivers = receivers;
+    }
 }
 
 impl BrokerShard {
@@ -100,6 +117,7 @@ impl BrokerShard {
                 self.retire(id);
                 self.deletions.begin(id, closed, context.now.monotonic_ns);
             }
+            ShardOrder::PutMetadata(value) => self.put_metadata(context, &value),
             ShardOrder::Cut(step, done) => {
                 // Who has asked may have given up.
                 let _ = done.send(self.on_cut(context, step));
@@ -159,7 +177,8 @@ impl BrokerShard {
         }
         let state = partition.engine().state();
         let (watch, term) = (&mut self.catalog_watch, partition.leadership().term.get());
-        let revision = (state.topic_change() as u64, state.cluster_change() as u64);
+        let revision =
+            (state.topic_change() as u64, state.cluster_change() as u64, state.metadata_revision() as u64);
         // The leader of another term may have replaced the entries.
         watch.uncommitted.take_if(|copy| copy.term != term);
         while revision != watch.published {
@@ -167,16 +186,21 @@ impl BrokerShard {
                 revision,
                 term,
                 index: partition.applied_index(),
-                changes: state.cluster_rows().filter_map(|row| ClusterRow::of_record(&row)).collect(),
-                topics: state.all_topics().filter_map(|topic| Topic::of_record(&topic)).collect(),
+                contents: CatalogContents {
+                    changes: state.cluster_rows().filter_map(|row| ClusterRow::of_record(&row)).collect(),
+                    topics: state.all_topics().filter_map(|topic| Topic::of_record(&topic)).collect(),
+                    metadata: Some(Metadata::new(state.metadata_revision(), state.metadata_entries())),
+                },
             });
             let Some(copy) = watch.uncommitted.take_if(|copy| copy.index <= partition.committed_index())
             else {
                 return;
             };
-            view.catalog().learn_changes(copy.changes);
-            view.catalog().learn(copy.topics.into_iter());
+            view.catalog().learn_contents(copy.contents);
             watch.published = copy.revision;
+        }
+        if partition.unavailable().is_none() {
+            view.catalog().confirm(view.level().get() >= Level::RELEASE_0_4);
         }
     }
 
@@ -190,33 +214,40 @@ impl BrokerShard {
         let is_confirmed = self.partitions[place].unavailable().is_none();
         let Some(remote) = self.outbound.remote().filter(|_| is_leader) else { return };
         let catalog = remote.view.catalog();
-        let (revision, watch) = ((catalog.topic_revision(), catalog.change()), &mut self.catalog_watch);
-        let is_new = is_confirmed && Some(revision) != watch.broadcast;
-        if revision == (0, 0) || (!is_new && now_ns < watch.next_broadcast_ns) {
+        let (level, watch) = (remote.view.level().get(), &mut self.catalog_watch);
+        let current = ((catalog.topic_revision(), catalog.change(), catalog.metadata_revision()), level);
+        let is_confirmed = is_confirmed && catalog.is_confirmed();
+        let is_new = is_confirmed && Some(current) != watch.broadcast;
+        if !is_new && now_ns < watch.next_broadcast_ns {
             return;
         }
-        (watch.broadcast, watch.next_broadcast_ns) =
-            (is_confirmed.then_some(revision), now_ns + BROADCAST_INTERVAL_NS);
-        if is_confirmed {
-            catalog.confirm();
-        }
+        watch.broadcast = is_confirmed.then_some(current);
+        watch.next_broadcast_ns = now_ns + (BROADCAST_INTERVAL_NS >> watch.repeat_count);
+        watch.repeat_count = watch.repeat_count.saturating_sub(1);
         let partition = if is_confirmed { CATALOG_PARTITION as u32 } else { 0 };
-        let bytes = catalog.encode();
+        let bytes = catalog.encode(level);
         for node in &remote.reachable {
             // The next broadcast replaces a lost frame.
             let _ = remote.hub.send(*node, partition, PeerFrameKind::Topics.number(), &[&bytes]);
         }
     }
 
-    /// Handles a broadcast of the catalog.
+    /// Handles a broadcast of the catalog. A candidate ignores it, because it may come from another cluster.
     pub(super) fn on_topics(&mut self, from: u32, partition: u32, body: &[u8]) {
-        let view = &self.view;
+        let catalog = self.view.catalog();
+        let connected_id = self.outbound.remote().map(|remote| remote.hub.settings().cluster_id);
+        if self.view.founded_id() != connected_id {
+            return;
+        }
         match Catalog::decode(body) {
-            Some((changes, topics)) => {
-                view.catalog().learn_changes(changes);
-                view.catalog().learn(topics.into_iter());
+            Some(contents) => {
+                let has_metadata = contents.metadata.is_some();
+                if has_metadata {
+                    catalog.raise_level(Level::RELEASE_0_4);
+                }
+                catalog.learn_contents(contents);
                 if i64::from(partition) == CATALOG_PARTITION {
-                    view.catalog().confirm();
+                    catalog.confirm(has_metadata);
                 }
             }
             None => tracing::warn!(broker = from - 1, "cannot decode the topic catalog from another broker"),

@@ -6,12 +6,14 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use thiserror::Error;
+use tidemill_core::background;
 use tidemill_core::metrics::Registry;
 use tidemill_core::time::Clock;
 use tidemill_journal::{JournalHandle, LogHold};
 
 use crate::control::Control;
 use crate::limits::{SINK_END_WAIT, SINK_PAUSE_MAX};
+use crate::place::records_in;
 use crate::runner::SinkRunner;
 use crate::status::SinkMetrics;
 use crate::{Duty, OnLag, Setup, SinkStatus};
@@ -114,8 +116,7 @@ impl Sinks {
         assert!(running.setups.iter().all(|other| other.name != setup.name), "names are unique");
         if running.watcher.is_none() {
             let inner = Arc::clone(&self.0);
-            running.watcher =
-                Some(std::thread::Builder::new().name("sinks".into()).spawn(move || inner.watch())?);
+            running.watcher = Some(background::spawn("sinks", move || inner.watch())?);
         }
         running.setups.push(setup.clone());
         for (partition, journal) in running.journals.clone() {
@@ -280,8 +281,7 @@ impl Inner {
         let follower = SinkRunner::new(setup, partition, journal.clone(), self.clock.clone());
         let (hold, control) = (Arc::clone(&follower.hold), Arc::clone(&follower.control));
         running.overrides.get(&*sink).copied().unwrap_or_default().apply(&control, &hold, on_lag);
-        let thread = std::thread::Builder::new().name(format!("{sink}-{partition}"));
-        let thread = thread.spawn(move || follower.run())?;
+        let thread = background::spawn(&format!("{sink}-{partition}"), move || follower.run())?;
         let metrics = SinkMetrics::register(&self.metrics, &sink, partition);
         Ok(Following { sink, partition, on_lag, journal, hold, control, metrics, thread })
     }
@@ -335,7 +335,8 @@ impl Following {
         // The leader reports the lag.
         let is_behind =
             matches!(state.duty, Duty::Run { .. }) && acknowledged.index < self.journal.readable_index();
-        let lag = if is_behind { self.journal.written_position() - acknowledged.next_position } else { 0 };
+        let lag = if is_behind { self.journal.record_count_from(acknowledged.next_position) } else { 0 };
+        let entry_count = self.journal.durable_index().saturating_sub(acknowledged.index);
         // The last record may be old because there was none since.
         let since_ns = now.monotonic_ns.saturating_sub(state.at_end_ns);
         let age_ms = now.wall.ms().saturating_sub(state.delivered_ms).max(0);
@@ -346,7 +347,7 @@ impl Following {
             state: state.sink_state(now.monotonic_ns),
             reason: state.failure.clone(),
             next_position: acknowledged.next_position,
-            lag_records: u64::try_from(lag).unwrap_or(0),
+            lag_records: records_in(lag.unsigned_abs(), entry_count),
             lag_seconds: if is_behind { lag_seconds } else { 0.0 },
             held_log_bytes,
             applies_backpressure: self.hold.applies_backpressure(),

@@ -4,13 +4,14 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidemill_core::background::give_way;
+use tidemill_core::background::{Backoff, give_way};
 use tidemill_core::time::Clock;
 use tidemill_journal::{JournalHandle, LogHold};
 
 use crate::control::{Control, State};
 use crate::feed::{self, Batch, Next};
 use crate::limits::{SINK_LAG_RECORDS_MAX, SINK_REASON_LENGTH_MAX, SINK_REPAIR_WAIT, SINK_RETRY_PAUSE_MAX};
+use crate::place::records_in;
 use crate::{Duty, Failure, Gap, OnLag, Place, Setup, Sink};
 
 /// Time between two looks for new records while some come. The journal keeps them in memory meanwhile.
@@ -52,7 +53,7 @@ pub struct SinkRunner {
     /// None before the first turn and after a failure.
     feeding: Option<Feeding>,
     /// The next pause after a failure.
-    retry_pause: Duration,
+    backoff: Backoff,
     /// The term of the last turn; `None` if the sink did not run in it.
     term: Option<u64>,
 }
@@ -82,9 +83,12 @@ impl SinkRunner {
         // All that there is, until the sink has said where it stands.
         let hold = Arc::new(journal.hold(1, setup.log_bytes, setup.on_lag == OnLag::Refuse));
         setup.sink.attach(partition, &journal);
-        let (control, feeding, retry_pause) =
-            (Arc::new(Control::new(clock.monotonic_ns())), None, RETRY_PAUSE);
-        Self { partition, setup, journal, hold, control, clock, feeding, retry_pause, term: None }
+        let (control, feeding, backoff) = (
+            Arc::new(Control::new(clock.monotonic_ns())),
+            None,
+            Backoff::new(RETRY_PAUSE, SINK_RETRY_PAUSE_MAX),
+        );
+        Self { partition, setup, journal, hold, control, clock, feeding, backoff, term: None }
     }
 
     /// Behind which entry the sink has everything.
@@ -129,11 +133,9 @@ impl SinkRunner {
             state.acknowledged
         });
         if opened_at.is_some_and(|opened_at| opened_at != acknowledged) {
-            self.retry_pause = RETRY_PAUSE;
+            self.backoff.reset();
         }
-        let pause = self.retry_pause;
-        self.retry_pause = (pause * 2).min(SINK_RETRY_PAUSE_MAX);
-        (!is_last).then_some(Rest::of(pause))
+        (!is_last).then_some(Rest::of(self.backoff.next_delay()))
     }
 
     fn do_duty(&mut self) -> Result<Option<Rest>, Failure> {
@@ -141,7 +143,8 @@ impl SinkRunner {
         let term = if let Duty::Run { term } = duty { Some(term) } else { None };
         if std::mem::replace(&mut self.term, term) != term {
             // Records that were not flushed are delivered again, by whichever broker leads now.
-            (self.feeding, self.retry_pause) = (None, RETRY_PAUSE);
+            self.feeding = None;
+            self.backoff.reset();
         }
         self.control.lock().duty = duty;
         if term.is_none() {
@@ -242,7 +245,7 @@ impl SinkRunner {
     /// Applies backpressure before the lag of a working sink grows. A lag that is already large may only shrink.
     fn limit_lag(&self, feeding: &mut Feeding) {
         let is_strict = self.is_strict();
-        let lag = (self.journal.written_position() - feeding.place.next_position).max(0);
+        let lag = self.journal.record_count_from(feeding.place.next_position);
         feeding.lag_max = feeding.lag_max.min(lag + SINK_LAG_RECORDS_MAX / 2).max(SINK_LAG_RECORDS_MAX);
         self.hold.admit_up_to(if is_strict {
             feeding.place.next_position + feeding.lag_max
@@ -433,7 +436,8 @@ impl SinkRunner {
 
     fn skip(&self, feeding: &mut Feeding, gap: Gap, next: Place) -> Result<(), Failure> {
         self.flush(feeding)?;
-        let (sink, partition, records) = (&*self.setup.name, self.partition, gap.record_count());
+        let records = records_in(gap.record_count(), next.index.saturating_sub(feeding.place.index));
+        let (sink, partition) = (&*self.setup.name, self.partition);
         if records > 0 {
             let (first, last) = (gap.first_position, gap.last_position);
             tracing::warn!(

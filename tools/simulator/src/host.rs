@@ -27,7 +27,7 @@ use tidemill_net::gossip::Member;
 
 use super::shard_mailbox::ShardMailbox;
 use super::sinks::SinkFolder;
-use super::site::{CLUSTER_ID, Site, address};
+use super::site::{CLUSTER_ID, DEFAULT_CLUSTER_ID, Site, address};
 use super::swarm::{MS_NS, Swarm};
 pub use process::{Process, ShardRun};
 use tidemill_partition::snapshot::{Helper, LoadAhead, SnapshotSettings};
@@ -140,10 +140,17 @@ impl Host {
         let (mut membership, mut parts) = (None, Vec::new().into_iter());
         let view = self.site.view();
         obsolete_partitions(view.map()).into_iter().for_each(|it| remove_replica(&self.disk, it));
-        // Without changes, no sole replica loses its disk.
-        let is_empty = swarm.has_changes && self.disk.paths().is_empty();
-        let (reconciler, mut replicas) =
-            Reconciler::start(view.clone(), Founding { joined: self.site.joined, is_empty });
+        let paths = self.disk.paths();
+        let has_files = |partition: &u32| paths.iter().any(|path| path.starts_with(directory_of(*partition)));
+        let founding = Founding {
+            record: self.site.founding.clone(),
+            joined: self.site.joined,
+            existing: view.map().partitions().filter(has_files).collect(),
+            has_peers: self.site.has_peers,
+            default_id: DEFAULT_CLUSTER_ID,
+            refusal: None,
+        };
+        let (reconciler, mut replicas) = Reconciler::start(view.clone(), founding);
         if self.site.has_peers {
             let (joined, all) =
                 self.site.join(view.clone(), &self.disk, self.known.clone(), wall_ms as u64, seed);
@@ -196,14 +203,14 @@ impl Host {
         if let (Some(folder), Some(pace)) = (&self.sinks, &swarm.sinks) {
             let partitions = shards.iter().flat_map(|run| run.shard.app().partitions());
             let logs = partitions.map(|partition| (partition.id(), partition.journal().handle()));
-            sinks = folder.follow(pace, logs, (&self.disk, &clock), now_ns);
+            sinks = folder.follow(pace, logs, (&self.disk, &clock, &view), now_ns);
         }
         let gateway =
             SimulatedGateway::new(&gateway_config(swarm, &view, wall_ms), links(gateway_sides, &self.site));
         self.process = Some(Process {
             view,
             reconciler,
-            reconciler_ns: if swarm.has_changes { now_ns } else { u64::MAX },
+            reconciler_ns: now_ns,
             seed,
             archivers: Vec::new(),
             shards,

@@ -5,6 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use tidemill_engine::positions::is_recovery;
 use tidemill_engine::{Engine, EngineConfig};
 use tidemill_journal::{ENTRY_HEADER_BYTES, EntryHeader, JournalHandle, ReadError, Reader};
 use tidemill_raft::Role;
@@ -441,6 +442,9 @@ impl CommittedLog {
         for record in records(bytes) {
             let record: RecordView<'_> =
                 record.map_err(|error| format!("partition {partition} entry {index}: {error}"))?;
+            if is_recovery(record.header.value_type, record.header.intent) {
+                self.next_position = self.next_position.max(record.header.position);
+            }
             if record.header.position != self.next_position {
                 return Err(format!(
                     "partition {partition} entry {index}: position {} where {} is next",

@@ -1,6 +1,7 @@
 //! Named scenarios: single kinds of faults, or faults at chosen operations.
 
 mod backup_restore;
+mod careless;
 mod cluster;
 mod forced;
 mod foreign_client;

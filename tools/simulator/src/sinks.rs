@@ -13,13 +13,13 @@ use std::time::Duration;
 
 use tidemill_core::io::sim::SimDisk;
 use tidemill_core::time::Clock;
+use tidemill_engine::positions::is_recovery;
 use tidemill_history::{Contents, History, Masks, Mode, Settings};
 use tidemill_journal::JournalHandle;
 use tidemill_record::{ProcessInstanceIntent, RecordView, ValueType, records};
 use tidemill_shard::WithStates;
 use tidemill_sinks::{Batch, Failure, Gap, OnLag, OpenSink, Place, Present, Setup, Sink, SinkRunner};
 
-use crate::site::CLUSTER_ID;
 use crate::swarm::{MS_NS, SECOND_NS};
 use crate::temporary_folder::TemporaryFolder;
 use crate::world::World;
@@ -63,6 +63,9 @@ impl Given {
     fn take(&mut self, batch: &Batch) {
         for record in batch.records() {
             let record = record.expect("the log has whole records");
+            if is_recovery(record.header.value_type, record.header.intent) {
+                self.next_position = self.next_position.max(record.header.position);
+            }
             self.expect(record.header.position);
             self.records.insert(record.header.position, hash_of(&record));
             self.next_position = record.header.position + 1;
@@ -203,12 +206,12 @@ impl SinkFolder {
         &self,
         pace: &SinkPace,
         logs: impl Iterator<Item = (u32, JournalHandle)>,
-        (disk, clock): (&SimDisk, &Clock),
+        (disk, clock, view): (&SimDisk, &Clock, &Arc<tidemill_cluster::ClusterView>),
         now_ns: u64,
     ) -> Vec<SinkRun> {
         let history = History::new(history_settings(&self.folder), clock.clone());
         let noted = Arc::new(Noted { history, given: Arc::clone(&self.given) });
-        let sink = Arc::new(WithStates::new(noted, disk.files(), Path::new("/data"), CLUSTER_ID));
+        let sink = Arc::new(WithStates::new(noted, disk.files(), Path::new("/data"), view.clone()));
         let follow = |(partition, journal)| {
             let setup = Setup {
                 name: "history".into(),
@@ -322,8 +325,8 @@ fn built_anew(partition: u32, entries: &[(Vec<u8>, Place)]) -> Result<Contents, 
 /// The committed records of a partition.
 #[derive(Default)]
 struct CommittedRecords {
-    /// By position, from 1.
-    hashes: Vec<u64>,
+    /// By position.
+    hashes: Vec<(i64, u64)>,
     /// Where each instance begins and ends.
     spans: BTreeMap<i64, (i64, i64)>,
 }
@@ -332,7 +335,7 @@ impl CommittedRecords {
     fn of(entries: &[(Vec<u8>, Place)]) -> Self {
         let mut log = Self::default();
         for record in entries.iter().flat_map(|(bytes, _)| records(bytes)).map_while(Result::ok) {
-            log.hashes.push(hash_of(&record));
+            log.hashes.push((record.header.position, hash_of(&record)));
             let (header, position) = (&record.header, record.header.position);
             if header.value_type == ValueType::ProcessInstance {
                 let span = log.spans.entry(header.key).or_insert((position, i64::MAX));
@@ -348,11 +351,11 @@ impl CommittedRecords {
 
     /// Every record was given once, or told to be gone.
     fn check_given(&self, given: &Given) -> Result<(), String> {
-        for (position, hash) in (1..).zip(&self.hashes) {
+        for &(position, hash) in &self.hashes {
             let is_missed =
                 given.gaps.iter().any(|gap| (gap.first_position..=gap.last_position).contains(&position));
             match given.records.get(&position) {
-                Some(found) if found == hash && !is_missed => {}
+                Some(found) if *found == hash && !is_missed => {}
                 None if is_missed => {}
                 found => {
                     return Err(format!(

@@ -14,14 +14,17 @@ use tidemill_net::gossip::{Member, MemberState};
 use tidemill_net::{Discovery, Handoff, HubSettings, ListenerSettings, PeerHub, PeerListener};
 
 use super::swarm::Swarm;
+use tidemill_cluster::founding::FoundingRecord;
 use tidemill_cluster::{
     ClusterView, Distribution, GossipSettings, HostNames, HubMetrics, PartitionMap, Release,
     ReplicaPlacement, Topic,
 };
 use tidemill_shard::{ClusterRequest, PeerRouting, ShardClusterState};
 
-/// Id of the simulated cluster before any restore, and of a machine with an empty disk.
+/// ID of the simulated cluster before any restore.
 pub const CLUSTER_ID: u64 = 77;
+/// The ID that follows from the cluster's name. A machine with an empty disk has it.
+pub const DEFAULT_CLUSTER_ID: u64 = 76;
 /// Tenants in tokens: the hub of a shard, and the listener.
 const HUB_TENANT: u8 = u8::MAX;
 const LISTENER_TENANT: u8 = 1;
@@ -48,14 +51,14 @@ pub struct Site {
     pub topics: Vec<Topic>,
     /// Whether its data directory was created with `--join`.
     pub joined: bool,
+    /// Its part in founding, as in `tidemill.toml`.
+    pub founding: FoundingRecord,
     /// Whether it opens a peer port.
     pub has_peers: bool,
     /// Its `--zone`.
     pub zone: Option<String>,
     /// All machines are contact points.
     machine_count: usize,
-    /// Whether it announces its formats and zone.
-    announces_release: bool,
 }
 
 /// The parts of one shard of a broker with a peer port.
@@ -82,8 +85,6 @@ pub struct Membership {
     /// Shards that have new connections from the listener.
     pub woken: Vec<Arc<AtomicBool>>,
     kept: Receiver<Vec<Member>>,
-    /// Receives the id of a restored cluster.
-    pub discovery: Discovery,
     /// The process's view of the cluster.
     pub view: Arc<ClusterView>,
 }
@@ -110,10 +111,10 @@ impl Site {
             placement: placement.clone(),
             topics: Vec::new(),
             joined: false,
+            founding: FoundingRecord::of_founder(),
             has_peers: brokers > 1,
             zone: None,
             machine_count,
-            announces_release: swarm.has_changes,
         };
         (0..machine_count).map(site).collect()
     }
@@ -136,13 +137,17 @@ impl Site {
         let view = ClusterView::new(self.node(), format!("broker-{}:26500", self.number), self.map());
         view.catalog().learn(self.topics.iter().cloned());
         view.set_ready(true);
-        Arc::new(view.in_zone(self.zone.clone()))
+        Arc::new(
+            view.with_cluster_id(self.cluster_id, Discovery::new(DEFAULT_CLUSTER_ID))
+                .in_zone(self.zone.clone()),
+        )
     }
 
-    /// Resets the catalog and the agreed formats to those of a new data directory.
-    pub fn reset_catalog(&mut self) {
+    /// Resets everything that a data directory stores. `random` must differ for each directory.
+    pub fn empty_directory(&mut self, random: u64) {
         self.placement = ReplicaPlacement::founded_by(self.distribution.broker_count());
         self.topics.clear();
+        (self.cluster_id, self.founding) = (DEFAULT_CLUSTER_ID, FoundingRecord::of_candidate(random));
     }
 
     /// Connects a process to the others, and creates the parts for each of its shards.
@@ -161,15 +166,12 @@ impl Site {
             peer_address: address(self.number).to_string(),
             gateway_address: format!("broker-{}:26500", self.number),
             shard_count: self.shard_count as u16,
-            version: match self.announces_release {
-                true => Release::own(view.level().get(), view.zone()),
-                false => Release::own(Level::RELEASE_0_1, None),
-            },
+            version: Release::own(view.level().get(), view.zone()),
         };
         let (keep, kept) = channel();
         let contacts = (0..self.machine_count).map(|number| address(number).to_string()).collect();
-        let settings = GossipSettings { cluster_id: self.cluster_id, me, contacts, known, seed, keep };
-        let discovery = Discovery::new(CLUSTER_ID);
+        let settings = GossipSettings { shape_id: 0, me, contacts, known, seed, keep };
+        let discovery = view.discovery().clone();
         let mut gossip = Some((settings, HostNames::default()));
         let (mut parts, mut handoffs, mut transfers, mut woken) = (vec![], vec![], vec![], vec![]);
         let mut changes = Vec::new();
@@ -211,7 +213,7 @@ impl Site {
         let peer_listener = PeerListener::new(listener_settings, listener, shard_of, handoffs);
         let network_number = io.due_time().network_number().expect("it is on the network");
         let peer_listener = PeerListenerRun { peer_listener, io, network_number, next_ns: 0 };
-        (Membership { peer_listener, transfers, changes, woken, kept, discovery, view }, parts)
+        (Membership { peer_listener, transfers, changes, woken, kept, view }, parts)
     }
 }
 

@@ -215,9 +215,6 @@ impl World {
             Actor::Client(client) => self.run_client(client),
             Actor::Fault => self.inject(),
         }
-        if self.cluster_id != CLUSTER_ID {
-            self.adopt_cluster_id()?;
-        }
         self.advance(self.time.now_ns());
         if self.hosts.len() > 1 {
             self.network.due_times(&mut self.due_times);

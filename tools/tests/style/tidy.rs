@@ -143,3 +143,42 @@ fn clocks_and_leftovers_stay_out() {
         complaints
     });
 }
+
+#[test]
+fn threads_are_supervised_and_files_are_replaced_in_one_way() {
+    // The first ones are joined by a caller that handles their panic. The others rename files that are not the broker's
+    // small state files.
+    let rules: [(&str, &str, &[&str]); 3] = [
+        (
+            "thread::Builder",
+            "use `background::spawn`",
+            &[
+                "core/src/io/read_ahead.rs",
+                "journal/src/calibrate/cpu_load.rs",
+                "server/broker/src/start/restore.rs",
+                "server/exporters/src/pipeline.rs",
+                "server/partition/src/snapshot/part_reader.rs",
+            ],
+        ),
+        ("thread::spawn", "use `background::spawn`", &[]),
+        (
+            "fs::rename",
+            "use `replace_file`",
+            &[
+                "core/src/io/real_files.rs",
+                "journal/src/calibrate/mod.rs",
+                "server/history/src/database.rs",
+                "server/history/src/replication.rs",
+                "server/identity/src/access/edit.rs",
+            ],
+        ),
+    ];
+    check(|name, text| {
+        let is_broker = ["core/", "journal/", "net/", "server/"].iter().any(|it| name.starts_with(it))
+            && name.contains("/src/")
+            && !name.contains("tests");
+        let code = text.split("mod tests {").next().unwrap_or_default();
+        let broken = rules.iter().filter(|(call, _, exempt)| code.contains(call) && !exempt.contains(&name));
+        broken.filter(|_| is_broker).map(|(call, advice, _)| format!("{call}: {advice}")).collect()
+    });
+}

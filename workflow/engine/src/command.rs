@@ -56,10 +56,17 @@ impl<'a> Command<'a> {
 pub struct Processed {
     /// The number of records. Without records there is nothing to append to the log.
     pub record_count: u32,
-    /// Position of the first record.
+    /// The first position of the entry. It is that of the first record, unless positions are skipped.
     pub first_position: i64,
     /// Position of the last record.
     pub last_position: i64,
     /// Time of the entry, epoch ms.
     pub timestamp: i64,
+}
+
+impl Processed {
+    /// The positions that a recovery has left unused before the records.
+    pub fn skipped_positions(&self) -> i64 {
+        self.last_position + 1 - self.first_position - i64::from(self.record_count)
+    }
 }

@@ -47,6 +47,11 @@ impl KeyGenerator {
         self.floor = if is_usable { of_clock } else { self.last + FALLBACK_GAP };
     }
 
+    /// The wall clock of the machine, epoch ms.
+    pub fn now_ms(&self) -> i64 {
+        self.now_ms
+    }
+
     /// The counter of the last generated key.
     pub fn last(&self) -> i64 {
         self.last

@@ -32,6 +32,7 @@ mod instance;
 mod keys;
 pub mod limits;
 mod log;
+pub mod positions;
 mod processor;
 pub mod state;
 mod streams;

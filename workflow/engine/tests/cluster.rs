@@ -1,10 +1,11 @@
-//! The catalog of brokers and of moved partitions.
+//! The catalog of brokers, moved partitions and metadata entries.
 
 use crate::common::harness::{Cause, Harness, TestCommand};
 use tidemill_engine::EngineConfig;
 use tidemill_record::frame::encoded;
-use tidemill_record::value::{ClusterValue, TopicValue, Value};
-use tidemill_record::{ClusterIntent, RejectionType, TopicIntent, ValueType};
+use tidemill_record::limits::METADATA_ENTRY_BYTES_MAX;
+use tidemill_record::value::{ClusterValue, MetadataValue, TopicValue, Value};
+use tidemill_record::{ClusterIntent, MetadataIntent, RejectionType, TopicIntent, ValueType};
 
 struct Catalog {
     harness: Harness,
@@ -55,6 +56,16 @@ impl Catalog {
             ClusterIntent::Move,
             ClusterValue { change, partition, brokers, former, ..ClusterValue::default() },
         )
+    }
+
+    /// Returns the entry's revision and content afterward.
+    fn put(&mut self, name: &str, revision: i64, content: &str) -> Option<(i64, String)> {
+        self.run(
+            ValueType::Metadata,
+            MetadataIntent::Put.into(),
+            encoded(&MetadataValue { name, revision, content }),
+        );
+        self.harness.engine.state().metadata_entry(name).map(|it| (it.revision, it.content.to_owned()))
     }
 
     fn arrive(&mut self, change: i64, partition: i32) -> Result<Row, (RejectionType, String)> {
@@ -167,5 +178,56 @@ fn a_new_partition_of_a_restored_cluster_skips_the_first_keys() {
     catalog.change(0, "0,1").expect("a first change");
     let key = catalog.harness.answers.last().expect("an answer").key;
     assert!(key & ((1 << 51) - 1) > 1 << 32, "{key}");
+    catalog.harness.check_replay();
+}
+
+#[test]
+fn a_metadata_entry_changes_only_at_the_expected_revision() {
+    let mut catalog = Catalog::new(EngineConfig::new(1, 3));
+    let entry = |revision: i64, content: &str| Some((revision, content.to_owned()));
+    assert_eq!(catalog.put("a", 1, "early"), None);
+    assert_eq!(catalog.put("a", 0, "first"), entry(1, "first"));
+    assert_eq!(catalog.put("b", 0, "other"), entry(2, "other"));
+    assert_eq!(catalog.put("a", 0, "concurrent"), entry(1, "first"));
+    assert_eq!(catalog.put("a", 1, "second"), entry(3, "second"));
+    assert_eq!(catalog.put("a", 1, ""), entry(3, "second"));
+    assert_eq!(catalog.put("a", 3, ""), None);
+    assert_eq!(catalog.put("a", 0, "again"), entry(5, "again"), "a deletion has a revision too");
+    catalog.harness.check_replay();
+}
+
+#[test]
+fn the_metadata_store_is_bounded_and_only_in_partition_1() {
+    assert_eq!(Catalog::new(EngineConfig::new(2, 3)).put("a", 0, "x"), None);
+    let mut catalog = Catalog::new(EngineConfig::new(1, 3));
+    assert_eq!(catalog.put("", 0, "x"), None);
+    assert_eq!(catalog.put("a", 0, &"x".repeat(METADATA_ENTRY_BYTES_MAX)), None);
+    let large = "x".repeat(METADATA_ENTRY_BYTES_MAX - 1_000);
+    let stored = ["a", "b", "c", "d"].map(|name| catalog.put(name, 0, &large).is_some());
+    assert_eq!(stored, [true, true, true, false]);
+    assert_eq!(catalog.put("a", 1, ""), None);
+    assert!(catalog.put("d", 0, &large).is_some());
+    catalog.harness.check_replay();
+}
+
+#[test]
+fn a_recovery_skips_the_revisions_that_may_be_lost() {
+    let mut catalog = Catalog::new(EngineConfig::new(1, 3));
+    catalog.harness.now_ms = 1_800_000_000_000;
+    catalog.run(ValueType::Cluster, ClusterIntent::Recover.into(), encoded(&ClusterValue::default()));
+    assert!(catalog.put("a", 0, "x").is_some_and(|(revision, _)| revision > 1 << 32));
+    catalog.harness.check_replay();
+}
+
+#[test]
+fn only_a_recovery_skips_positions() {
+    let mut catalog = Catalog::new(EngineConfig::new(1, 3));
+    catalog.harness.now_ms = 1_800_000_000_000;
+    catalog.put("a", 0, "x");
+    catalog.run(ValueType::Cluster, ClusterIntent::Recover.into(), encoded(&ClusterValue::default()));
+    catalog.put("b", 0, "x");
+    let positions = Vec::from_iter(catalog.harness.records.iter().map(|it| it["position"].as_i64().unwrap()));
+    let is_jump = Vec::from_iter(positions.windows(2).map(|pair| pair[1] - pair[0] > 1));
+    assert_eq!(is_jump, [false, true, false, false, false, false]);
     catalog.harness.check_replay();
 }

@@ -255,6 +255,9 @@ intents! {
         Change = 0 "CHANGE", Changed = 1 "CHANGED", StoreSession = 2 "STORE_SESSION",
         SessionStored = 3 "SESSION_STORED", EndSession = 4 "END_SESSION", SessionEnded = 5 "SESSION_ENDED",
     }
+    MetadataIntent of Metadata {
+        Put = 0 "PUT", Stored = 1 "STORED",
+    }
     PurgeIntent of Purge {
         Purge = 0 "PURGE", Purged = 1 "PURGED",
     }

@@ -9,3 +9,8 @@ pub const BUSINESS_ID_CHARS_MAX: usize = 256;
 pub const REPLICAS_MAX: usize = 16;
 /// The maximal length of a zone's name, bytes. Kubernetes has the same limit.
 pub const ZONE_NAME_BYTES_MAX: usize = 63;
+
+/// The maximum size of one entry of the metadata store, bytes.
+pub const METADATA_ENTRY_BYTES_MAX: usize = 1 << 20;
+/// The maximum size of all entries together, bytes. They are sent to other brokers in one frame.
+pub const METADATA_STORE_BYTES_MAX: usize = 3 << 20;

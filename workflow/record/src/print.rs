@@ -85,6 +85,10 @@ macro_rules! with_value {
                 type $view<'v> = value::IdentityValue<'v>;
                 $use
             }
+            ValueType::Metadata => {
+                type $view<'v> = value::MetadataValue<'v>;
+                $use
+            }
             ValueType::Purge => {
                 type $view<'v> = value::PurgeValue<'v>;
                 $use

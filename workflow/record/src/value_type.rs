@@ -74,6 +74,8 @@ pub enum ValueType {
     ProcessInstanceBusinessId = 235,
     /// Not part of Zeebe's protocol: users, roles, groups, tenants and console sessions.
     Identity = 230,
+    /// Not part of Zeebe's protocol: named entries of cluster-wide state.
+    Metadata = 231,
     /// Not part of Zeebe's protocol: the deletion of all process data, between tests.
     Purge = 248,
     /// Not part of Zeebe's protocol: one item of a long list changed.
@@ -155,6 +157,7 @@ const TABLE: &[(ValueType, &str)] = &[
     (ValueType::GlobalListener, "GLOBAL_LISTENER"),
     (ValueType::ProcessInstanceBusinessId, "PROCESS_INSTANCE_BUSINESS_ID"),
     (ValueType::Identity, "IDENTITY"),
+    (ValueType::Metadata, "METADATA"),
     (ValueType::Purge, "PURGE"),
     (ValueType::VariableItem, "VARIABLE_ITEM"),
     (ValueType::Topic, "TOPIC"),
@@ -198,6 +201,7 @@ impl ValueType {
             Self::GlobalListener | Self::GlobalListenerBatch => Level::RELEASE_0_3,
             Self::HistoryDeletion | Self::Identity | Self::Purge => Level::RELEASE_0_3,
             Self::AdHocSubProcessInstruction | Self::Resource => Level::RELEASE_0_3,
+            Self::Metadata => Level::RELEASE_0_4,
             _ => Level::RELEASE_0_1,
         }
     }

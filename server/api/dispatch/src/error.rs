@@ -115,6 +115,14 @@ pub fn unknown_partition(partition_id: i64) -> ApiError {
     ApiError::new(ErrorCode::Unavailable, text)
 }
 
+/// The broker cannot tell yet whether a topic exists.
+#[cold]
+pub fn unknown_catalog() -> ApiError {
+    let text =
+        "Expected to find the topic of the request, but this broker has not received the list of topics yet";
+    ApiError::new(ErrorCode::Unavailable, text)
+}
+
 /// The requested topic does not exist, or is not known here yet.
 #[cold]
 pub fn unknown_topic(name: &str) -> ApiError {

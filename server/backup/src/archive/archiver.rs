@@ -2,6 +2,10 @@
 //!
 //! The archive contains whole entries, so the sink reads the journal itself. It works in rounds, which start at the same time
 //! for all partitions. They share one listing of the store, and the last one to finish a round writes the marks of all.
+//!
+//! A new leader that started from a snapshot may lack log that is not archived yet. So a replica that stops leading uploads
+//! the rest of its log, and the other replicas do so if the archive stays behind. If none of them closes the gap, the leader
+//! requests a backup.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -26,13 +30,35 @@ const NO_BASE_WARNING_MS: i64 = 4000;
 const NO_BASE: &str =
     "no log is archived, because the store has no backup of this cluster; run `tidemill backup create`";
 const GAP: &str = "the log since the last backup is no longer available, so point-in-time restore is not possible until the \
-    next backup; run `tidemill backup create`";
+    next backup, which starts automatically";
+/// The number of rounds for which a leader waits for other replicas to close a gap.
+const GAP_ROUND_COUNT: u64 = 3;
 
 type OpenStore = dyn Fn() -> Result<Arc<Store>, BackupError> + Send + Sync;
 
+/// The partitions that this broker leads and whose archive only a new backup can continue. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub struct ArchiveGaps(Arc<Mutex<BTreeMap<u32, i64>>>);
+
+impl ArchiveGaps {
+    /// When a gap was last confirmed, in epoch milliseconds; `None` if there is none.
+    pub fn last_seen_ms(&self) -> Option<i64> {
+        lock(&self.0).values().copied().max()
+    }
+
+    /// Returns whether the gap is new.
+    fn confirm(&self, partition: u32, now_ms: i64) -> bool {
+        lock(&self.0).insert(partition, now_ms).is_none()
+    }
+
+    fn clear(&self, partition: u32) {
+        lock(&self.0).remove(&partition);
+    }
+}
+
 /// Returns the sink. Up to `log_bytes` of each partition's log are retained while the store is unavailable.
 pub fn log_archiver(
-    (view, cluster_id): (Arc<ClusterView>, u64),
+    (view, gaps): (Arc<ClusterView>, ArchiveGaps),
     open_store: Box<OpenStore>,
     (interval, log_bytes): (Duration, u64),
     (clock, registry): (Clock, &Registry),
@@ -41,7 +67,7 @@ pub fn log_archiver(
         If no log has been archived yet, the time since archiving started.";
     let lag = registry.gauge("tidemill_backup_log_lag_seconds", help, &[]);
     let (round_ms, partitions, session) = (interval.as_millis() as u64, Mutex::default(), Mutex::default());
-    let archiver = Archiver { view, cluster_id, open_store, clock, round_ms, lag, partitions, session };
+    let archiver = Archiver { view, gaps, open_store, clock, round_ms, lag, partitions, session };
     let (sink, log_bytes) = (Arc::new(Opener(Arc::new(archiver))), log_bytes.min(ARCHIVE_LOG_BYTES_MAX));
     Setup { name: "backup-log".into(), sink, log_bytes, on_lag: OnLag::Skip, flush_after: interval }
 }
@@ -49,7 +75,7 @@ pub fn log_archiver(
 /// The state that all partitions share.
 struct Archiver {
     view: Arc<ClusterView>,
-    cluster_id: u64,
+    gaps: ArchiveGaps,
     open_store: Box<OpenStore>,
     clock: Clock,
     round_ms: u64,
@@ -68,6 +94,10 @@ struct Partition {
     mark: Option<Mark>,
     /// While this broker leads: the time up to which the log is archived, or since which none is, in epoch milliseconds.
     covered_ms: Option<i64>,
+    /// The term of the last known leader.
+    term: u64,
+    /// After a change of the leader: the round in which the archive should have the log up to an entry, and that entry.
+    handover: Option<(u64, u64)>,
 }
 
 #[derive(Default)]
@@ -143,12 +173,35 @@ impl Archiver {
     fn list(&self, store: Arc<Store>, round: u64) -> Result<Listing, BackupError> {
         let ends: BTreeMap<u32, u64> =
             lock(&self.partitions).iter().map(|(id, it)| (*id, it.journal.readable_index())).collect();
-        let stored = Stored::read(&store, self.cluster_id)?;
+        let stored = Stored::read(&store, self.view.cluster_id())?;
         for (id, it) in lock(&self.partitions).iter_mut().filter(|(_, it)| it.covered_ms.is_none()) {
             let last = if stored.has_base() || stored.is_making { stored.last_index(*id) } else { u64::MAX };
             it.place = place_after(&it.journal, last.min(ends.get(id).copied().unwrap_or(0)));
         }
         Ok(Listing { store, stored, round, ends })
+    }
+
+    /// On a replica that does not lead: uploads its log if the archive lacks entries from before the last change of the
+    /// leader. Otherwise it only keeps its position up to date.
+    fn stand_by(&self, session: &mut Session, partition: u32) -> Result<(), Failure> {
+        let round = self.round();
+        let due =
+            lock(&self.partitions).get(&partition).and_then(|it| Some((it.handover?, it.journal.clone())));
+        let Some(((_, index), journal)) = due.filter(|((due_round, _), _)| *due_round <= round) else {
+            return self.with_listing(session, (round, 0), |_, _| Ok(()));
+        };
+        self.with_listing(session, (round, round), |_, listing| {
+            let stream = LogStream::resume(&journal, partition, &listing.stored, false);
+            if let Some(mut stream) = stream.filter(|stream| stream.sent_index() < index) {
+                match stream.send(&listing.store, journal.readable_index(), &Progress::default()) {
+                    // Another replica may be able to read its journal.
+                    Ok(()) | Err(BackupError::Local(_)) => {}
+                    Err(error) => return Err(error),
+                }
+            }
+            lock(&self.partitions).entry(partition).and_modify(|it| it.handover = None);
+            Ok(())
+        })
     }
 
     /// Writes the marks once all partitions that this broker leads have finished another round.
@@ -160,11 +213,14 @@ impl Archiver {
         drop(partitions);
         if round > session.marked_round && !marks.is_empty() {
             let broker = self.view.node() - 1;
-            let earlier =
-                if session.marks.is_none() { marks_of(store, self.cluster_id, broker)? } else { Vec::new() };
+            let earlier = if session.marks.is_none() {
+                marks_of(store, self.view.cluster_id(), broker)?
+            } else {
+                Vec::new()
+            };
             let all = session.marks.get_or_insert_default();
             all.extend(earlier.into_iter().chain(marks).map(|mark| (mark.partition, mark)));
-            keep_marks(store, self.cluster_id, broker, &Vec::from_iter(all.values().copied()))?;
+            keep_marks(store, self.view.cluster_id(), broker, &Vec::from_iter(all.values().copied()))?;
             self.report_lag();
         }
         session.marked_round = session.marked_round.max(round);
@@ -182,13 +238,24 @@ impl OpenSink for Opener {
             round: 0,
             mark: None,
             covered_ms: None,
+            term: 0,
+            handover: None,
         };
         lock(&self.0.partitions).insert(partition, state);
     }
 
     fn duty(&self, partition: u32) -> Duty {
         let (archiver, term, now_ms) = (&*self.0, self.0.view.own_term(partition), self.0.clock.wall().ms());
+        let leader_term = archiver.view.leaders().leader(partition).map_or(0, |(_, term)| term);
         let (place, covered_ms) = lock(&archiver.partitions).get_mut(&partition).map_or((None, None), |it| {
+            let has_new_leader = (1..leader_term).contains(&std::mem::replace(&mut it.term, leader_term));
+            let index = it.journal.readable_index();
+            it.handover = match (term, it.covered_ms, it.handover) {
+                (Some(_), ..) => None,
+                (None, Some(_), _) => Some((0, index)),
+                (None, None, None) if has_new_leader => Some((archiver.round() + 2, index)),
+                (None, None, handover) => handover,
+            };
             let covered_ms = term.map(|_| it.covered_ms.unwrap_or(now_ms));
             (Some(it.place), std::mem::replace(&mut it.covered_ms, covered_ms))
         });
@@ -201,9 +268,10 @@ impl OpenSink for Opener {
         if let Some(term) = term {
             return Duty::Run { term };
         }
+        archiver.gaps.clear(partition);
         if let Ok(mut session) = archiver.session.try_lock() {
             // A failure is logged, and the log stays retained.
-            let _ = archiver.with_listing(&mut session, (archiver.round(), 0), |_, _| Ok(()));
+            let _ = archiver.stand_by(&mut session, partition);
         }
         Duty::Standby(place)
     }
@@ -229,13 +297,14 @@ impl OpenSink for Opener {
             blocked,
             round,
             is_damaged: false,
-            has_gap: false,
+            gap_round: None,
         };
         Ok(Box::new(upload))
     }
 
     fn close(&self, partition: u32) {
         lock(&self.0.partitions).remove(&partition);
+        self.0.gaps.clear(partition);
         self.0.report_lag();
     }
 
@@ -264,7 +333,8 @@ struct Upload {
     round: u64,
     /// The journal was unreadable at the end of the archive, so the stream restarts after the newest backup.
     is_damaged: bool,
-    has_gap: bool,
+    /// The round in which the current gap was found.
+    gap_round: Option<u64>,
 }
 
 impl Upload {
@@ -276,7 +346,13 @@ impl Upload {
         let stream = stream.or_else(|| LogStream::resume(&self.journal, partition, stored, is_damaged));
         let (has_gap, lacks_base) =
             (stream.is_none() && stored.has_base(), !stored.has_base() && !stored.is_making);
-        if !std::mem::replace(&mut self.has_gap, has_gap) && has_gap {
+        self.gap_round = has_gap.then(|| self.gap_round.unwrap_or(self.round));
+        let has_replicas = self.archiver.view.map().members(partition).len() > 1;
+        let may_close =
+            has_replicas && self.gap_round.is_some_and(|round| self.round < round + GAP_ROUND_COUNT);
+        if !has_gap || may_close {
+            self.archiver.gaps.clear(partition);
+        } else if self.archiver.gaps.confirm(partition, self.archiver.clock.wall().ms()) {
             tracing::warn!(partition, "{GAP}");
         }
         session.has_reported_no_base &= lacks_base;
@@ -286,7 +362,7 @@ impl Upload {
         }
         self.blocked = None;
         let Some(mut stream) = stream else {
-            if !stored.is_making {
+            if !stored.is_making && !may_close {
                 self.place = place_after(&self.journal, listing.ends.get(&partition).copied().unwrap_or(0));
                 self.blocked = Some(if has_gap { GAP } else { NO_BASE }.to_owned());
             }

@@ -24,7 +24,7 @@ mod reach;
 mod ship;
 mod topic_change;
 
-pub use archiver::{ARCHIVE_INTERVAL, log_archiver};
+pub use archiver::{ARCHIVE_INTERVAL, ArchiveGaps, log_archiver};
 pub(crate) use follow::{Until, decode, follow};
 pub(crate) use piece::Piece;
 pub(crate) use prune::{prune, unneeded_log};

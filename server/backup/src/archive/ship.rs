@@ -10,16 +10,17 @@ use super::reach::Archive;
 use super::topic_change::TopicChange;
 use crate::content::{KeptEntry, put_entry};
 use crate::limits::{BASE_COUNT_MAX, LOG_PIECE_BYTES_MAX};
+use crate::manifest::Complete;
 use crate::moment::CATALOG_PARTITION;
 use crate::overview::{complete_backups, is_making};
-use crate::{BackupError, Cut, Progress, Store};
+use crate::{BackupError, BackupId, Progress, Store};
 
 /// What the store has of a cluster, for brokers that send its log.
 #[derive(Debug)]
 pub struct Stored {
     cluster_id: u64,
-    /// Where the last backups have cut the log, the newest one first. What is behind each is needed.
-    bases: Vec<Vec<Cut>>,
+    /// The last backups, the newest one first. The log after each of them is needed.
+    bases: Vec<(BackupId, Complete)>,
     /// When the newest of them was taken, epoch ms.
     pub newest_ms: Option<i64>,
     /// A backup is being made: it may become the first one.
@@ -38,22 +39,37 @@ impl Stored {
         let mut bases = Vec::new();
         for found in complete_backups(store)?.rev() {
             // A corrupt backup cannot be restored, so it needs no log.
-            let complete = found?.1.ok();
-            let own = complete.filter(|it| it.cluster_id == cluster_id && !it.cuts.is_empty());
-            bases.extend(own.map(|complete| (complete.began_ms, complete.cuts)));
+            let (id, complete) = found?;
+            let own = complete.ok().filter(|it| it.cluster_id == cluster_id && !it.cuts.is_empty());
+            bases.extend(own.map(|complete| (id, complete)));
             if bases.len() == BASE_COUNT_MAX {
                 break;
             }
         }
-        bases.sort_by_key(|(began_ms, _)| std::cmp::Reverse(*began_ms));
-        let newest_ms = bases.first().map(|(began_ms, _)| *began_ms);
-        let bases = bases.into_iter().map(|(_, cuts)| cuts).collect();
+        bases.sort_by_key(|(_, complete)| std::cmp::Reverse(complete.began_ms));
+        let newest_ms = bases.first().map(|(_, complete)| complete.began_ms);
         Ok(Self { cluster_id, bases, newest_ms, is_making, archive: Archive::read(store, cluster_id)? })
     }
 
     /// Whether there is a backup that log can be behind.
     pub fn has_base(&self) -> bool {
         !self.bases.is_empty()
+    }
+
+    /// The newest backup.
+    pub fn newest(&self) -> Option<BackupId> {
+        self.bases.first().map(|(id, _)| *id)
+    }
+
+    /// When the newest backup was completed, epoch ms.
+    pub fn newest_ended_ms(&self) -> Option<i64> {
+        self.bases.first().map(|(_, complete)| complete.ended_ms)
+    }
+
+    /// The time of the state that a restore to `latest` brings back, epoch ms.
+    pub fn restorable_ms(&self) -> Option<i64> {
+        let (_, newest) = self.bases.first()?;
+        Some(self.archive.reach(newest, i64::MAX).unwrap_or(newest.began_ms))
     }
 
     /// The last entry of a partition that is there; 0 without any.
@@ -118,8 +134,8 @@ impl LogStream {
         is_damaged: bool,
     ) -> Option<Self> {
         let identity = Identity { cluster: stored.cluster_id, partition };
-        let cut_of = |cuts: &Vec<Cut>| {
-            let cut = cuts.iter().find(|cut| cut.partition == partition);
+        let cut_of = |(_, base): &(BackupId, Complete)| {
+            let cut = base.cuts.iter().find(|cut| cut.partition == partition);
             // A partition that has come since is there from its first entry on.
             let start = Point { index: 0, chain: chain_start(identity) };
             (cut.map_or(start, |cut| Point { index: cut.index, chain: cut.chain }), 0)

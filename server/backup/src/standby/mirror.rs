@@ -6,13 +6,14 @@
 //!           promotion.json   the accepted promotion; it outlives the store
 //! ```
 
-use std::fs::{self, File};
-use std::io::{self, ErrorKind, Write};
+use std::fs;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use serde::{Deserialize, Serialize};
+use tidemill_core::io::{RealFiles, replace_file};
 
 use super::base::{Base, best};
 use super::{Phase, Promotion, RecoveryPoint, Status};
@@ -235,14 +236,8 @@ impl Mirror {
             return accepted.require_same(promotion).map_err(BackupError::Unusable);
         }
         let path = self.directory.join(PROMOTION);
-        let temporary = path.with_extension("new");
-        let written = File::create(&temporary).and_then(|mut file| {
-            file.write_all(&serde_json::to_vec(promotion).expect("plain data"))?;
-            file.sync_all()?;
-            fs::rename(&temporary, &path)?;
-            File::open(&self.directory)?.sync_all()
-        });
-        written.map_err(|error| failed(&path, &error))?;
+        let bytes = serde_json::to_vec(promotion).expect("plain data");
+        replace_file(&RealFiles, &path, &bytes).map_err(|error| BackupError::Local(error.to_string()))?;
         (*left, *lock(&self.promotion)) = (0, Some(promotion.clone()));
         Ok(())
     }

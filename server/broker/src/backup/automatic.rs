@@ -1,126 +1,163 @@
-//! Starts backups at a fixed interval, and the first backup of a restored or forced cluster that runs with `--backup-log`.
+//! Starts backups without an operator, and deletes those that have expired.
 //!
-//! Archived log is only useful after a backup that it continues. The backups of the original cluster do not qualify,
-//! because a restored cluster has another id and other chain values. Without a backup of its own it would archive
-//! nothing, and the next restore would silently return to the state before the first one.
+//! Besides the schedule, a backup is needed whenever the archived log has none to continue: after a gap, and after a
+//! restore or forced recovery. The backups of the original cluster do not qualify then, because the recovered cluster has
+//! other chain values. Without a backup of its own it would archive nothing, and the next restore would silently return to
+//! the state before the first one.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use tidemill_backup::{BackupId, LogStream, Stored};
-use tidemill_core::ids::Term;
-use tidemill_raft::generation_of;
+use tidemill_backup::{ArchiveGaps, BackupId, LogStream, Stored};
+use tidemill_core::background::{self, Backoff};
+use tidemill_shard::reconciler::is_recovered;
 
 use super::{Maker, Refused};
-use crate::config::Config;
+use crate::cluster_settings::{ClusterSettings, OnlineSetting};
 
-/// The leader of this partition makes the backup.
+/// The leader of this partition makes the scheduled backups.
 const CATALOG_PARTITION: u32 = 1;
 /// Time between two checks.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The longest pause between two attempts. It starts at [`POLL_INTERVAL`] and doubles.
+/// The longest pause between two attempts. It starts at twice [`POLL_INTERVAL`] and doubles.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(300);
+/// The longest time between two searches for expired backups.
+const EXPIRY_INTERVAL_MS: i64 = 3_600_000;
+
+/// The archiver needs this long to notice that a new backup has closed its gap.
+const GAP_SETTLE_MS: i64 = 3 * tidemill_backup::ARCHIVE_INTERVAL.as_millis() as i64;
 
 /// The backups that are still to be made.
 struct Schedule {
+    settings: Arc<ClusterSettings>,
+    gaps: ArchiveGaps,
     /// Whether the archived log may still need a first backup.
     may_lack_base: bool,
-    interval_ms: Option<i64>,
     /// When the newest known backup was taken, epoch ms.
     newest_ms: i64,
+    /// The retention and the newest backup of the last search for expired ones, and its time.
+    expired: Option<((u32, i64), i64)>,
 }
 
 impl Schedule {
-    fn is_due(&self, now_ms: i64) -> bool {
-        self.interval_ms.is_some_and(|interval_ms| now_ms - self.newest_ms >= interval_ms)
+    /// Whether the archiver has seen a gap since the newest backup. A paused one no longer checks.
+    fn has_gap(&self) -> bool {
+        self.gaps.last_seen_ms().is_some_and(|ms| ms - self.newest_ms >= GAP_SETTLE_MS)
     }
-}
 
-/// The result of a check.
-enum Check {
-    /// No backup is needed now.
-    Idle,
-    /// It is not this broker's turn, or a backup is in progress.
-    Wait,
-    /// A backup was started. The next check shows whether it has succeeded.
-    Started,
+    /// Why a backup is needed now, if one is.
+    fn purpose(&self, now_ms: i64) -> Option<&'static str> {
+        let interval = self.settings.get(OnlineSetting::BackupIntervalSeconds);
+        if self.has_gap() {
+            Some("a backup, because the archived log has a gap")
+        } else if self.may_lack_base {
+            Some("the first backup after a restore, so that the log can be archived")
+        } else {
+            let is_due = interval.is_some_and(|seconds| now_ms - self.newest_ms >= i64::from(seconds) * 1000);
+            is_due.then_some("a scheduled backup")
+        }
+    }
 }
 
 impl Maker {
-    /// Starts the thread for automatic backups. It ends when no more are to come.
+    /// Starts the thread for automatic backups.
     ///
     /// # Errors
     /// The thread cannot be started.
-    pub(crate) fn start_automatic(self: &Arc<Self>, config: &Config) -> std::io::Result<()> {
-        let interval_ms = config.backup_interval_seconds.map(|seconds| i64::from(seconds.get()) * 1000);
-        let schedule = Schedule { may_lack_base: config.sends_log, interval_ms, newest_ms: 0 };
+    pub(crate) fn start_automatic(
+        self: &Arc<Self>,
+        archives_log: bool,
+        gaps: ArchiveGaps,
+    ) -> std::io::Result<()> {
+        let settings = Arc::clone(&self.settings);
+        let schedule = Schedule { settings, gaps, may_lack_base: archives_log, newest_ms: 0, expired: None };
         let maker = Arc::downgrade(self);
-        std::thread::Builder::new()
-            .name("backup-auto".to_owned())
-            .spawn(move || run(&maker, schedule))
-            .map(drop)
+        background::spawn("backup-auto", move || run(&maker, schedule)).map(drop)
     }
 
-    /// Whether the cluster was restored or forced; `None` while the catalog has no known leader.
-    pub(super) fn is_recovered(&self) -> Option<bool> {
-        self.view.leaders().leader(CATALOG_PARTITION).map(|(_, term)| generation_of(Term::new(term)) > 0)
-    }
-
-    fn check(self: &Arc<Self>, schedule: &mut Schedule) -> Result<Check, Refused> {
-        let now_ms = self.part.clock.wall().ms();
-        schedule.may_lack_base &= self.is_recovered() != Some(false);
-        if !schedule.may_lack_base && !schedule.is_due(now_ms) {
-            return Ok(Check::Idle);
-        }
-        if self.is_busy() {
-            return Ok(Check::Wait);
-        }
+    /// Whether this broker may use the store for the cluster now. The settings of an unconfirmed catalog may be outdated.
+    fn may_coordinate(&self) -> bool {
         let leaders = self.view.live_leaders();
-        let leads = leaders.get(&CATALOG_PARTITION).is_some_and(|(node, _)| *node == self.view.node());
-        let is_ready =
-            leads && self.view.is_ready() && self.view.map().partitions().all(|id| leaders.contains_key(&id));
-        let Some(journal) = self.part.records.journal(CATALOG_PARTITION).filter(|_| is_ready) else {
-            return Ok(Check::Wait);
-        };
-        let stored = Stored::read(&*self.part.open_store()?, self.part.directory.identity().cluster_id)?;
-        schedule.may_lack_base &= LogStream::resume(&journal, CATALOG_PARTITION, &stored, false).is_none();
+        self.view.is_ready()
+            && self.view.catalog().is_confirmed()
+            && !self.is_busy()
+            && self.view.map().partitions().all(|id| leaders.contains_key(&id))
+    }
+
+    /// Starts a backup if one is needed, and returns whether it did. A later check shows whether it has succeeded.
+    fn start_needed(self: &Arc<Self>, schedule: &mut Schedule) -> Result<bool, Refused> {
+        let now_ms = self.part.clock.wall().ms();
+        schedule.may_lack_base &= is_recovered(&self.view) != Some(false);
+        let leads = self.view.own_term(CATALOG_PARTITION).is_some();
+        let is_responsible = leads || schedule.has_gap();
+        if schedule.purpose(now_ms).is_none() || !is_responsible || !self.may_coordinate() {
+            return Ok(false);
+        }
+        let stored = Stored::read(&*self.part.open_store()?, self.view.cluster_id())?;
+        if let Some(journal) = self.part.records.journal(CATALOG_PARTITION).filter(|_| leads) {
+            schedule.may_lack_base &=
+                LogStream::resume(&journal, CATALOG_PARTITION, &stored, false).is_none();
+        }
         schedule.newest_ms = schedule.newest_ms.max(stored.newest_ms.unwrap_or(0));
-        if !schedule.may_lack_base && !schedule.is_due(now_ms) {
-            return Ok(Check::Idle);
-        }
-        if stored.is_making {
-            return Ok(Check::Wait);
-        }
+        let Some(purpose) = schedule.purpose(now_ms).filter(|_| !stored.is_making) else { return Ok(false) };
         // The previous second, because `tidemill backup create` may choose the current one.
         let id = BackupId::of_time(self.part.clock.wall().ms() - 1000);
         let id =
             id.ok_or_else(|| Refused::Failed("the system clock is set to an invalid time".to_owned()))?;
-        let purpose = match schedule.may_lack_base {
-            true => "the first backup after a restore, so that the log can be archived",
-            false => "a scheduled backup",
-        };
         tracing::info!(backup = id.get(), "creating {purpose}");
-        self.try_start(id).map(|()| Check::Started)
+        self.try_start(id).map(|()| true)
+    }
+
+    fn delete_expired(self: &Arc<Self>, schedule: &mut Schedule) -> Result<(), Refused> {
+        let Some(seconds) = schedule.settings.get(OnlineSetting::BackupRetentionSeconds) else {
+            return Ok(());
+        };
+        let now_ms = self.part.clock.wall().ms();
+        let inputs = (seconds, self.monitor.newest_ms().unwrap_or(0));
+        let interval_ms = EXPIRY_INTERVAL_MS.min(i64::from(seconds) * 1000);
+        let is_current = schedule.expired.is_some_and(|(it, ms)| it == inputs && now_ms - ms < interval_ms);
+        if is_current || self.view.own_term(CATALOG_PARTITION).is_none() || !self.may_coordinate() {
+            return Ok(());
+        }
+        schedule.expired = Some((inputs, now_ms));
+        if schedule.settings.agreed(OnlineSetting::BackupRetentionSeconds) != Some(seconds) {
+            schedule.expired = None;
+            return Ok(());
+        }
+        let since_ms = now_ms - i64::from(seconds) * 1000;
+        let expired = tidemill_backup::expired(&*self.part.open_store()?, self.view.cluster_id(), since_ms)?;
+        // One at a time, so that a due backup or a corrected setting does not have to wait.
+        if let Some(&id) = expired.first() {
+            self.delete(id)?;
+            schedule.expired = None;
+            tracing::info!(backup = id.get(), "deleted an expired backup");
+        }
+        Ok(())
     }
 }
 
 fn run(maker: &Weak<Maker>, mut schedule: Schedule) {
-    let (mut pause, mut retry_pause) = (POLL_INTERVAL, POLL_INTERVAL);
-    while schedule.may_lack_base || schedule.interval_ms.is_some() {
+    let (mut pause, mut backoff) = (POLL_INTERVAL, Backoff::new(2 * POLL_INTERVAL, RETRY_PAUSE_MAX));
+    loop {
         std::thread::sleep(std::mem::replace(&mut pause, POLL_INTERVAL));
         // The broker has stopped.
         let Some(maker) = maker.upgrade() else { return };
+        if let Err(error) = maker.delete_expired(&mut schedule) {
+            tracing::warn!("cannot delete expired backups: {error}");
+        }
         let newest_ms = schedule.newest_ms;
-        let checked = maker.check(&mut schedule);
+        let started = maker.start_needed(&mut schedule);
         if schedule.newest_ms > newest_ms {
-            retry_pause = POLL_INTERVAL;
+            backoff.reset();
         }
-        match checked {
-            Ok(Check::Idle | Check::Wait) => continue,
-            Ok(Check::Started) => {}
-            Err(error) => tracing::warn!("an automatic backup failed: {error}; retrying"),
+        match started {
+            Ok(false) => continue,
+            Ok(true) | Err(Refused::Busy(_)) => {}
+            Err(error) => {
+                tracing::warn!("an automatic backup failed: {error}; retrying");
+                maker.monitor.request_refresh();
+            }
         }
-        retry_pause = (retry_pause * 2).min(RETRY_PAUSE_MAX);
-        pause = retry_pause;
+        pause = backoff.next_delay();
     }
 }

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tidemill_backup::{BackupError, Moment, PartitionManifest, Progress, Source, Store};
+use tidemill_core::background;
 use tidemill_core::level::{AgreedLevel, Level};
 use tidemill_history::{Export, HistoryFile, Import, audit};
 
@@ -78,7 +79,7 @@ impl HistoryBackup {
                 });
             }
         };
-        if let Err(error) = std::thread::Builder::new().name("backup-expiry".to_owned()).spawn(expire) {
+        if let Err(error) = background::spawn("backup-expiry", expire) {
             lock(&self.prepared)
                 .1
                 .values_mut()

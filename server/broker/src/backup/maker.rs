@@ -5,13 +5,18 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tidemill_backup::cut::{Brokers, ClusterCut, Cuts, cut};
-use tidemill_backup::{BackupError, BackupId, Begun, Creation, Cut, Overview};
+use tidemill_backup::{BackupError, BackupId, Begun, Creation, Cut, Overview, Store};
 use tidemill_cluster::cut::{CLOCK_DIFFERENCE_MS_MAX, CutStep, LeaderStatus};
 use tidemill_cluster::peer_rpc::PeerRpc;
 use tidemill_cluster::{BrokerId, ClusterView};
+use tidemill_core::background;
+use tidemill_core::metrics::Registry;
+use tidemill_shard::reconciler::is_recovered;
 
 use super::BrokerPart;
 use super::messages::{BackupRequest, BackupResponse};
+use super::monitor::Monitor;
+use crate::cluster_settings::ClusterSettings;
 use crate::start::kept_topic;
 
 /// The timeout of requests to other brokers.
@@ -62,6 +67,8 @@ pub(crate) struct Maker {
     rpc: Option<Arc<PeerRpc>>,
     /// What this broker does to the store. A lock that names this broker is left over from an earlier life then.
     busy: Mutex<Option<String>>,
+    pub(super) settings: Arc<ClusterSettings>,
+    pub(crate) monitor: Monitor,
 }
 
 /// Until it is dropped, this broker does nothing else to the store.
@@ -97,8 +104,15 @@ impl Brokers for &Maker {
 }
 
 impl Maker {
-    pub(crate) fn new(part: Arc<BrokerPart>, view: Arc<ClusterView>, rpc: Option<Arc<PeerRpc>>) -> Arc<Self> {
-        Arc::new(Self { part, view, rpc, busy: Mutex::default() })
+    pub(crate) fn new(
+        part: Arc<BrokerPart>,
+        view: Arc<ClusterView>,
+        rpc: Option<Arc<PeerRpc>>,
+        settings: Arc<ClusterSettings>,
+        registry: &Registry,
+    ) -> Arc<Self> {
+        let monitor = Monitor::new(part.settings.as_ref().map(|_| registry));
+        Arc::new(Self { part, view, rpc, busy: Mutex::default(), settings, monitor })
     }
 
     /// Whether this broker is creating or deleting a backup.
@@ -117,8 +131,33 @@ impl Maker {
 
     /// This broker, as the store's lock names it.
     fn who(&self) -> String {
-        let identity = self.part.directory.identity();
-        format!("broker {} of cluster {:016x}", identity.node_id, identity.cluster_id)
+        format!("broker {} of cluster {:016x}", self.view.broker_id(), self.view.cluster_id())
+    }
+
+    /// Fails if the store has only backups of other clusters. A restored cluster continues in the store of its original.
+    pub(super) fn check_owner(&self, store: &Store) -> Result<(), BackupError> {
+        if self.part.directory.identity().restored || is_recovered(&self.view) != Some(false) {
+            return Ok(());
+        }
+        let (owners, own) = (tidemill_backup::clusters(store)?, self.view.cluster_id());
+        match owners.keys().next().filter(|other| **other != 0 && !owners.contains_key(&own)) {
+            Some(other) => Err(BackupError::Unusable(format!(
+                "the backup store {store} belongs to cluster {other:016x}, but this is cluster {own:016x}; choose another \
+                 --backup-store, or delete the backups there"
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// The leader of partition 1 uploads the documents, so it needs the store that the other brokers use.
+    fn check_documents(&self) -> Result<(), BackupError> {
+        let leader = self.view.leaders().leader(1).map(|(node, _)| node - 1);
+        match leader.filter(|leader| self.settings.without_document_store().contains(leader)) {
+            Some(leader) => Err(BackupError::Local(format!(
+                "broker {leader} leads partition 1 and has no --document-store, so the backup would lack the documents"
+            ))),
+            None => Ok(()),
+        }
     }
 
     /// The brokers that can be reached, from 1.
@@ -158,7 +197,7 @@ impl Maker {
             match self.try_start(id) {
                 // An operator cannot foresee when the cluster makes its own first backup.
                 Err(Refused::Busy(_))
-                    if self.is_recovered() == Some(true) && clock.monotonic_ns() < until_ns =>
+                    if is_recovered(&self.view) == Some(true) && clock.monotonic_ns() < until_ns =>
                 {
                     std::thread::sleep(LOOK_AGAIN);
                 }
@@ -172,10 +211,13 @@ impl Maker {
         let turn = self.turn(format!("creating backup {id}"))?;
         let (begun, told) = sync_channel(1);
         let maker = Arc::clone(self);
-        let thread = std::thread::Builder::new().name("backup-maker".to_owned()).spawn(move || {
+        let thread = background::spawn("backup-maker", move || {
             let made = maker.make(id, &begun);
             drop(turn);
             if let Err(error) = made {
+                if !matches!(error, BackupError::Locked(_) | BackupError::Unusable(_)) {
+                    maker.monitor.note_failure(maker.part.clock.wall().ms(), error.to_string());
+                }
                 if matches!(error, BackupError::Locked(_)) {
                     tracing::info!(backup = id.get(), "the backup was not started: {error}");
                 } else {
@@ -184,6 +226,7 @@ impl Maker {
                 // Who asked hears of it, unless it was begun before.
                 let _ = begun.try_send(Err(error.into()));
             }
+            maker.monitor.request_refresh();
         });
         thread.map_err(|error| Refused::Failed(format!("cannot start the backup thread: {error}")))?;
         match told.recv_timeout(BEGIN_TIME_MAX) {
@@ -200,6 +243,8 @@ impl Maker {
 
     fn make(&self, id: BackupId, told: &SyncSender<Result<(), Refused>>) -> Result<(), BackupError> {
         let store = self.part.open_store()?;
+        self.check_owner(&store)?;
+        self.check_documents()?;
         let creation = Creation::begin(&store, id, &self.who())?;
         let covered_ms = self.part.clock.wall().ms() - CLOCK_DIFFERENCE_MS_MAX;
         let cut = cut(&mut &*self).map_err(|reason| {
@@ -291,7 +336,7 @@ impl Maker {
             nonce,
             began_ms: self.part.clock.wall().ms(),
             covered_ms: Some(covered_ms),
-            cluster_id: identity.cluster_id,
+            cluster_id: self.view.cluster_id(),
             cluster_name: identity.cluster_name.clone(),
             partition_count: identity.partitions,
             replication_factor: identity.replication_factor,
@@ -316,7 +361,9 @@ impl Maker {
     /// Removes one; `false` when there is none.
     pub(crate) fn delete(self: &Arc<Self>, id: BackupId) -> Result<bool, Refused> {
         let _turn = self.turn(format!("deleting backup {id}"))?;
-        Ok(tidemill_backup::delete(&self.part.open_store()?, id, &self.who())?)
+        let existed = tidemill_backup::delete(&self.part.open_store()?, id, &self.who())?;
+        self.monitor.request_refresh();
+        Ok(existed)
     }
 }
 

@@ -7,7 +7,8 @@
 //! ```
 //!
 //! With `--backup-log` each leader also archives the log since the last backup. A cluster starts backups
-//! by itself after a restore, and with `--backup-interval-seconds` (automatic.rs).
+//! by itself after a restore or a gap, and with `--backup-interval-seconds` (automatic.rs). Each broker reports what
+//! the store can restore (monitor.rs).
 //!
 //! `docs/internals/backup.md` says why the cut is consistent.
 
@@ -15,6 +16,7 @@ mod automatic;
 mod history;
 mod maker;
 mod messages;
+mod monitor;
 mod part;
 
 use std::path::PathBuf;

@@ -9,10 +9,13 @@ use std::time::Duration;
 use tidemill_backup::{
     BackupError, BackupId, Cut, Progress, Source, Store, begun, earlier_manifest, keep_partition,
 };
+use tidemill_cluster::ClusterView;
 use tidemill_cluster::cut::{CutStep, LeaderStatus};
 use tidemill_cluster::peer_rpc::PeerRpc;
+use tidemill_core::background;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::io::{BackendChoice, Files, open_io};
+use tidemill_core::level::Level;
 use tidemill_core::time::Clock;
 use tidemill_shard::ShardOrder;
 
@@ -42,6 +45,7 @@ pub(crate) struct BrokerPart {
     pub(crate) shards: Vec<ShardWay>,
     pub(crate) files: Arc<dyn Files>,
     pub(crate) directory: Arc<DataDirectory>,
+    view: Arc<ClusterView>,
     pub(crate) records: Records,
     pub(crate) clock: Clock,
     history: HistoryBackup,
@@ -54,7 +58,7 @@ impl BrokerPart {
     pub(crate) fn new(
         settings: Option<StoreSettings>,
         shards: Vec<ShardWay>,
-        directory: Arc<DataDirectory>,
+        (directory, view): (Arc<DataDirectory>, Arc<ClusterView>),
         records: Records,
         history: HistoryBackup,
         documents: MaybeDocuments,
@@ -68,6 +72,7 @@ impl BrokerPart {
             shards,
             files,
             directory,
+            view,
             records,
             clock,
             history,
@@ -154,7 +159,7 @@ impl BrokerPart {
             before.progress.is_cancelled.store(true, Ordering::Relaxed);
         }
         let part = Arc::clone(self);
-        let thread = std::thread::Builder::new().name("backup".to_owned()).spawn(move || {
+        let thread = background::spawn("backup", move || {
             let sent = part.send(id, &upload, sources).map_err(|error| error.to_string());
             *upload.outcome.lock().unwrap_or_else(PoisonError::into_inner) = Some(sent);
         });
@@ -170,8 +175,7 @@ impl BrokerPart {
             BackupError::Local(format!("partition {partition} has moved to another broker"))
         })?;
         let snapshots = self.directory.partition_path(partition).join("snapshots");
-        let cluster_id = self.directory.identity().cluster_id;
-        Source::open(Arc::clone(&self.files), &snapshots, journal, cluster_id, cut)
+        Source::open(Arc::clone(&self.files), &snapshots, journal, self.view.cluster_id(), cut)
     }
 
     fn send(&self, id: BackupId, upload: &Upload, mut sources: Vec<Source>) -> Result<(), BackupError> {
@@ -192,17 +196,9 @@ impl BrokerPart {
             drop(source);
             self.history.upload(&mut manifest, copy, (&store, earlier.as_ref()), &upload.progress)?;
             // Release 0.2 would delete their chunks, but no document is accepted until the upgrade is finished.
-            if let Ok(documents) = &self.documents
-                && manifest.holds_documents()
-            {
-                let now_ms = self.clock.wall().ms();
-                back_up(
-                    documents.store(),
-                    &mut manifest,
-                    (&store, earlier.as_ref()),
-                    now_ms,
-                    &upload.progress,
-                )?;
+            if manifest.holds_documents() && self.view.level().get() >= Level::RELEASE_0_3 {
+                let (store, now_ms) = ((&*store, earlier.as_ref()), self.clock.wall().ms());
+                back_up(&self.documents, &mut manifest, store, now_ms, &upload.progress)?;
             }
             keep_partition(&store, id, &manifest)?;
         }

@@ -1,10 +1,11 @@
 //! The mode of the history, which a data directory remembers in `history.mode`.
 
-use std::fs::{self, File};
-use std::io::{self, ErrorKind, Write};
+use std::fs;
+use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use clap::ValueEnum;
+use tidemill_core::io::{RealFiles, replace_file};
 
 use super::HISTORY;
 use crate::config::HistoryChoice;
@@ -39,10 +40,6 @@ pub(crate) fn choose_mode(
 
 /// Stores the mode durably.
 pub(crate) fn store_mode(data_dir: &Path, mode: HistoryChoice) -> io::Result<()> {
-    let temporary = data_dir.join(format!("{FILE}.tmp"));
-    let mut file = File::create(&temporary)?;
-    writeln!(file, "{}", mode.to_possible_value().expect("no mode is hidden").get_name())?;
-    file.sync_all()?;
-    fs::rename(temporary, data_dir.join(FILE))?;
-    File::open(data_dir)?.sync_all()
+    let text = format!("{}\n", mode.to_possible_value().expect("no mode is hidden").get_name());
+    Ok(replace_file(&RealFiles, &data_dir.join(FILE), text.as_bytes())?)
 }

@@ -11,6 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use tidemill_cluster::peer_rpc::{CallError, PeerRequest, PeerRpc, ServiceId};
 use tidemill_cluster::{BrokerId, ClusterView};
+use tidemill_core::background;
 use tidemill_core::level::Level;
 use tidemill_core::time::Clock;
 use tidemill_history::{Cluster, Export, History, HistoryFile, Replica, Status};
@@ -206,7 +207,7 @@ pub(crate) fn serve_copies(
             server.clean_up();
         }
     };
-    std::thread::Builder::new().name("history-cleanup".to_owned()).spawn(cleanup).map(drop)
+    background::spawn("history-cleanup", cleanup).map(drop)
 }
 
 impl Server {

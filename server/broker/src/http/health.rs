@@ -10,11 +10,12 @@ use tidemill_rest::{HealthStatus, TextSource};
 use tidemill_shard::disk_space::DiskGauges;
 use tidemill_shard::memory::MemoryGauges;
 
+use crate::backup::Maker;
 use crate::config::Config;
 use crate::start::loading::Loading;
 use crate::start::machine::Machine;
-use crate::start::{open_doors, plan};
-use tidemill_cluster::{ClusterView, ViewTopology};
+use crate::start::{DataDirectory, open_doors, plan};
+use tidemill_cluster::{ClusterView, Problem, ViewTopology};
 
 /// The partitions without a leader, and the number of all partitions. This includes topics that the catalog has
 /// created and this broker has not opened yet.
@@ -47,19 +48,34 @@ fn assess(
     (status, HealthStatus { is_live: serves, is_ready: serves && leaderless < partitions })
 }
 
+/// The source of `/metrics`.
+pub(crate) fn metrics(view: Arc<ClusterView>, registry: Registry) -> TextSource<()> {
+    let help = "1 while the broker has a problem of this kind. /health and `tidemill status` describe it.";
+    let gauges =
+        Problem::ALL.map(|kind| (kind, registry.gauge("tidemill_problem", help, &[("kind", kind.name())])));
+    Arc::new(move |out| {
+        let problems = view.problems().list();
+        gauges.iter().for_each(|(kind, gauge)| gauge.set(problems.contains_key(kind).into()));
+        registry.render(out);
+    })
+}
+
 /// The source of `/health` and `/health/ready`.
 pub(crate) fn health(
-    (config, machine): (&Config, &Machine),
+    (config, machine, directory): (&Config, &Machine, &DataDirectory),
     topology: ViewTopology,
     registry: Registry,
     loading: Loading,
-    history: Option<tidemill_history::History>,
+    (history, maker): (Option<tidemill_history::History>, Arc<Maker>),
 ) -> TextSource<HealthStatus> {
     let (disk, memory) = (DiskGauges::register(&registry), MemoryGauges::register(&registry));
     let io = machine.backend_name();
     let diagnosis = machine.io.probe.diagnosis.clone();
     let method = format!("{:?}", machine.method());
     let may_lose = config.may_lose;
+    let has_backups = config.backup.is_some();
+    // A directory from an earlier start knows at least the topics of that time.
+    let needs_catalog = directory.identity().is_candidate();
     let time_zone = config.time_zone.zone.to_string();
     let (auth, has_tls) = (config.security.method().name(), config.security.tls.is_some());
     let is_one_of_several = {
@@ -77,8 +93,18 @@ pub(crate) fn health(
         let lacks_memory = memory.is_full.get() != 0;
         let lacks_disk = refuses || !lacking.is_empty() || !full_brokers.is_empty();
         let copying = history.as_ref().map(|history| history.copying()).unwrap_or_default();
-        let is_limited = lacks_disk || lacks_memory || !not_following.is_empty() || !copying.is_empty();
-        let (status, health) = assess(topology.is_healthy(), is_limited, leaderless.len(), partition_count);
+        let problems = topology.0.problems().list();
+        // Scripts wait for `UP` before they send requests, which a failing backup store does not affect.
+        let has_problem = problems.keys().any(|kind| !matches!(kind, Problem::Backups | Problem::LogArchive));
+        let problems: Vec<_> = problems
+            .into_iter()
+            .map(|(kind, message)| json!({"kind": kind.name(), "message": message}))
+            .collect();
+        let is_limited =
+            lacks_disk || lacks_memory || !not_following.is_empty() || !copying.is_empty() || has_problem;
+        let (status, mut health) =
+            assess(topology.is_healthy(), is_limited, leaderless.len(), partition_count);
+        health.is_ready &= !needs_catalog || topology.0.topic_directory().is_complete();
         let loading = loading.percents().into_iter();
         let loading: Vec<_> =
             loading.map(|(partition, percent)| json!({"partition": partition, "percent": percent})).collect();
@@ -94,6 +120,8 @@ pub(crate) fn health(
             "memory_budget_bytes": memory.budget.get(), "memory_use_bytes": memory.uses().collect::<BTreeMap<_, _>>(),
             "rows_on_disk_bytes": memory.cold().collect::<BTreeMap<_, _>>(),
             "auth": auth, "tls": has_tls, "open_to_network": open,
+            "cluster_id": topology.0.founded_id().map(|id| format!("{id:016x}")), "problems": problems,
+            "backups": has_backups.then(|| maker.monitor.recoverability()),
         });
         out.push_str(&json.to_string());
         health

@@ -2,8 +2,9 @@
 
 pub(crate) mod backups;
 mod cluster;
+pub(crate) mod config;
 mod failover;
-mod health;
+pub(crate) mod health;
 pub(crate) mod loggers;
 mod members;
 mod records;

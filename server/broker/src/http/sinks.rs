@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use tidemill_auth::declare::*;
+use tidemill_cluster::MetadataError;
 use tidemill_exporters::Exporters;
 use tidemill_history::History;
 use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
@@ -13,10 +14,10 @@ const PAUSE_SECONDS_DEFAULT: u64 = 3600;
 
 pub(crate) fn declare(routes: &mut Routes, sinks: &Arc<Exporters>, history: &Option<History>) {
     // Every route responds with the list.
-    let with = |change: fn(&Exporters, &AdminRequest) -> Result<(), String>| {
+    let with = |change: fn(&Exporters, &AdminRequest) -> Result<(), MetadataError>| {
         let (sinks, history) = (sinks.clone(), history.clone());
         move |request: &AdminRequest| -> HttpResult {
-            change(&sinks, request).map_err(|error| HttpResponse::error(400, error))?;
+            change(&sinks, request).map_err(super::config::refusal)?;
             let usage = history.as_ref().and_then(|history| history.usage().ok()).map(|usage| {
                 json!({"bytes": usage.bytes, "bytesMax": usage.bytes_max, "days": usage.days, "daysMax": usage.days_max})
             });
@@ -72,15 +73,16 @@ pub(crate) fn declare(routes: &mut Routes, sinks: &Arc<Exporters>, history: &Opt
         .audit(AuditKind::admin(Update));
 }
 
-fn add(sinks: &Exporters, request: &AdminRequest) -> Result<(), String> {
+fn add(sinks: &Exporters, request: &AdminRequest) -> Result<(), MetadataError> {
     let settings = serde_json::from_slice(&request.body)
         .map_err(|error| format!("the body is not valid JSON: {error}"))?;
     sinks.add(&request.parameter, settings)
 }
 
-fn pause(sinks: &Exporters, request: &AdminRequest) -> Result<(), String> {
+fn pause(sinks: &Exporters, request: &AdminRequest) -> Result<(), MetadataError> {
     let seconds =
         request.query.number("seconds").ok().filter(|_| request.query.names().all(|name| name == "seconds"));
-    let seconds = seconds.ok_or("seconds must be an integer")?.unwrap_or(PAUSE_SECONDS_DEFAULT);
+    let seconds =
+        seconds.ok_or_else(|| "seconds must be an integer".to_owned())?.unwrap_or(PAUSE_SECONDS_DEFAULT);
     sinks.pause(&request.parameter, Duration::from_secs(seconds))
 }

@@ -61,10 +61,10 @@ impl<'a> Tail<'a> {
         while let Some(entry) = reader.next()? {
             let records = compact::expand(entry.records());
             let mut rest = &*records;
+            self.unread +=
+                next_position.map_or(0, |expected| (entry.header.first_position - expected).max(0));
+            next_position = entry.header.next_position();
             while let Ok((record, length)) = RecordView::read(rest) {
-                let position = record.header.position;
-                self.unread += next_position.map_or(0, |expected| (position - expected).max(0));
-                next_position = Some(position + 1);
                 self.look(partition.get(), &record, &rest[..length]);
                 rest = &rest[length..];
             }

@@ -13,6 +13,8 @@ use super::ClusterRoutes;
 
 /// Timeout for the brokers to persist the new feature level.
 const AGREEMENT_TIME: Duration = Duration::from_secs(20);
+/// How long an obstacle must last. Gossip takes a moment to settle after the last broker has restarted.
+const GOSSIP_TIME: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl ClusterRoutes {
@@ -23,6 +25,7 @@ impl ClusterRoutes {
             let (version, agreed) = (env!("CARGO_PKG_VERSION").to_owned(), view.level().get());
             return Some(Release {
                 has_changes: view.map().placement_change() > 0,
+                candidate: view.candidate(),
                 version,
                 known: Level::LATEST,
                 agreed,
@@ -57,7 +60,13 @@ impl ClusterRoutes {
                 Some(_) => None,
             }
         };
-        brokers.into_iter().filter_map(obstacle).collect()
+        // The new formats would not let its replicas found it, because they have no claims.
+        let is_unfounded = |partition: &u32| view.leaders().leader(*partition).is_none();
+        let topics = view.catalog().topics();
+        let added = topics.iter().filter(|topic| !topic.is_deleted()).flat_map(|topic| topic.range());
+        let unfounded =
+            added.filter(is_unfounded).map(|partition| format!("partition {partition} has not started"));
+        brokers.into_iter().filter_map(obstacle).chain(unfounded).collect()
     }
 
     /// Switches all brokers to the newest formats, and waits until they have.
@@ -66,7 +75,12 @@ impl ClusterRoutes {
         let clock = Clock::system();
         let began_ns = clock.monotonic_ns();
         if view.level().get() < newest {
-            let obstacles = self.obstacles();
+            let mut obstacles = self.obstacles();
+            while !obstacles.is_empty() && Duration::from_nanos(clock.monotonic_ns() - began_ns) < GOSSIP_TIME
+            {
+                std::thread::sleep(POLL_INTERVAL);
+                obstacles = self.obstacles();
+            }
             if !obstacles.is_empty() {
                 return Err(format!(
                     "cannot finish the upgrade: {}; all brokers must run Tidemill {newest} or later",

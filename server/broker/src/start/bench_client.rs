@@ -11,7 +11,7 @@ use tidemill_core::wake::Sleeper;
 
 use super::data_directory::DataDirectory;
 use super::running::Running;
-use super::{advertised_address, logging, machine, new_cluster_id, wanted};
+use super::{advertised_address, founding, logging, machine, wanted};
 use crate::config::{Config, Settings};
 
 /// The visiting broker, and the rings to and from its only shard.
@@ -37,7 +37,7 @@ impl BenchClient {
         let settings = Settings { shards: Some(1), gateway_threads: Some(1), ..settings };
         let config: Config = settings.resolve().map_err(|error| bad(error.to_string()))?;
         logging::install(&config.log, config.log_format).map_err(bad)?;
-        let directory = DataDirectory::open(&config.data_dir, &wanted(&config), 1, new_cluster_id())
+        let directory = DataDirectory::open(&config.data_dir, &wanted(&config), 1, founding::random())
             .map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
         if !directory.hosted().is_empty() {
             return Err(bad(

@@ -40,8 +40,6 @@ pub type Part = (PeerRouting, ShardClusterState, Receiver<ClusterRequest>);
 pub struct Clustering {
     /// What is known of the cluster.
     pub view: Arc<ClusterView>,
-    /// Receives the id of a restored cluster with this broker's name and settings.
-    pub discovery: Discovery,
     /// By shard; empty for a broker alone.
     parts: Vec<Option<Part>>,
     handoffs: Vec<Handoff>,
@@ -52,10 +50,10 @@ pub struct Clustering {
 }
 
 /// Brokers that disagree on the shape of the cluster must not find each other.
-fn with_shape(id: u64, identity: &Identity) -> u64 {
+fn shape_id(identity: &Identity) -> u64 {
     let shape = [identity.cluster_size, identity.partitions, identity.replication_factor];
     let shape: Vec<u8> = shape.iter().flat_map(|figure| figure.to_le_bytes()).collect();
-    id ^ twox_hash::XxHash3_64::oneshot(&shape)
+    twox_hash::XxHash3_64::oneshot(&shape)
 }
 
 impl Clustering {
@@ -75,12 +73,14 @@ impl Clustering {
         let map = PartitionMap::with_placement(dealt, placement, identity.node_id, shard_count);
         directory.topics().iter().for_each(|topic| map.add(topic));
         let view = ClusterView::new(node, config.cluster.advertised_grpc_addr.clone(), map);
-        let view = Arc::new(view.with_cluster_id(identity.cluster_id).in_zone(config.cluster.zone.clone()));
+        let discovery = Discovery::new(cluster_id_of(&identity.cluster_name) ^ shape_id(identity));
+        let view = Arc::new(
+            view.with_cluster_id(identity.cluster_id, discovery).in_zone(config.cluster.zone.clone()),
+        );
         view.catalog().learn(directory.topics().iter().cloned());
         let (parts, handoffs, to_shards) = (Vec::new(), Vec::new(), Vec::new());
         let tls = config.cluster.peer_tls.as_ref().map(|files| files.load(node)).transpose()?;
-        let discovery = Discovery::new(with_shape(cluster_id_of(&identity.cluster_name), identity));
-        let mut clustering = Self { view, discovery, parts, handoffs, to_shards, tls, rpc: None };
+        let mut clustering = Self { view, parts, handoffs, to_shards, tls, rpc: None };
         if !directory.has_peers() {
             return Ok(clustering);
         }
@@ -99,7 +99,7 @@ impl Clustering {
             version: Release::own(clustering.view.level().get(), clustering.view.zone()),
         };
         let settings = GossipSettings {
-            cluster_id: with_shape(identity.cluster_id, identity),
+            shape_id: shape_id(identity),
             me,
             contacts: config.cluster.contact_points.clone(),
             known: members_file::load(directory.path()),
@@ -110,7 +110,7 @@ impl Clustering {
         for (shard, side) in sides.iter().enumerate() {
             let (waker, shards) = (side.sleeper.waker(), shard_count as u16);
             let hub = HubSettings::new(node, shard as u16, shards, identity.cluster_id, HUB_TENANT, seed);
-            let hub = HubSettings { discovery: clustering.discovery.clone(), ..hub };
+            let hub = HubSettings { discovery: clustering.view.discovery().clone(), ..hub };
             let wake = waker.clone();
             let (handoff, adoptions) = Handoff::new(move || wake.wake());
             let (transfers, wanted) = sync_channel(TRANSFER_COUNT_MAX);
@@ -161,7 +161,7 @@ impl Clustering {
             return Ok(None);
         }
         let settings = ListenerSettings::new(self.view.node(), identity.cluster_id, HUB_TENANT);
-        let settings = ListenerSettings { discovery: self.discovery.clone(), ..settings };
+        let settings = ListenerSettings { discovery: self.view.discovery().clone(), ..settings };
         let view = self.view.clone();
         let shard_of = Box::new(move |partition| view.map().shard_of(partition) as u16);
         let handoffs = std::mem::take(&mut self.handoffs);

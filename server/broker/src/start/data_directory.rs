@@ -3,7 +3,7 @@
 //! ```text
 //! <data-dir>/lock            held by the running broker (flock)
 //!            tidemill.toml   formats, cluster id, partition count, the broker's place in its cluster: written at the
-//!                            first start, when the cluster agrees on newer formats, and when it turns out to be restored
+//!                            first start, while the cluster and its partitions are founded, and for newer formats
 //!            cluster.toml    how brokers and the places of partitions have changed since
 //!            topics.toml     the topics beside the default one that were brought up
 //!            io-method.toml  the durable step that calibration chose (journal)
@@ -11,15 +11,17 @@
 //! ```
 
 use std::fs::{self, File, TryLockError};
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tidemill_shard::partition_path;
 
 use tidemill_cluster::Topic;
-use tidemill_core::io::disable_copy_on_write;
+use tidemill_cluster::founding::{FoundingRecord, storable};
+use tidemill_core::io::{RealFiles, disable_copy_on_write, replace_file};
 use tidemill_core::level::Level;
 
 use tidemill_cluster::{
@@ -135,7 +137,7 @@ pub struct Identity {
     /// The formats of the data.
     #[serde(rename = "format", with = "stored_level")]
     pub level: Level,
-    /// Names this cluster's log entries.
+    /// The cluster's ID; that of its name while the directory is a candidate.
     pub cluster_id: u64,
     /// How many partitions the cluster has.
     pub partitions: u32,
@@ -154,9 +156,12 @@ pub struct Identity {
     /// It was added to a cluster that ran: nothing was founded with this directory.
     #[serde(default)]
     pub joined: bool,
-    /// The cluster was restored from a backup. Release 0.2 does not write this: see [`Identity::is_restored`].
+    /// The cluster was restored from a backup.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub restored: bool,
+    /// Its part in founding. Releases up to 0.3 do not write this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub founding: Option<FoundingRecord>,
 }
 
 fn one() -> u32 {
@@ -165,7 +170,7 @@ fn one() -> u32 {
 
 impl Identity {
     /// For a first start.
-    fn new(wanted: &Wanted, fallback: u32, cluster_id: u64) -> Result<Self, DataDirectoryError> {
+    fn new(wanted: &Wanted, fallback: u32, random: u64) -> Result<Self, DataDirectoryError> {
         let cluster_size = wanted.cluster_size.unwrap_or(1);
         if wanted.joins && wanted.cluster_size.is_none() {
             return Err(DataDirectoryError::JoinsNobody);
@@ -176,12 +181,11 @@ impl Identity {
         }
         let unnamed = if cluster_size > 1 { CLUSTER_NAME_DEFAULT } else { "" };
         let cluster_name = wanted.cluster_name.clone().unwrap_or_else(|| unnamed.to_owned());
-        // Founders need an id that they all can derive. A single broker must not take another log for its own, above all
-        // that of the cluster which grew from it before it lost its disk.
-        let is_derived = is_one_of_several || !(cluster_name.is_empty() || wanted.accepts_peers);
-        let cluster_id = if is_derived { cluster_id_of(&cluster_name) } else { cluster_id };
-        // Brokers of several releases could found a cluster: it agrees on its formats when it has met.
-        let level = if is_one_of_several { Level::RELEASE_0_1 } else { Level::LATEST };
+        // A broker with peers may have lost its disk, and its cluster may use the formats of any release.
+        let (level, cluster_id, founding) = match is_one_of_several || wanted.accepts_peers {
+            true => (Level::RELEASE_0_1, cluster_id_of(&cluster_name), FoundingRecord::of_candidate(random)),
+            false => (Level::LATEST, storable(random), FoundingRecord::of_founder()),
+        };
         let identity = Self {
             level,
             cluster_id,
@@ -192,6 +196,7 @@ impl Identity {
             cluster_name,
             joined: wanted.joins,
             restored: false,
+            founding: Some(founding),
         };
         identity.check()?;
         Ok(identity)
@@ -206,10 +211,9 @@ impl Identity {
         Ok(())
     }
 
-    /// Whether the cluster was restored from a backup. Only then does its id differ from the one of its name.
-    pub fn is_restored(&self) -> bool {
-        self.restored
-            || (!self.cluster_name.is_empty() && self.cluster_id != cluster_id_of(&self.cluster_name))
+    /// Whether the directory belongs to no cluster yet.
+    pub fn is_candidate(&self) -> bool {
+        self.founding.as_ref().is_some_and(|it| it.candidate.is_some())
     }
 
     /// Which brokers hold which partitions.
@@ -241,12 +245,14 @@ impl Identity {
 pub struct DataDirectory {
     path: PathBuf,
     identity: Identity,
+    /// The current contents of `tidemill.toml`.
+    stored: Mutex<Identity>,
     placement: ReplicaPlacement,
     /// Topics beside the default one that were brought up in an earlier life.
     topics: Vec<Topic>,
     is_new: bool,
     has_peers: bool,
-    lock: File,
+    _lock: File,
 }
 
 fn unusable(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> DataDirectoryError {
@@ -257,8 +263,8 @@ fn unusable(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Data
 impl DataDirectory {
     /// Takes the directory, making it when it is new.
     ///
-    /// `fallback` is the partition count of a new directory when none is asked for, `cluster_id` the id of a new one
-    /// that has no name to derive it from.
+    /// `fallback` is the partition count of a new directory when none is asked for, and `random` its source of
+    /// identity.
     ///
     /// # Errors
     /// [`DataDirectoryError`]; nothing is changed then.
@@ -266,14 +272,14 @@ impl DataDirectory {
         path: &Path,
         wanted: &Wanted,
         fallback: u32,
-        cluster_id: u64,
+        random: u64,
     ) -> Result<Self, DataDirectoryError> {
         make_durable(path).map_err(unusable("create the data directory", path))?;
         let lock = Self::lock(path)?;
         if path.join(RESTORING).exists() {
             return Err(DataDirectoryError::HalfRestored(path.to_path_buf()));
         }
-        Self::open_locked(path, lock, wanted, fallback, cluster_id)
+        Self::open_locked(path, lock, wanted, fallback, random)
     }
 
     /// Makes the directory of a broker whose data is about to be restored.
@@ -282,7 +288,7 @@ impl DataDirectory {
     /// [`DataDirectoryError`].
     pub(super) fn create(path: &Path, identity: &Identity) -> Result<Self, DataDirectoryError> {
         let lock = Self::lock(path)?;
-        Self::write(path, &path.join("tidemill.toml"), identity)?;
+        Self::write(path, identity)?;
         Self::open_locked(path, lock, &Wanted::default(), 1, 0)
     }
 
@@ -291,7 +297,7 @@ impl DataDirectory {
         lock: File,
         wanted: &Wanted,
         fallback: u32,
-        cluster_id: u64,
+        random: u64,
     ) -> Result<Self, DataDirectoryError> {
         // A killed process may have left files under names that were never flushed. What follows rests on them.
         flush_names(path).map_err(unusable("flush", path))?;
@@ -302,8 +308,8 @@ impl DataDirectory {
         let identity = match fs::read_to_string(&notes) {
             Ok(text) => Self::parse(&notes, &text)?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                let identity = Identity::new(wanted, fallback, cluster_id)?;
-                Self::write(path, &notes, &identity)?;
+                let identity = Identity::new(wanted, fallback, random)?;
+                Self::write(path, &identity)?;
                 identity
             }
             Err(error) => return Err(unusable("read", &notes)(error)),
@@ -328,10 +334,10 @@ impl DataDirectory {
         let broker_count_max = identity.cluster_size.max(placement.brokers_max());
         let topics = topics_file::load(path, identity.partitions, broker_count_max);
         let has_peers = identity.cluster_size > 1 || identity.joined || has_changed || wanted.accepts_peers;
-        let directory =
-            Self { path: path.to_path_buf(), identity, placement, topics, is_new, has_peers, lock };
+        let (path, stored) = (path.to_path_buf(), Mutex::new(identity.clone()));
+        let directory = Self { path, identity, stored, placement, topics, is_new, has_peers, _lock: lock };
         directory.remove_moved();
-        make_partitions(path, &directory.hosted())?;
+        make_partitions(&directory.path, &directory.hosted())?;
         Ok(directory)
     }
 
@@ -371,49 +377,32 @@ impl DataDirectory {
 
     fn parse(notes: &Path, text: &str) -> Result<Identity, DataDirectoryError> {
         let damaged = |message: String| DataDirectoryError::Damaged { path: notes.to_path_buf(), message };
-        let identity: Identity = toml::from_str(text).map_err(|error| damaged(error.message().to_owned()))?;
+        let mut identity: Identity =
+            toml::from_str(text).map_err(|error| damaged(error.message().to_owned()))?;
         identity.check().map_err(|error| damaged(error.to_string()))?;
+        // Release 0.2 has no flag for this, but only a restore gave its clusters an ID other than that of their name.
+        let (name, cluster_id) = (&identity.cluster_name, identity.cluster_id);
+        identity.restored |=
+            identity.founding.is_none() && !name.is_empty() && cluster_id != cluster_id_of(name);
         Ok(identity)
     }
 
-    /// Written aside, flushed, then renamed, so that a crash leaves all of it or nothing.
-    fn write(path: &Path, notes: &Path, identity: &Identity) -> Result<(), DataDirectoryError> {
-        let aside = notes.with_extension("new");
-        let text = toml::to_string(identity).expect("an identity is plain TOML");
-        let written = File::create(&aside).and_then(|mut file| {
-            file.write_all(text.as_bytes())?;
-            file.sync_all()?;
-            fs::rename(&aside, notes)?;
-            File::open(path)?.sync_all()
-        });
-        written.map_err(unusable("write", notes))
+    fn write(path: &Path, identity: &Identity) -> Result<(), DataDirectoryError> {
+        let (file, text) =
+            (path.join("tidemill.toml"), toml::to_string(identity).expect("an identity is plain TOML"));
+        let written = replace_file(&RealFiles, &file, text.as_bytes());
+        written.map_err(|error| unusable("write", &file)(io::Error::from_raw_os_error(error.errno)))
     }
 
-    /// Has releases that do not know these formats refuse the directory.
+    /// Changes `tidemill.toml` durably. [`DataDirectory::identity`] keeps its value.
     ///
     /// # Errors
     /// The disk fails.
-    pub fn raise_level(&self, level: Level) -> Result<(), DataDirectoryError> {
-        let identity = Identity { level, ..self.identity.clone() };
-        Self::write(&self.path, &self.path.join("tidemill.toml"), &identity)
-    }
-
-    /// Removes all replicas and makes the directory one of the restored cluster `cluster_id`. The broker must be stopped.
-    /// After a crash in between, the directory is empty and has its former id.
-    ///
-    /// # Errors
-    /// The disk fails.
-    pub(super) fn reset_for(&self, cluster_id: u64) -> Result<Self, DataDirectoryError> {
-        let (path, partitions) = (&self.path, self.path.join("partitions"));
-        if partitions.exists() {
-            fs::remove_dir_all(&partitions).map_err(unusable("remove", &partitions))?;
-        }
-        flush_names(path).map_err(unusable("flush", path))?;
-        let joined = self.identity.joined || self.identity.cluster_size == 1;
-        let identity = Identity { cluster_id, joined, restored: true, ..self.identity.clone() };
-        Self::write(path, &path.join("tidemill.toml"), &identity)?;
-        let lock = self.lock.try_clone().map_err(unusable("lock", path))?;
-        Ok(Self { is_new: self.is_new, ..Self::open_locked(path, lock, &Wanted::default(), 1, 0)? })
+    pub fn update(&self, change: impl FnOnce(&mut Identity)) -> Result<(), DataDirectoryError> {
+        let mut stored = self.stored.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut identity = stored.clone();
+        change(&mut identity);
+        Self::write(&self.path, &identity).map(|()| *stored = identity)
     }
 
     /// Whether the broker is part of a cluster, or may become one.
@@ -426,7 +415,7 @@ impl DataDirectory {
         self.is_new
     }
 
-    /// What was fixed at the first start.
+    /// The contents of `tidemill.toml` at the start. A running broker has the current cluster ID in its view.
     pub fn identity(&self) -> &Identity {
         &self.identity
     }

@@ -20,6 +20,7 @@ use super::machine::Machine;
 use super::no_thread;
 use super::sinks::Following;
 use crate::backup::{BrokerPart, Maker};
+use crate::cluster_settings::ClusterSettings;
 use crate::config::{Config, ConnectorKind};
 use crate::history::BrokerHistory;
 use crate::http::{ClusterRoutes, Records, backups, health, loggers, sinks, stages};
@@ -135,20 +136,25 @@ pub fn open(
     let partitions: Vec<Vec<u32>> = (0..map.shard_count()).map(of_default).collect();
     let threads = gateways.into_iter().map(|side| thread(side, &partitions)).collect();
     let topology = ViewTopology(view.clone());
-    let metrics = registry.clone();
     if let Some(rpc) = &rpc {
         backup.serve_peers(rpc).map_err(|error| no_thread("rpc-backup", &error))?;
     }
-    let documents = backup.documents.clone();
-    let maker = Maker::new(backup, view.clone(), rpc.clone());
+    let (documents, directory) = (backup.documents.clone(), backup.directory.clone());
+    let settings = ClusterSettings::start(config, (view.clone(), rpc.clone()), following.metadata.clone())
+        .map_err(|error| no_thread("settings", &error))?;
+    let maker = Maker::new(backup, view.clone(), rpc.clone(), Arc::clone(&settings), registry);
     if config.backup.is_some() {
-        maker.start_automatic(config).map_err(|error| no_thread("backup-auto", &error))?;
+        maker
+            .start_automatic(config.sends_log, following.archive_gaps.clone())
+            .and_then(|()| maker.start_monitor(config.sends_log, registry))
+            .map_err(|error| no_thread("backup", &error))?;
     }
     let mut routes = Routes::default();
     cluster.declare(&mut routes);
     backups::declare(&mut routes, &maker);
     super::standby::declare_if_promoted(&mut routes, config, view, clock)?;
     loggers::declare(&mut routes);
+    crate::http::config::declare(&mut routes, &settings);
     sinks::declare(&mut routes, &following.exporters, &following.history);
     stages::declare(&mut routes, view.clone(), registry.clone());
 
@@ -163,8 +169,14 @@ pub fn open(
     let history = history.map(|local| HistorySearch::start(local, search_client)).transpose();
     let audit = audit.map(AuditSearch::start).transpose();
     let backends = Backends {
-        metrics: Arc::new(move |out| metrics.render(out)),
-        health: health((config, machine), topology.clone(), registry.clone(), loading.clone(), copying),
+        metrics: health::metrics(view.clone(), registry.clone()),
+        health: health(
+            (config, machine, &directory),
+            topology.clone(),
+            registry.clone(),
+            loading.clone(),
+            (copying, maker),
+        ),
         records: Arc::new(records),
         documents,
         history: history.map_err(|error| no_thread("rpc-history", &error))?.map(|search| search as _),

@@ -5,13 +5,13 @@
 //! SIGTERM ─▶ endpoints refuse new work and answer what they hold ─▶ shards flush ─▶ exit 0
 //! ```
 
-mod adoption;
 mod advertised_address;
 mod bench_client;
 mod clustering;
 mod connectors;
 mod data_directory;
 mod endpoints;
+mod founding;
 mod inspect;
 mod listeners;
 pub(crate) mod loading;
@@ -88,7 +88,7 @@ fn complain(fatal: &Fatal) -> ProcessCode {
 /// An upgrade that nobody finishes keeps clients from what is new.
 fn tell_old_formats(directory: &DataDirectory) {
     let level = directory.identity().level;
-    if level < Level::LATEST && !directory.is_new() {
+    if level < Level::LATEST && !directory.is_new() && !directory.identity().is_candidate() {
         tracing::warn!(
             "the data is still in the formats of release {level}, so a downgrade remains possible; run `tidemill cluster \
              upgrade` to check whether the upgrade can be finished"
@@ -113,7 +113,8 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
     config.security.check()?;
     let Some(watchdog) = standby::run_until_promoted(config, &signals, &supervisor)? else { return Ok(()) };
     let fallback = core_count().min(tidemill_core::limits::PARTITION_COUNT_MAX) as u32;
-    let directory = DataDirectory::open(&config.data_dir, &wanted(config), fallback, new_cluster_id())
+    founding::check_new_standalone(config)?;
+    let directory = DataDirectory::open(&config.data_dir, &wanted(config), fallback, founding::random())
         .map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
     // Before anything else can fail: the next start would not know that the directory is new.
     sinks::history_mode(config, &directory)?;
@@ -128,9 +129,7 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
     warn_of_unknown_zone(config);
     supervisor.status("replaying the log");
     let machine = Arc::new(machine::examine(config, directory.path(), running::shard_count(config))?);
-    let directory = adoption::rejoin_grown_cluster(config, directory, &machine)?;
-    let is_undecided = adoption::is_undecided(&directory);
-    let mut running = running::Running::start(config, &directory, &machine)?;
+    let running = running::Running::start(config, &directory, &machine)?;
     tracing::info!(
         grpc = %config.grpc_addr,
         http = %config.http_addr,
@@ -148,10 +147,6 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
     let endpoints = Endpoints::new(config, running.rest_address(), running.webhook_url());
     tracing::info!("the console is at {}/", endpoints.url(endpoints.http));
     on_ready(endpoints);
-    if is_undecided && let Some(cluster_id) = adoption::wait_for_cluster(&running, &signals, &supervisor) {
-        running.stop()?;
-        running = running::Running::start(config, &adoption::adopt(&directory, cluster_id)?, &machine)?;
-    }
     let signal = supervisor.wait(&signals, &running.pulse());
     supervisor.stopping();
     tracing::info!(?signal, "shutting down; refusing new requests and finishing pending ones");
@@ -195,10 +190,4 @@ fn wanted(config: &Config) -> Wanted {
         joins: config.cluster.joins,
         accepts_peers: config.cluster.accepts_peers,
     }
-}
-
-/// A number that names a new cluster: from the clock and the process, which is enough to tell two directories apart.
-fn new_cluster_id() -> u64 {
-    let time = tidemill_core::time::Clock::system().wall().ms() as u64;
-    (time << 20) ^ u64::from(std::process::id())
 }

@@ -82,7 +82,7 @@ pub(super) fn settings(plan: &Plan, replica: ReplicaSpec) -> PartitionSettings {
     let ReplicaSpec { partition, tenant, engine, consensus, .. } = replica;
     let identity = plan.directory.identity();
     assert!(tenant != HUB_TENANT || !plan.directory.has_peers(), "a shard has room for its connections");
-    let journal_identity = Identity { cluster: identity.cluster_id, partition };
+    let journal_identity = Identity { cluster: plan.view.cluster_id(), partition };
     let mut journal = Options::new(journal_identity, Token::new(tenant, 0));
     journal.method = plan.machine.method();
     journal.depth = plan.machine.calibration.depth;
@@ -115,7 +115,7 @@ pub(super) fn settings(plan: &Plan, replica: ReplicaSpec) -> PartitionSettings {
             compiled_bytes_max: compiled_bytes_max(plan),
             zone: plan.config.time_zone.zone,
             global_listeners: plan.config.global_listeners.clone(),
-            is_restored: identity.is_restored(),
+            is_restored: identity.restored || engine.is_restored,
             checks_webhooks: plan.config.checks_webhooks,
             has_unique_business_ids: plan.config.placement.has_unique_business_ids,
             ..engine

@@ -163,6 +163,7 @@ impl Restore {
             },
             joined: !begun.changes.is_empty() && self.node_id >= cluster_size,
             restored: true,
+            founding: None,
         };
         identity.check().map_err(|error| error.to_string())?;
         // After a change, the backup's own placement applies.

@@ -13,7 +13,7 @@ use tidemill_core::metrics::Registry;
 use tidemill_core::shard::{Shard, ShardConfig, ShardMetrics, StopHandle, allowed_cpus, spawn_pinned};
 use tidemill_core::time::Clock;
 use tidemill_gateway::GatewayHandle;
-use tidemill_net::{Discovery, ListenerThread};
+use tidemill_net::ListenerThread;
 use tidemill_shard::disk_space::{DiskGauges, DiskSpace};
 use tidemill_shard::memory::{MemoryBudget, MemoryWatch};
 use tidemill_shard::reconciler::Reconciler;
@@ -22,7 +22,6 @@ use tidemill_shard::{BrokerShard, Outbound, ShardOrder, Workload};
 
 use super::clustering::Clustering;
 use super::data_directory::DataDirectory;
-use super::listeners;
 use super::loading::{Loading, Receivers};
 use super::machine::{self, Machine};
 use super::metric_names::ALIASES;
@@ -31,13 +30,14 @@ use super::plan::{Plan, settings};
 use super::sinks::Following;
 use super::supervisor::Pulse;
 use super::topics::{ShardWay, TopicStarter};
+use super::{founding, listeners};
 use crate::http::{ClusterRoutes, Records};
 use tidemill_cluster::peer_rpc::PeerRpc;
 
 use crate::backup::{BrokerPart, HistoryBackup};
 use crate::config::{Config, core_count};
 use crate::history::HistoryPeers;
-use tidemill_cluster::ClusterView;
+use tidemill_cluster::{ClusterView, MetadataWriter};
 use tidemill_partition::JobTypes;
 use tidemill_partition::snapshot::Helper;
 
@@ -49,7 +49,6 @@ pub struct Running {
     endpoints: Option<GatewayHandle>,
     connectors: Option<Connectors>,
     view: Arc<ClusterView>,
-    discovery: Discovery,
     /// The peer port, while it is open.
     peer_port: Option<ListenerThread>,
     topics: TopicStarter,
@@ -81,11 +80,6 @@ impl Running {
         &self.view
     }
 
-    /// The id of another cluster with this broker's name and settings, if one has been in contact.
-    pub(super) fn other_cluster_id(&self) -> Option<u64> {
-        self.discovery.other_cluster_id()
-    }
-
     /// What grows while the shards do their turns.
     pub(super) fn pulse(&self) -> Pulse {
         let shards = (0..self.shards.len()).filter_map(ShardId::new);
@@ -114,6 +108,7 @@ impl Running {
     ) -> Result<Self, Fatal> {
         let (mut running, inside) = Self::start_inside(config, directory, machine)?;
         let Inside { gateways, routes, clock, registry, records, following, rpc, loading, backup } = inside;
+        founding::wait_for_sole_founder(directory, &running.view, &clock);
         let common = (&clock, &registry);
         let endpoints = listeners::open(
             config,
@@ -137,7 +132,7 @@ impl Running {
         directory: &Arc<DataDirectory>,
         machine: &Arc<Machine>,
     ) -> Result<(Self, Inside), Fatal> {
-        let shard_count = shard_count(config);
+        let (shard_count, founding) = (shard_count(config), founding::examine(config, directory)?);
         let (clock, registry) = (Clock::system(), Registry::with_aliases(ALIASES));
         let (gateways, shard_sides) = wire(config.gateway_threads, shard_count)?;
         let mut clustering = Clustering::new(config, directory, &shard_sides, (&clock, &registry))?;
@@ -154,7 +149,6 @@ impl Running {
             memory: MemoryBudget::new(config.memory_bytes, shard_count, &registry),
             job_types: JobTypes::default(),
         };
-        let founding = super::topics::founding(directory);
         let (reconciler, replicas) = Reconciler::start(view.clone(), founding);
         let partitions: Vec<_> = replicas.into_iter().map(|it| (it.shard, settings(&plan, it))).collect();
         let (mut shards, mut orders) = (Vec::new(), Vec::new());
@@ -167,7 +161,11 @@ impl Running {
             shards.push(start_shard(&plan, number, side, &mut clustering, (own, taken))?);
         }
         let peers = HistoryPeers { view: view.clone(), rpc: clustering.rpc.clone() };
-        let following = Following::start(config, directory, peers, (&clock, &registry))?;
+        let to_catalog = orders[view.map().shard_of(1)].clone();
+        // The writer repeats a command that is lost.
+        let submit = move |command| drop(to_catalog.send(ShardOrder::PutMetadata(command)));
+        let metadata = MetadataWriter::new(view.clone(), submit, clock.clone());
+        let following = Following::start(config, directory, (peers, metadata), (&clock, &registry))?;
         let records = Records::new(Vec::new(), view.clone(), &registry);
         let receivers =
             Receivers { shards: orders.clone(), records: records.clone(), following: following.clone() };
@@ -176,7 +174,7 @@ impl Running {
         let backup = BrokerPart::new(
             config.backup.clone(),
             orders,
-            directory.clone(),
+            (directory.clone(), view.clone()),
             records.clone(),
             HistoryBackup::new(following.clone(), view.level().clone()),
             crate::documents::start(config, directory, &view, (&clock, &registry))?,
@@ -195,7 +193,6 @@ impl Running {
             endpoints: None,
             connectors: None,
             view,
-            discovery: clustering.discovery,
             peer_port,
             topics,
             following: following_too,

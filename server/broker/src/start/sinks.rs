@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidemill_backup::{ARCHIVE_INTERVAL, log_archiver};
+use tidemill_backup::{ARCHIVE_INTERVAL, ArchiveGaps, log_archiver};
+use tidemill_cluster::MetadataWriter;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::io::{BackendChoice, open_io};
 use tidemill_core::metrics::Registry;
@@ -38,6 +39,8 @@ pub(crate) struct Following {
     /// Who changed what, where clients log in.
     pub(crate) audit: Option<Arc<AuditReplication<AuditLog>>>,
     pub(crate) search_client: Arc<PeerClient>,
+    pub(crate) metadata: MetadataWriter,
+    pub(crate) archive_gaps: ArchiveGaps,
 }
 
 /// Log of a partition that may wait for one of those who follow it, bytes.
@@ -60,7 +63,7 @@ impl Following {
     pub(super) fn start(
         config: &Config,
         directory: &DataDirectory,
-        peers: HistoryPeers,
+        (peers, metadata): (HistoryPeers, MetadataWriter),
         (clock, registry): (&Clock, &Registry),
     ) -> Result<Self, Fatal> {
         let (wanted, held_count) = (&config.history, peers.view.map().held_count());
@@ -78,7 +81,7 @@ impl Following {
             .map_err(|error| Fatal::new(ExitCode::Machine, format!("cannot initialize file I/O: {error}")))?;
         let with_states = |history: &History| {
             let sink = Arc::new(history.clone());
-            WithStates::new(sink, io.files(), &config.data_dir, directory.identity().cluster_id)
+            WithStates::new(sink, io.files(), &config.data_dir, peers.view.clone())
         };
         let setup = |history: &History| Setup {
             name: HISTORY.into(),
@@ -87,10 +90,10 @@ impl Following {
             on_lag: if choice == HistoryChoice::Full { OnLag::Refuse } else { OnLag::Skip },
             flush_after: HISTORY_FLUSH_AFTER,
         };
+        let archive_gaps = ArchiveGaps::default();
         let archiver = config.backup.clone().filter(|_| config.sends_log).map(|store| {
-            let cluster = (peers.view.clone(), directory.identity().cluster_id);
             log_archiver(
-                cluster,
+                (peers.view.clone(), archive_gaps.clone()),
                 Box::new(move || store.open()),
                 (ARCHIVE_INTERVAL, share),
                 (clock.clone(), registry),
@@ -109,6 +112,8 @@ impl Following {
             allowed_directories: config.sink_directories.clone(),
             masks: wanted.masks.clone(),
             history: history.clone(),
+            is_promoted: super::standby::is_promoted(&config.data_dir)?,
+            metadata: metadata.clone(),
             log_bytes: share.min(SINK_LOG_BYTES_MAX),
         };
         let exporters =
@@ -121,7 +126,7 @@ impl Following {
             AuditReplication::start(Arc::new(log), Arc::clone(&search_client))
         });
         let audit = audit.transpose().map_err(|error| no_thread("audit", &error))?;
-        Ok(Self { sinks, history, exporters, audit, search_client })
+        Ok(Self { sinks, history, exporters, audit, search_client, metadata, archive_gaps })
     }
 
     /// Follows the logs of partitions. A sink that gets no thread is told and missed; the partition goes on.

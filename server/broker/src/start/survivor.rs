@@ -74,16 +74,6 @@ impl Survivor {
         })
     }
 
-    /// Whether any replica has taken part in its group.
-    pub(super) fn has_term(&self) -> Result<bool, String> {
-        for partition in self.directory.hosted() {
-            if self.with_replica(partition, |replica| replica.has_term())? {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
     /// Orders an empty copy to join the others.
     pub(super) fn order_rejoin(&self, partition: u32) -> Result<(), String> {
         self.with_replica(partition, |replica| replica.order_rejoin())

@@ -4,16 +4,18 @@ use std::sync::mpsc::Sender;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use tidemill_cluster::founding::FoundingRecord;
 use tidemill_cluster::{ReplicaPlacement, Topic, cluster_file, topics_file};
-use tidemill_core::exit::Fatal;
+use tidemill_core::background;
+use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::level::Level;
 use tidemill_core::wake::Waker;
 use tidemill_journal::JournalHandle;
 use tidemill_partition::PartitionSettings;
 use tidemill_shard::ShardOrder;
-use tidemill_shard::reconciler::{Environment, Founding, Progress, Reconciler, ReplicaSpec};
+use tidemill_shard::reconciler::{Environment, Membership, Progress, Reconciler, ReplicaSpec};
 
-use super::data_directory::{DataDirectory, make_partitions};
+use super::data_directory::{Identity, make_partitions};
 use super::loading::Receivers;
 use super::no_thread;
 use super::plan::{Plan, settings};
@@ -45,15 +47,6 @@ impl ShardWay {
     }
 }
 
-/// Examines a data directory before any replica is opened.
-pub(super) fn founding(directory: &DataDirectory) -> Founding {
-    let has_no_log = |partition: u32| {
-        let files = std::fs::read_dir(directory.partition_path(partition).join("journal"));
-        files.is_ok_and(|mut files| files.next().is_none())
-    };
-    Founding { joined: directory.identity().joined, is_empty: directory.hosted().into_iter().all(has_no_log) }
-}
-
 /// The thread.
 pub struct TopicStarter {
     thread: JoinHandle<()>,
@@ -66,15 +59,13 @@ impl TopicStarter {
     /// The thread cannot be created.
     pub(super) fn start(reconciler: Reconciler, plan: Plan, receivers: Receivers) -> Result<Self, Fatal> {
         let broker = Broker { plan, receivers };
-        let thread = std::thread::Builder::new().name("topics".into()).spawn(move || broker.run(reconciler));
+        let thread = background::spawn("topics", move || broker.run(reconciler));
         Ok(Self { thread: thread.map_err(|error| no_thread("topics", &error))? })
     }
 
     /// Waits for the thread to finish, after the catalog was closed.
     pub fn join(self) {
-        if self.thread.join().is_err() {
-            tracing::warn!("the thread that starts topics panicked");
-        }
+        self.thread.join().expect("a panic ends the process");
     }
 }
 
@@ -84,6 +75,10 @@ struct Broker {
 }
 
 impl Broker {
+    fn update(&self, change: impl FnOnce(&mut Identity)) -> Result<(), String> {
+        self.plan.directory.update(change).map_err(|error| error.to_string())
+    }
+
     fn run(mut self, mut reconciler: Reconciler) {
         loop {
             let pause = match reconciler.step(&mut self) {
@@ -103,8 +98,31 @@ impl Broker {
 }
 
 impl Environment for Broker {
+    fn now_ns(&self) -> u64 {
+        self.plan.clock.monotonic_ns()
+    }
+
+    fn random(&mut self) -> u64 {
+        super::founding::random()
+    }
+
+    fn stop(&mut self, reason: String) {
+        Fatal::new(ExitCode::DataDirectory, reason).exit()
+    }
+
+    fn save_membership(&mut self, membership: &Membership) -> Result<(), String> {
+        let Membership { cluster_id, level, joined, record } = membership.clone();
+        self.update(|it| {
+            (it.cluster_id, it.level, it.joined, it.founding) = (cluster_id, level, joined, Some(record))
+        })
+    }
+
+    fn save_founding(&mut self, record: &FoundingRecord) -> Result<(), String> {
+        self.update(|identity| identity.founding = Some(record.clone()))
+    }
+
     fn save_level(&mut self, level: Level) -> Result<(), String> {
-        self.plan.directory.raise_level(level).map_err(|error| error.to_string())
+        self.update(|identity| identity.level = level)
     }
 
     fn save_placement(&mut self, placement: &ReplicaPlacement) -> Result<(), String> {

@@ -226,8 +226,11 @@ async fn activate(
         jobs: Vec<Job>,
     }
     let broker = &worker.context.broker;
-    let topology: Value = broker.json(Method::GET, "/v2/topology", Some(&topic.name), None).await?;
-    let cluster_id: Arc<str> = topology["clusterId"].as_str().unwrap_or_default().into();
+    let read_cluster_id = || async {
+        let topology: Value = broker.json(Method::GET, "/v2/topology", Some(&topic.name), None).await?;
+        Ok::<_, BrokerError>(Arc::<str>::from(topology["clusterId"].as_str().unwrap_or_default()))
+    };
+    let mut cluster_id = read_cluster_id().await?;
     let session = Arc::new(Session::default());
     loop {
         // A waiting activation reserves no permits, or idle topics would hold all of them.
@@ -244,6 +247,10 @@ async fn activate(
         let Activated { jobs } =
             broker.json(Method::POST, "/v2/jobs/activation", Some(&topic.name), Some(&request)).await?;
         on_success();
+        // A new broker has no cluster ID until it has founded or joined a cluster.
+        if cluster_id.is_empty() && !jobs.is_empty() {
+            cluster_id = read_cluster_id().await?;
+        }
         for mut job in jobs {
             (job.topic, job.cluster_id) = (topic.clone(), cluster_id.clone());
             let permit = worker.capacity.clone().try_acquire_owned().ok();

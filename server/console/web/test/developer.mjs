@@ -140,6 +140,16 @@ export async function developer() {
     await row("history").getByText("Running").waitFor();
   });
 
+  await step("backups and problems are shown", async () => {
+    const backups = { last_backup_ms: 1_800_000_000_000, restorable_ms: null };
+    const problems = [{ kind: "backups", message: "a scheduled backup has <b>failed</b>" }];
+    await page().route("**/health", (route) => route.fulfill({ json: { status: "DEGRADED", backups, problems } }));
+    await page().reload();
+    await page().getByText(problems[0].message).waitFor();
+    await page().locator('dt:text("Last backup") + dd time[datetime^="2027-01-15"]').waitFor();
+    await page().unroute("**/health");
+  });
+
   await step("a failing exporter is shown with its reason", async () => {
     const body = JSON.stringify({ type: "file", path: "out", "min-free-bytes": "1000TiB" });
     await fetch(`${url}sinks/archive`, { method: "POST", headers: { "content-type": "application/json" }, body });

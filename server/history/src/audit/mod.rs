@@ -18,6 +18,7 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread::JoinHandle;
 
 use tidemill_cluster::BrokerId;
+use tidemill_core::background;
 use tidemill_core::time::Clock;
 use tidemill_identity::audit::{AuditWriter, Entry};
 use tidemill_search::limits::SEARCH_WAIT_MAX;
@@ -56,8 +57,7 @@ impl AuditLog {
         let (path, gate, lost) = (folder.join(FILE), Arc::new(Gate::default()), Arc::default());
         let (orders, taken) = sync_channel(AUDIT_WAITING_MAX);
         let writer = Writer::new(path.clone(), broker, Arc::clone(&gate), Arc::clone(&lost));
-        let thread = std::thread::Builder::new().name("audit".to_owned());
-        let writer = Some(thread.spawn(move || writer.run(&taken))?);
+        let writer = Some(background::spawn("audit", move || writer.run(&taken))?);
         Ok(Self { path, gate, clock, orders: Some(orders), writer, lost })
     }
 

@@ -142,8 +142,10 @@ impl Projector {
 
     /// A synthetic key for a row without one. It is derived from the record's position, so replicas agree on it.
     fn key_of(&self, header: &RecordHeader, number: usize) -> i64 {
-        let first =
-            (i64::from(self.partition) << KEY_PARTITION_SHIFT) + header.position * KEYS_PER_POSITION as i64;
+        // A position can exceed the key's bits once a recovery has made it jump.
+        let counter =
+            header.position.wrapping_mul(KEYS_PER_POSITION as i64) & ((1 << KEY_PARTITION_SHIFT) - 1);
+        let first = (i64::from(self.partition) << KEY_PARTITION_SHIFT) + counter;
         if number < KEYS_PER_POSITION {
             return first + number as i64;
         }

@@ -10,6 +10,7 @@ use rustls::pki_types::CertificateDer;
 use serde::Deserialize;
 use serde_json::Value;
 use thiserror::Error;
+use tidemill_core::background;
 use tidemill_core::time::Clock;
 use tokio::sync::watch;
 
@@ -170,8 +171,9 @@ impl Provider {
             clock,
         });
         let weak = Arc::downgrade(&provider);
-        let thread = std::thread::Builder::new().name("identity-keys".into());
-        thread.spawn(move || refresh_keys(&weak, &HttpClient::new(&tls, FETCH_TIME_MAX, 3), &requests))?;
+        background::spawn("identity-keys", move || {
+            refresh_keys(&weak, &HttpClient::new(&tls, FETCH_TIME_MAX, 3), &requests)
+        })?;
         Ok(provider)
     }
 

@@ -1,11 +1,10 @@
 //! A broker's durable copy of the directory, with which it authenticates clients while partition 1 is unavailable.
 
-use std::fs::{File, OpenOptions};
-use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use tidemill_core::io::{RealFiles, replace_private_file};
 
 use super::rows::{Entries, Snapshot};
 
@@ -33,10 +32,6 @@ pub(super) fn read(path: &Path) -> io::Result<(Snapshot, Option<Entries>)> {
 
 /// Replaces the copy atomically.
 pub(super) fn write(path: &Path, directory: &Snapshot, base: Option<&Entries>) -> io::Result<()> {
-    let temporary = path.with_extension("new");
-    let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
-    file.write_all(&serde_json::to_vec(&Contents { format: FORMAT, directory, base })?)?;
-    file.sync_all()?;
-    std::fs::rename(&temporary, path)?;
-    File::open(path.with_file_name("."))?.sync_all()
+    let bytes = serde_json::to_vec(&Contents { format: FORMAT, directory, base })?;
+    Ok(replace_private_file(&RealFiles, path, &bytes)?)
 }

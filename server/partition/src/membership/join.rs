@@ -9,7 +9,7 @@ use super::bootstrap::{Bootstrap, BootstrapMessage, BootstrapStep};
 use super::replica_state::{ReplicaState, ReplicaStatus};
 use super::seed::SeedCheck;
 use crate::consensus::hard_state_file::{Found, HardStateFile};
-use crate::{ConsensusSettings, Peers, ReplicaFrame};
+use crate::{ConsensusSettings, EmptyReplica, Peers, ReplicaFrame};
 
 /// Messages that wait for the end of the turn. Beyond that they are dropped, and asked for again.
 const MESSAGE_COUNT_MAX: usize = 64;
@@ -251,14 +251,19 @@ pub(crate) fn status_at_start(found: &Found, last: Index, consensus: &ConsensusS
         {
             amnesiac
         }
-        Found::Absent | Found::Nothing => ReplicaStatus::new(ReplicaState::Fresh, disk),
+        Found::Absent | Found::Nothing => match consensus.if_empty {
+            EmptyReplica::Founds => ReplicaStatus::new(ReplicaState::Member, disk),
+            EmptyReplica::Joins => amnesiac,
+            EmptyReplica::Asks => ReplicaStatus::new(ReplicaState::Fresh, disk),
+        },
         // There was a log when this was written.
         Found::State(vote) if last == Index::ZERO && vote.committed > Index::ZERO => amnesiac,
         Found::State(vote) => {
             let took_part = last > Index::ZERO || vote.state.term > Term::ZERO;
             let state = vote.status.state;
             // A fresh replica takes no part: amnesia was decided, and a crash came before that was durable.
-            let forgot = state == ReplicaState::Fresh && took_part;
+            let forgot =
+                state == ReplicaState::Fresh && (took_part || consensus.if_empty == EmptyReplica::Joins);
             // The leader may know that it has rejoined, which did not become durable here. A new disk number tells the
             // leader that it has to rejoin again.
             let forgets = forgot || state == ReplicaState::Amnesiac;

@@ -16,7 +16,7 @@ use crate::consistency_check::ConsistencyCheck;
 use crate::log::ReplicaLog;
 use crate::membership::replica_state::{ReplicaState, ReplicaStatus};
 use crate::membership::{JoinState, Membership, status_at_start};
-use crate::settings::{ConsensusSettings, PartitionSettings};
+use crate::settings::{ConsensusSettings, EmptyReplica, PartitionSettings};
 use crate::snapshot::{Restored, SnapshotDriver};
 use crate::spill::{BlockingSpill, Spill};
 use crate::state_machine::StateMachine;
@@ -69,6 +69,9 @@ impl Partition {
         let (hard_state, known, status) = open_hard_state(io, &reader, &report, &journal, applied)?;
         let is_forced = status.state == ReplicaState::Forced;
         let last = journal.last_index().get();
+        if consensus.if_empty == EmptyReplica::Founds && last == 0 && !is_alone {
+            tracing::info!(partition = id, "founded");
+        }
         // In a group of one all durable entries are committed, also when an operator has made it a group of one.
         let known_committed = if is_alone || is_forced { last } else { known.committed.get().min(last) };
         // Damaged entries, and everything behind them, are applied after their repair. Consensus knows of them before:
@@ -210,6 +213,11 @@ fn boot(
     #[cfg(feature = "sabotage")]
     (options.sabotage = crate::sabotage::of_consensus());
     let counts = matches!(status.state, ReplicaState::Member | ReplicaState::Forced);
+    let is_founding = status.state == ReplicaState::Member
+        && settings.if_empty == EmptyReplica::Founds
+        && !settings.is_alone()
+        && known.state == Default::default()
+        && replayed.log.last() == Index::ZERO;
     let boot = Boot {
         hard_state: known.state,
         log: replayed.log.clone(),
@@ -218,11 +226,14 @@ fn boot(
         configuration: replayed.configuration,
         suspect_tail: known.suspect_tail,
         damages: &replayed.damages,
-        amnesia: !counts,
+        amnesia: !counts || is_founding,
         incarnation: status.incarnation,
     };
     let mut raft = Raft::new(options, boot);
     raft.set_zones(&settings.zones);
+    if is_founding {
+        raft.found();
+    }
     if let Some((term, _)) = replayed.failover.filter(|(_, survivors)| survivors.contains(settings.node)) {
         raft.complete_failover(term);
     }

@@ -167,19 +167,6 @@ impl StoppedReplica<'_> {
         Ok(())
     }
 
-    /// Whether the replica has ever seen a term of its group. Reads only the hard state file.
-    ///
-    /// # Errors
-    /// The disk cannot be read.
-    pub fn has_term(&self) -> Result<bool, String> {
-        let vote = read_vote(&*self.files, self.directory, self.identity);
-        Ok(match vote.map_err(|error| self.told("cannot read the Raft state")(&error))? {
-            Found::State(vote) => vote.state.term > Term::ZERO,
-            Found::Lost => true,
-            Found::Absent | Found::Nothing => false,
-        })
-    }
-
     /// Orders a replica that has just been restored on `broker` to start a group of `members` with its log. Brokers count
     /// from 0. With other members it becomes their seed (`membership/seed.rs`).
     ///

@@ -61,7 +61,8 @@ impl ColdFileSettings {
     pub(super) fn create(&self, files: &dyn Files) -> Result<(u32, Vec<File>), IoError> {
         static TEMPORARY_COUNT: AtomicU32 = AtomicU32::new(0);
         let direct = self.direct;
-        let options = OpenOptions { write: true, create: true, exclusive: true, direct, dsync: false };
+        let options =
+            OpenOptions { write: true, create: true, exclusive: true, direct, ..OpenOptions::default() };
         for entry in files.list(&self.directory)? {
             self.last_number.fetch_max(file_number(&entry.name).unwrap_or(0), Ordering::Relaxed);
         }

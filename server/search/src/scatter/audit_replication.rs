@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tidemill_cluster::BrokerId;
 use tidemill_cluster::peer_rpc::{PeerRequest, ServiceId};
+use tidemill_core::background;
 use tidemill_core::level::Level;
 
 use super::{LocalAuditLog, PeerClient};
@@ -58,7 +59,7 @@ impl<L: LocalAuditLog> AuditReplication<L> {
         let Some(rpc) = &replication.peers.rpc else { return Ok(replication) };
         let (local, weak) = (Arc::clone(&replication.local), Arc::downgrade(&replication));
         rpc.serve(1, move |cursor| local.entries_after(cursor))?;
-        std::thread::Builder::new().name("audit-copy".to_owned()).spawn(move || {
+        background::spawn("audit-copy", move || {
             while weak.upgrade().map(|replication| replication.catch_up()).is_some() {
                 std::thread::sleep(INTERVAL);
             }

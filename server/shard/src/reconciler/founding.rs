@@ -1,34 +1,82 @@
-//! Decides whether a replica with an empty disk may found its group, or must wait until a leader adds it.
+//! Decides whether a replica without files founds its group, or must wait until a leader adds it.
+//!
+//! A broker's replicas of a partition range are founded once, by one disk. For the initial range, that is the disk with
+//! which the cluster was founded. For a later range, it is the disk whose claim the metadata store has committed. No replica
+//! has to ask another one, so a majority of them can start the partition.
+//!
+//! Until a cluster uses the formats of release 0.4, replicas ask each other instead (`EmptyReplica::Asks`).
 
-use tidemill_cluster::{ClusterView, Release};
-use tidemill_partition::ConsensusSettings;
+use std::collections::BTreeSet;
+
+use tidemill_cluster::founding::{Claim, FoundingRecord, storable};
+use tidemill_cluster::{ClusterView, METADATA_RESEND_INTERVAL, Metadata, Problem, Release, Topic, joined};
+use tidemill_core::level::Level;
+use tidemill_partition::{ConsensusSettings, EmptyReplica};
 use tidemill_raft::NodeId;
+use tidemill_record::value::{RECOVERY_ENTRY, founders_entry};
 
-/// The history of a data directory, as far as it matters for founding groups.
-#[derive(Clone, Copy, Debug, Default)]
+use super::{Environment, Reconciler};
+use crate::ShardOrder;
+
+/// The history of a data directory, as far as it matters for founding.
+#[derive(Clone, Debug, Default)]
 pub struct Founding {
-    /// The broker was added to a running cluster.
+    /// The record in the directory.
+    pub record: FoundingRecord,
+    /// The directory was created for a cluster that already existed.
     pub joined: bool,
-    /// The directory had no log when the process started. It is either new or the replacement of a lost one.
-    pub is_empty: bool,
+    /// The partitions that have files.
+    pub existing: BTreeSet<u32>,
+    /// Whether the broker has a peer port.
+    pub has_peers: bool,
+    /// The cluster ID that follows from the cluster's name.
+    pub default_id: u64,
+    /// Why a candidate must not found a cluster, although it was not started with `--join`.
+    pub refusal: Option<String>,
 }
 
 impl Founding {
-    /// Whether the partitions of a new topic may be opened. A broker that has lost its disk learns of a topic before it
-    /// learns of the topic's moves, and must not found a partition again that has gained members since.
-    pub(super) fn may_start_topics(self, view: &ClusterView) -> bool {
-        let is_single = view.map().distribution().broker_count() == 1 && !self.joined;
-        is_single || view.catalog().is_confirmed()
+    fn if_empty(&self, view: &ClusterView, partition: u32) -> EmptyReplica {
+        let catalog = view.catalog();
+        let is_initial = partition <= view.map().distribution().partition_count();
+        let is_claimed = |claim: Claim| match claim.first_partition {
+            1 => is_initial,
+            first => catalog.topics().iter().any(|it| it.first_partition == first && it.contains(partition)),
+        };
+        let has_claims = match catalog.is_confirmed() {
+            true => catalog.has_metadata(),
+            false => view.level().get() >= Level::RELEASE_0_4,
+        };
+        match self.record.claim {
+            Some(claim) if claim.is_granted && is_claimed(claim) => EmptyReplica::Founds,
+            _ if has_claims || (self.joined && is_initial) => EmptyReplica::Joins,
+            _ => EmptyReplica::Asks,
+        }
     }
 
-    /// Whether a replica may be opened. Several founders ask each other whether their group exists, but a sole founder
-    /// accepts commands immediately. With an empty directory, it therefore waits until it has either stored the changes
+    /// Whether this broker had the only replica of a partition, on a disk that is gone.
+    pub(super) fn is_lost(&self, view: &ClusterView, partition: u32) -> bool {
+        let map = view.map();
+        !self.existing.contains(&partition)
+            && self.if_empty(view, partition) == EmptyReplica::Joins
+            && map.members(partition) == [view.node() - 1]
+            && map.placement().former(partition).is_empty()
+    }
+
+    /// Whether a replica may be opened.
+    pub(super) fn may_open(&self, view: &ClusterView, partition: u32) -> bool {
+        self.record.candidate.is_none()
+            && !self.is_lost(view, partition)
+            && (self.if_empty(view, partition) != EmptyReplica::Asks || self.may_ask(view, partition))
+    }
+
+    /// A sole founder has nobody to ask. With an empty directory, it therefore waits until it has either stored the changes
     /// of the cluster, or heard of a majority of the initial brokers and of no change.
-    pub(super) fn may_open(self, view: &ClusterView, partition: u32) -> bool {
+    fn may_ask(&self, view: &ClusterView, partition: u32) -> bool {
         let (map, initial) = (view.map(), view.map().distribution());
         let is_sole_founder =
             !self.joined && initial.replication_factor() == 1 && partition <= initial.partition_count();
-        if !self.is_empty || !is_sole_founder || map.placement_change() > 0 {
+        if !self.existing.is_empty() || !is_sole_founder || map.placement_change() > 0 {
             return true;
         }
         let peers = view.peers();
@@ -39,16 +87,89 @@ impl Founding {
     }
 
     /// The founders and members that a replica opens with. The caller sets the random seed and the timeouts.
-    pub fn consensus(self, view: &ClusterView, partition: u32) -> ConsensusSettings {
+    pub fn consensus(&self, view: &ClusterView, partition: u32) -> ConsensusSettings {
         let node = |broker: u32| NodeId::new(u64::from(broker) + 1);
         let map = view.map();
         let founders: Vec<NodeId> = map.founders(partition).into_iter().map(node).collect();
         let members: Vec<NodeId> = map.members(partition).into_iter().map(node).collect();
-        let settings = ConsensusSettings::new(node(view.node() - 1), &founders, 0);
-        // Only the initial partitions are opened without the catalog. A broker that has rejoined with `--join` is still a
-        // founder of later ones.
+        let settings = ConsensusSettings {
+            if_empty: self.if_empty(view, partition),
+            ..ConsensusSettings::new(node(view.node() - 1), &founders, 0)
+        };
+        // Only the initial partitions are opened without the catalog. A broker that has joined is still a founder of later
+        // ones.
         let may_have_moved = self.joined && partition <= map.distribution().partition_count();
         let has_moved = may_have_moved || map.placement().has_moved(partition);
         if has_moved { settings.moved_to(&members) } else { settings }
+    }
+}
+
+impl Reconciler {
+    pub(super) fn store_founding(
+        &mut self,
+        record: FoundingRecord,
+        environment: &mut impl Environment,
+    ) -> Result<(), String> {
+        if record != self.founding.record {
+            environment.save_founding(&record)?;
+            self.founding.record = record;
+        }
+        Ok(())
+    }
+
+    pub(super) fn store_claim(
+        &mut self,
+        claim: Option<Claim>,
+        environment: &mut impl Environment,
+    ) -> Result<(), String> {
+        self.store_founding(FoundingRecord { claim, ..self.founding.record.clone() }, environment)
+    }
+
+    /// Claims this broker's replicas of a new range. Returns `false` until it is known whether the claim was granted.
+    pub(super) fn claim(
+        &mut self,
+        range: &Topic,
+        metadata: &Metadata,
+        environment: &mut impl Environment,
+    ) -> Result<bool, String> {
+        let (first_partition, broker) = (range.first_partition, self.view.node() - 1);
+        let invitation = founders_entry(first_partition);
+        let is_founder = |it: u32| self.placement.founders(it, range.replication_factor).contains(&broker);
+        if range.is_deleted() || metadata.get(&invitation).is_none() || !range.range().any(is_founder) {
+            return Ok(true);
+        }
+        let name = format!("{invitation}/{broker}");
+        let own = self.founding.record.claim.filter(|claim| claim.first_partition == first_partition);
+        if let Some(token) = metadata.get(&name) {
+            let granted = own.filter(|claim| claim.token.to_string() == token);
+            self.next_claim_ns = 0;
+            self.store_claim(granted.map(|claim| Claim { is_granted: true, ..claim }), environment)?;
+            return Ok(true);
+        }
+        // A recovery may have lost this broker's claim, or given it replicas without one.
+        if metadata.revision_of(&invitation) < metadata.revision_of(RECOVERY_ENTRY) {
+            self.store_claim(None, environment)?;
+            return Ok(true);
+        }
+        let token = own.map_or_else(|| storable(environment.random()), |claim| claim.token);
+        self.store_claim(Some(Claim { first_partition, token, is_granted: false }), environment)?;
+        let now_ns = environment.now_ns();
+        if now_ns >= self.next_claim_ns {
+            self.next_claim_ns = now_ns + METADATA_RESEND_INTERVAL.as_nanos() as u64;
+            let command = metadata.put_command(&name, &token.to_string());
+            environment.send(self.view.map().shard_of(1), ShardOrder::PutMetadata(command))?;
+        }
+        Ok(false)
+    }
+
+    pub(super) fn report_lost(&self, lost: &[u32]) {
+        let message = (!lost.is_empty()).then(|| {
+            format!(
+                "this broker had the only replica of these partitions, and their files are missing: {}; bring back its \
+                 data directory, restore a backup, or delete their topic with --force",
+                joined(lost)
+            )
+        });
+        self.view.problems().set(Problem::LostPartitions, message);
     }
 }

@@ -9,24 +9,43 @@
 
 mod deletion;
 mod founding;
+mod identity;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError, channel};
+use std::time::Duration;
 
+use tidemill_cluster::founding::{Candidacy, FOUNDING_GRACE_NS, FoundingRecord};
 use tidemill_cluster::{ClusterView, PartitionMap, ReplicaPlacement, SHARD_PARTITION_COUNT_MAX, Topic};
 use tidemill_core::exit::Fatal;
+use tidemill_core::ids::Term;
 use tidemill_core::level::Level;
 use tidemill_engine::EngineConfig;
 use tidemill_journal::JournalHandle;
 use tidemill_partition::{ConsensusSettings, PartitionSettings};
+use tidemill_raft::generation_of;
 
 use crate::{OpenedLog, ShardOrder};
 pub use founding::Founding;
+pub use identity::{Membership, conflict_message};
+
+/// The time between two checks for brokers of other clusters.
+const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The storage, shards and log consumers of a broker. An error is a reason for the operator, and the call is repeated.
 #[allow(clippy::missing_errors_doc, reason = "the comment above applies to all methods")]
 pub trait Environment {
+    /// The monotonic clock.
+    fn now_ns(&self) -> u64;
+    /// A random number.
+    fn random(&mut self) -> u64;
+    /// Ends the process, because it must not serve clients.
+    fn stop(&mut self, reason: String);
+    /// Durably and atomically records the cluster of a former candidate.
+    fn save_membership(&mut self, membership: &Membership) -> Result<(), String>;
+    /// Durably records the directory's part in founding.
+    fn save_founding(&mut self, record: &FoundingRecord) -> Result<(), String>;
     /// Durably records the formats in use, after which earlier releases refuse the data directory.
     fn save_level(&mut self, level: Level) -> Result<(), String>;
     /// Durably records the brokers and the placement of partitions.
@@ -76,6 +95,16 @@ pub enum Progress {
 pub struct Reconciler {
     view: Arc<ClusterView>,
     founding: Founding,
+    /// Present until the directory belongs to a cluster.
+    candidacy: Option<Candidacy>,
+    foreign: identity::ForeignBrokers,
+    started_ns: Option<u64>,
+    /// When this process founded the cluster.
+    founded_ns: Option<u64>,
+    /// When a claim may be sent again.
+    next_claim_ns: u64,
+    /// Whether the catalog was confirmed at the start of the last step.
+    is_confirmed: bool,
     /// The placement in the data directory.
     placement: ReplicaPlacement,
     /// The topics in the data directory.
@@ -96,7 +125,13 @@ pub struct Reconciler {
 /// The engine settings of a partition that follow from the catalog.
 pub fn engine_config(view: &ClusterView, partition: u32) -> EngineConfig {
     let Topic { first_partition: first, partition_count: count, .. } = view.initial_range(partition);
-    EngineConfig { level: view.level().clone(), ..EngineConfig::in_topic(partition, first, count) }
+    let (level, is_restored) = (view.level().clone(), is_recovered(view) == Some(true));
+    EngineConfig { level, is_restored, ..EngineConfig::in_topic(partition, first, count) }
+}
+
+/// Whether partition 1 was ever restored or forced; `None` while it has had no known leader.
+pub fn is_recovered(view: &ClusterView) -> Option<bool> {
+    view.leaders().leader(1).map(|(_, term)| generation_of(Term::new(term)) > 0)
 }
 
 /// The partitions whose files a broker deletes at startup.
@@ -106,17 +141,25 @@ pub fn obsolete_partitions(map: &PartitionMap) -> Vec<u32> {
 
 impl Reconciler {
     /// Call this before the shards start, with a view that contains exactly what the data directory stores. Returns the
-    /// replicas that the caller must open as part of its startup.
+    /// replicas that the caller must open as part of its startup; those without files before the first step.
     pub fn start(view: Arc<ClusterView>, founding: Founding) -> (Self, Vec<ReplicaSpec>) {
         let map = view.map();
         let tenants: Vec<Vec<u32>> = (0..map.shard_count()).map(|shard| map.held_by_shard(shard)).collect();
+        let open = tenants.iter().flatten().copied().filter(|it| founding.may_open(&view, *it)).collect();
+        view.topic_directory().set_complete(!founding.has_peers);
         let mut reconciler = Self {
             view: view.clone(),
+            candidacy: identity::start_candidacy(&view, &founding),
             founding,
+            foreign: BTreeMap::new(),
+            started_ns: None,
+            founded_ns: None,
+            next_claim_ns: 0,
+            is_confirmed: false,
             placement: map.placement().clone(),
             topics: view.catalog().topics(),
             published_count: 0,
-            open: tenants.iter().flatten().copied().filter(|it| founding.may_open(&view, *it)).collect(),
+            open,
             opening: BTreeMap::new(),
             deleting: deletion::interrupted(&view.catalog().topics()),
             tenants,
@@ -124,6 +167,7 @@ impl Reconciler {
         };
         reconciler.publish_topics(reconciler.topics.len());
         let replicas = reconciler.open.iter().map(|it| reconciler.spec(*it)).collect();
+        reconciler.founding.existing.extend(&reconciler.open);
         (reconciler, replicas)
     }
 
@@ -132,13 +176,19 @@ impl Reconciler {
     /// # Errors
     /// The reason why the step failed. Call this again after a pause.
     pub fn step(&mut self, environment: &mut impl Environment) -> Result<Progress, String> {
+        if self.candidacy.is_some() {
+            return self.step_candidacy(environment);
+        }
+        self.watch_foreign_brokers(environment)?;
         self.take_opened(environment)?;
         if !self.opening.is_empty() {
             return Ok(Progress::Waiting);
         }
-        // Read in this order, the placement is at least as recent as the topics, whose founders it determines.
-        let may_start_topics = self.founding.may_start_topics(&self.view);
-        let (mut topics, placement) = (self.view.catalog().topics(), self.view.catalog().placement());
+        // Read in this order, the placement and the metadata are at least as recent as the topics, whose founders they
+        // determine.
+        let catalog = self.view.catalog();
+        self.is_confirmed = catalog.is_confirmed();
+        let (mut topics, metadata, placement) = (catalog.topics(), catalog.metadata(), catalog.placement());
         if placement != self.placement {
             self.store_placement(placement, environment)?;
             return Ok(Progress::Advanced);
@@ -162,10 +212,19 @@ impl Reconciler {
         if self.published_count < self.topics.len() {
             self.publish_topics(self.topics.len());
         }
-        if topics.len() == self.topics.len() {
+        // All replicas have files now, so a claim must not let them be founded again.
+        let next = topics.get(self.topics.len());
+        let last_stored = self.topics.last().map_or(1, |range| range.first_partition);
+        let claim = self.founding.record.claim.filter(|it| it.first_partition > last_stored);
+        self.store_claim(claim, environment)?;
+        let Some(next) = next else {
+            if self.is_confirmed || self.has_leader_without_broadcasts() {
+                self.view.topic_directory().set_complete(true);
+            }
             return Ok(if self.deleting.is_empty() { Progress::Idle } else { Progress::Waiting });
-        }
-        if !may_start_topics {
+        };
+        // A broker that has lost its disk can learn of a topic before it learns of the topic's moves.
+        if !self.is_confirmed || !self.claim(next, &metadata, environment)? {
             return Ok(Progress::Waiting);
         }
         topics.truncate(self.topics.len() + 1);
@@ -176,9 +235,23 @@ impl Reconciler {
         Ok(Progress::Advanced)
     }
 
-    /// Blocks after [`Progress::Idle`] until the catalog changes. Returns `false` if the broker stops instead.
+    /// Blocks after [`Progress::Idle`] until there may be more to do. Returns `false` if the broker stops instead.
     pub fn wait(&self) -> bool {
-        self.view.catalog().wait_for_change(&self.topics, &self.placement)
+        let time = if self.founding.has_peers { WATCH_INTERVAL } else { Duration::MAX };
+        self.view.catalog().wait_for_change((&self.topics, &self.placement, self.is_confirmed), time)
+    }
+
+    fn elapsed_ns(&mut self, environment: &impl Environment) -> u64 {
+        let now_ns = environment.now_ns();
+        now_ns - *self.started_ns.get_or_insert(now_ns)
+    }
+
+    /// Releases up to 0.3 do not send a catalog that is empty.
+    fn has_leader_without_broadcasts(&self) -> bool {
+        let is_old = |node: u32| {
+            self.view.is_reachable_broker(node) && self.view.known_level(node) < Level::RELEASE_0_4
+        };
+        self.view.leads_elsewhere(1).is_some_and(is_old)
     }
 
     fn store_placement(
@@ -210,7 +283,8 @@ impl Reconciler {
         Ok(())
     }
 
-    /// Retires the replicas that have moved away, and starts to open the missing ones. Returns whether all are open.
+    /// Retires the replicas that have moved away, and starts to open the missing ones. Returns whether all are open
+    /// or lost.
     fn adjust_replicas(&mut self, environment: &mut impl Environment) -> Result<bool, String> {
         let view = self.view.clone();
         let map = view.map();
@@ -230,7 +304,13 @@ impl Reconciler {
                 self.start_opening(partition, environment)?;
             }
         }
-        Ok(wanted.len() == self.open.len())
+        let lost = Vec::from_iter(wanted.iter().copied().filter(|it| self.founding.is_lost(&view, *it)));
+        // The catalog may still show that they have gained replicas.
+        if self.is_confirmed || !self.founding.has_peers || self.elapsed_ns(environment) >= FOUNDING_GRACE_NS
+        {
+            self.report_lost(&lost);
+        }
+        Ok(wanted.len() == self.open.len() + lost.len())
     }
 
     fn start_opening(&mut self, partition: u32, environment: &mut impl Environment) -> Result<(), String> {
@@ -279,6 +359,7 @@ impl Reconciler {
             let OpenedLog { journal, hold } =
                 opened.map_err(|reason| format!("cannot open partition {partition}: {reason}"))?;
             self.open.insert(partition);
+            self.founding.existing.insert(partition);
             environment.attach(partition, journal);
             drop(hold);
         }

@@ -88,10 +88,10 @@ impl Backups {
             let Some(process) = host.process.as_mut().filter(|it| it.paused_until_ns <= world.now_ns) else {
                 continue;
             };
-            if process.archivers.is_empty() {
+            if process.archivers.is_empty() && process.has_opened_all() {
                 let (store, clock) = (Arc::clone(&self.store), &process.clock);
                 let setup = log_archiver(
-                    (process.view.clone(), host.site.cluster_id),
+                    (process.view.clone(), Default::default()),
                     Box::new(move || Ok(Arc::clone(&store))),
                     (ARCHIVE_INTERVAL, u64::MAX),
                     (clock.clone(), &Registry::default()),

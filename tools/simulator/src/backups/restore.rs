@@ -120,7 +120,8 @@ impl Backups {
         (store, moment): (&Store, &Moment),
         cluster_id: u64,
     ) -> Result<(), String> {
-        host.site.cluster_id = cluster_id;
+        (host.site.cluster_id, host.site.founding) = (cluster_id, Default::default());
+        host.site.placement.raise_level(tidemill_core::level::Level::LATEST);
         let (map, broker) = (host.site.map(), host.site.number as u32);
         // A full or slow disk would only make the operator repeat the command, or wait.
         host.disk.set_space(None);
@@ -206,30 +207,4 @@ fn read_log(host: &Host, partition: u32) -> Result<RestoredLog, Box<dyn std::err
         }
     }
     Ok(log)
-}
-
-impl World {
-    /// A process with an empty disk that has learned the id of the restored cluster starts again with that id, as in
-    /// `server/broker/src/start/adoption.rs`.
-    pub fn adopt_cluster_id(&mut self) -> Result<(), String> {
-        for number in 0..self.hosts.len() {
-            let host = &self.hosts[number];
-            let membership = host.process.as_ref().and_then(|process| process.membership.as_ref());
-            let found = membership.and_then(|membership| membership.discovery.other_cluster_id());
-            let Some(cluster_id) = found.filter(|_| host.site.cluster_id == CLUSTER_ID) else { continue };
-            self.stop_process(number, false);
-            self.counts.adopted_ids += 1;
-            self.trace.event(self.now_ns, "adopted", &[number as i64, cluster_id as i64], String::new);
-            let host = &mut self.hosts[number];
-            host.disk.replace();
-            host.disk.set_space(None);
-            host.lose_all();
-            (host.site.cluster_id, host.restart_ns) = (cluster_id, self.now_ns + MS_NS);
-            let map = host.site.map();
-            for partition in map.partitions().filter(|partition| map.is_held(*partition)) {
-                host.with_replica(partition, |replica| replica.order_rejoin())?;
-            }
-        }
-        Ok(())
-    }
 }

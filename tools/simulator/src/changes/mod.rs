@@ -14,7 +14,6 @@ mod topics;
 mod zone_steps;
 
 use crate::rng::Rng;
-use crate::site::CLUSTER_ID;
 use crate::swarm::{FaultTimes, MS_NS, SECOND_NS, Swarm};
 use crate::trace::Trace;
 use crate::world::World;
@@ -25,18 +24,12 @@ pub use steps::Steps;
 
 /// A run has at least this many operations, however long they take.
 const OPERATION_COUNT_MIN: usize = 4;
-/// A single broker has a random cluster id, which the brokers that join it must adopt.
-const SINGLE_BROKER_CLUSTER_ID: u64 = CLUSTER_ID + 1_000;
 
 /// Runs the scenario. The plan's number of brokers is the initial one.
 pub fn run(plan: &Plan, trace: Trace) -> Outcome {
     let mut world = World::new(plan.seed, swarm_of(plan), trace);
-    if world.swarm.broker_count == 1 {
-        world.cluster_id = SINGLE_BROKER_CLUSTER_ID;
-        world.hosts[0].site.cluster_id = SINGLE_BROKER_CLUSTER_ID;
-    }
     for host in &mut world.hosts[world.swarm.broker_count..] {
-        host.site.reset_catalog();
+        host.site.empty_directory(world.rng.next());
         (host.site.joined, host.site.has_peers) = (true, true);
     }
     run_world(world, |world| world.run_with(operate))

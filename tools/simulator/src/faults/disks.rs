@@ -6,7 +6,6 @@ use tidemill_journal::Identity;
 use crate::host::{Host, directory_of};
 use crate::injected_damage::{damaged_block, has_witness, log_blocks, snapshots};
 use crate::sinks::SinkFolder;
-use crate::site::CLUSTER_ID;
 use crate::world::World;
 use tidemill_partition::Partition;
 
@@ -63,12 +62,11 @@ impl World {
         }
         let place = &mut self.hosts[host];
         place.disk.replace();
-        place.site.cluster_id = CLUSTER_ID;
         place.sinks = place.sinks.as_ref().map(|_| SinkFolder::new());
         place.known.clear();
-        if self.swarm.has_changes {
-            place.site.reset_catalog();
-        }
+        place.site.empty_directory(self.rng.next());
+        // An earlier disk may have joined without the flag.
+        place.site.joined = host >= self.swarm.broker_count;
         place.lose_all();
         self.injected_damage.forget(host);
         self.trace.event(self.now_ns, "wiped", &[host as i64], String::new);

@@ -1,17 +1,20 @@
 //! Drives the broker's reconciler on a simulated machine.
 
+use tidemill_cluster::founding::FoundingRecord;
 use tidemill_cluster::{ReplicaPlacement, Topic};
 use tidemill_core::io::sim::SimDisk;
 use tidemill_core::level::Level;
 use tidemill_journal::JournalHandle;
 use tidemill_partition::PartitionSettings;
 use tidemill_shard::ShardOrder;
-use tidemill_shard::reconciler::{Environment, Progress, ReplicaSpec};
+use tidemill_shard::reconciler::{Environment, Membership, Progress, ReplicaSpec};
 
 use super::{Host, ShardRun, partition_settings, remove_replica};
 use crate::site::Site;
 use crate::swarm::{MS_NS, Swarm};
 use crate::world::World;
+
+const ADOPTED: &str = "cluster ID stored";
 
 struct Machine<'a> {
     swarm: &'a Swarm,
@@ -22,6 +25,7 @@ struct Machine<'a> {
     now_ns: u64,
     /// The names of the reconciler's actions, each with its partition or 0.
     steps: Vec<(&'static str, u32)>,
+    opened: Vec<(u32, JournalHandle)>,
 }
 
 impl World {
@@ -30,26 +34,72 @@ impl World {
     /// # Errors
     /// The step fails without an injected reason.
     pub fn run_reconciler(&mut self, host: usize) -> Result<(), String> {
-        let Host { process: Some(process), site, disk, .. } = &mut self.hosts[host] else { return Ok(()) };
+        let Host { process: Some(process), site, disk, sinks, .. } = &mut self.hosts[host] else {
+            return Ok(());
+        };
         if disk.is_crashed() {
             self.counts.crashes_in_operation += 1;
             self.stop_process(host, true);
             return Ok(());
         }
         let (swarm, now_ns, seed) = (&self.swarm, self.now_ns, process.seed);
-        let mut machine =
-            Machine { swarm, site, disk, shards: &mut process.shards, seed, now_ns, steps: Vec::new() };
+        let mut machine = Machine {
+            swarm,
+            site,
+            disk,
+            shards: &mut process.shards,
+            seed,
+            now_ns,
+            steps: Vec::new(),
+            opened: Vec::new(),
+        };
         let progress = process.reconciler.step(&mut machine).map_err(|it| format!("machine {host}: {it}"))?;
         let pause_ms_max = if progress == Progress::Idle { 100 } else { 20 };
         process.reconciler_ns = now_ns + self.rng.between(1, pause_ms_max * MS_NS);
-        for (name, partition) in machine.steps {
-            self.note_step(name.to_owned(), host, partition);
+        let Machine { steps, opened, .. } = machine;
+        if let Some((folder, pace)) = sinks.as_ref().zip(swarm.sinks.as_ref()).filter(|_| !opened.is_empty())
+        {
+            let runs = folder.follow(pace, opened.into_iter(), (disk, &process.clock, &process.view), now_ns);
+            process.sinks.extend(runs);
+        }
+        for (name, partition) in steps {
+            self.counts.adopted_ids += u64::from(name == ADOPTED);
+            if self.swarm.has_changes {
+                self.note_step(name.to_owned(), host, partition);
+            }
         }
         Ok(())
     }
 }
 
 impl Environment for Machine<'_> {
+    fn now_ns(&self) -> u64 {
+        self.now_ns
+    }
+
+    fn random(&mut self) -> u64 {
+        (self.seed ^ self.now_ns).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+    }
+
+    fn stop(&mut self, reason: String) {
+        panic!("machine {} stops: {reason}", self.site.number);
+    }
+
+    fn save_membership(&mut self, membership: &Membership) -> Result<(), String> {
+        let Membership { cluster_id, level, joined, record } = membership.clone();
+        (self.site.cluster_id, self.site.joined, self.site.founding) = (cluster_id, joined, record);
+        self.steps.push((ADOPTED, 0));
+        self.save_level(level)
+    }
+
+    fn save_founding(&mut self, record: &FoundingRecord) -> Result<(), String> {
+        self.site.founding = record.clone();
+        if let Some(claim) = record.claim {
+            self.steps.push(("claim stored", claim.first_partition));
+        }
+        Ok(())
+    }
+
     fn save_level(&mut self, level: Level) -> Result<(), String> {
         self.site.placement.raise_level(level);
         Ok(())
@@ -78,7 +128,8 @@ impl Environment for Machine<'_> {
         run.orders.send(order).map_err(|_| "the shard has stopped".to_owned())
     }
 
-    fn attach(&mut self, partition: u32, _: JournalHandle) {
+    fn attach(&mut self, partition: u32, journal: JournalHandle) {
+        self.opened.push((partition, journal));
         self.steps.push(("replica opened", partition));
     }
 

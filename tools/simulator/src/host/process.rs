@@ -234,28 +234,36 @@ impl Process {
             && self.mailbox.next_due_ns().is_none()
     }
 
+    /// Whether it has opened all replicas that it should have. With an empty disk, it must find its cluster first.
+    pub fn has_opened_all(&self) -> bool {
+        let count: usize = self.shards.iter().map(|run| run.shard.app().partitions().len()).sum();
+        count >= self.view.map().held_count()
+    }
+
     /// Whether every replica has applied all committed entries.
     pub fn has_all(&self, oracle: &Oracle) -> bool {
         let partitions = self.shards.iter().flat_map(|run| run.shard.app().partitions());
-        partitions.into_iter().all(|partition| {
-            let known = oracle.known(partition.id());
-            partition.committed_index() >= known && partition.applied_index() >= known
-        })
+        self.has_opened_all()
+            && partitions.into_iter().all(|partition| {
+                let known = oracle.known(partition.id());
+                partition.committed_index() >= known && partition.applied_index() >= known
+            })
     }
 
     /// Whether every replica has stored all committed entries.
     pub fn stores_all(&self, oracle: &Oracle) -> bool {
         let mut partitions = self.shards.iter().flat_map(|run| run.shard.app().partitions());
-        partitions.all(|partition| {
-            let logged = partition.journal().durable_index().get();
-            logged.max(partition.snapshot_status().newest_index) >= oracle.known(partition.id())
-        })
+        self.has_opened_all()
+            && partitions.all(|partition| {
+                let logged = partition.journal().durable_index().get();
+                logged.max(partition.snapshot_status().newest_index) >= oracle.known(partition.id())
+            })
     }
 
     /// Whether all replicas are voters with complete logs.
     pub fn is_whole(&self) -> bool {
         let mut partitions = self.shards.iter().flat_map(|run| run.shard.app().partitions());
-        partitions.all(Partition::is_whole)
+        self.has_opened_all() && partitions.all(Partition::is_whole)
     }
 
     /// The partitions that this process serves.

@@ -9,7 +9,7 @@ use crate::world::World;
 use crate::{Counts, Outcome, Plan, run_world};
 
 /// Names and descriptions of the scenarios.
-pub const LOSS_SCENARIOS: [(&str, &str); 16] = [
+pub const LOSS_SCENARIOS: [(&str, &str); 17] = [
     (
         "snapshots",
         "a broker is partitioned until the log that it needs is compacted: it gets snapshots in small pieces",
@@ -56,6 +56,10 @@ pub const LOSS_SCENARIOS: [(&str, &str); 16] = [
         "one of two zones is lost, and an operator fails over and back, with faults at each step",
     ),
     ("forgotten-votes", "replicas lose power directly after a vote, and restart at once"),
+    (
+        "careless-operator",
+        "wiped brokers restart while others are down, and foreign volumes are attached, while the metadata changes",
+    ),
 ];
 
 /// Runs a scenario of this module; `None` for other names.
@@ -127,6 +131,11 @@ pub fn run(name: &str, plan: &Plan, swarm: Swarm, trace: Trace) -> Option<Outcom
             swarm.faults =
                 FaultTimes { transfer: SECOND_NS / 2, cut: 2 * SECOND_NS, kill: SECOND_NS, ..none };
             proof = |counts| counts.new_term_crashes;
+        }
+        "careless-operator" => {
+            swarm.faults = FaultTimes { kill: 6 * SECOND_NS, transfer: 3 * SECOND_NS, ..none };
+            act = super::careless::operate;
+            proof = |counts| counts.adopted_ids;
         }
         _ => return None,
     }

@@ -51,6 +51,7 @@ mod message_expired;
 mod message_published;
 mod message_start;
 mod message_subscription;
+mod metadata;
 mod migrated;
 mod pending_subscription;
 mod process_created;
@@ -83,12 +84,12 @@ use tidemill_record::{
     CommandDistributionIntent as Distribution, CompensationSubscriptionIntent, DecisionEvaluationIntent,
     DecisionIntent, DecisionRequirementsIntent, DeploymentIntent, ErrorIntent, FormIntent,
     HistoryDeletionIntent, IncidentIntent, Intent, JobBatchIntent, JobIntent, MessageCorrelationIntent,
-    MessageIntent, MessageStartEventSubscriptionIntent, MessageSubscriptionIntent, ProcessEventIntent,
-    ProcessInstanceCreationIntent, ProcessInstanceIntent as Element, ProcessInstanceMigrationIntent,
-    ProcessInstanceModificationIntent, ProcessInstanceResultIntent, ProcessIntent,
-    ProcessMessageSubscriptionIntent, PurgeIntent, RecordView, ResourceDeletionIntent, ResourceIntent,
-    SignalIntent, SignalSubscriptionIntent, TimerIntent, TopicIntent, UserTaskIntent, ValueType,
-    VariableDocumentIntent, VariableIntent, VariableItemIntent,
+    MessageIntent, MessageStartEventSubscriptionIntent, MessageSubscriptionIntent, MetadataIntent,
+    ProcessEventIntent, ProcessInstanceCreationIntent, ProcessInstanceIntent as Element,
+    ProcessInstanceMigrationIntent, ProcessInstanceModificationIntent, ProcessInstanceResultIntent,
+    ProcessIntent, ProcessMessageSubscriptionIntent, PurgeIntent, RecordView, ResourceDeletionIntent,
+    ResourceIntent, SignalIntent, SignalSubscriptionIntent, TimerIntent, TopicIntent, UserTaskIntent,
+    ValueType, VariableDocumentIntent, VariableIntent, VariableItemIntent,
 };
 use tidemill_record::{ConditionalEvaluationIntent, ConditionalSubscriptionIntent};
 use tidemill_record::{DeferralIntent, RuntimeInstructionIntent};
@@ -294,6 +295,7 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
         (ValueType::Signal, 2) if intent == SignalIntent::Broadcasted.into() => Some(signal::apply_received),
         (ValueType::Purge, 1) if intent == PurgeIntent::Purged.into() => Some(purged::apply),
         (ValueType::ProcessInstanceBusinessId, 1) => business_id::applier(intent),
+        (ValueType::Metadata, 1) if intent == MetadataIntent::Stored.into() => Some(metadata::stored),
         (ValueType::Identity, 1) => identity::applier(intent),
         (ValueType::ClusterVariable, 1) => cluster_variable::applier(intent),
         (ValueType::Clock, 1) => clock::applier(ClockIntent::from_intent(intent)?),

@@ -250,8 +250,10 @@ pub fn correlate_command<'a>(
     own_partition_id: i32,
     progress: Option<(i64, i64)>,
 ) -> ProcessMessageSubscriptionValue<'a> {
-    let sequence =
-        |(key, position): (i64, i64)| compose_key(own_partition_id as u32, (key + position) as u64);
+    // After a recovery in 2039 or later, the sum exceeds the counter of a key. The receiver accepts equal values.
+    let sequence = |(key, position): (i64, i64)| {
+        compose_key(own_partition_id as u32, (key + position).min((1 << 51) - 1) as u64)
+    };
     ProcessMessageSubscriptionValue {
         delivery_sequence: progress.filter(|_| !subscription.interrupting).map_or(0, sequence),
         process_instance_key: subscription.process_instance_key,

@@ -51,6 +51,7 @@ use crate::instance::Target;
 use crate::keys::KeyGenerator;
 use crate::limits;
 use crate::log::Log;
+use crate::positions::{is_recovery, lost_positions};
 use crate::state::{BytesRow, Counter, ShownTime, State};
 use crate::streams::JobStreams;
 use crate::table::{Registry, WantedRows};
@@ -221,6 +222,9 @@ impl Engine {
                     effects.frame(FrameKind::Refusal, &refusal);
                 }
                 return engine.end_entry(&log);
+            }
+            if is_recovery(command.value_type, command.intent) && engine.level >= Level::RELEASE_0_4 {
+                log.next_position += lost_positions(log.next_position, now_ms);
             }
             if command.request_id >= 0 {
                 engine.preemption.abandons = Abandons::Batch;

@@ -9,6 +9,7 @@ use super::counters::Counters;
 use super::{ApplyError, Engine};
 use crate::applier;
 use crate::definition::MissingModel;
+use crate::positions::is_recovery;
 use crate::state::ShownTime;
 use crate::table::{MissingRows, Registry};
 
@@ -101,7 +102,8 @@ struct Progress {
 impl Progress {
     fn advance(&mut self, record: &RecordView<'_>, partition_id: u32) -> Result<(), ApplyError> {
         let (header, counters) = (&record.header, &mut self.counters);
-        if header.position != counters.position + 1 {
+        let is_jump = || header.position > counters.position && is_recovery(header.value_type, header.intent);
+        if header.position != counters.position + 1 && !is_jump() {
             return Err(ApplyError::Gap { last: counters.position, found: header.position });
         }
         counters.position = header.position;

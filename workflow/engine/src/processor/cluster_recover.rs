@@ -14,5 +14,6 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let recovered = ClusterValue { partition, ..ClusterValue::default() };
     let written = context.event(key, ValueType::Cluster, ClusterIntent::Recovered, &recovered);
     context.respond(written);
+    super::metadata::record_recovery(context);
     Ok(())
 }

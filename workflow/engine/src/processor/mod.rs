@@ -34,6 +34,7 @@ mod message_correlate;
 mod message_expire;
 mod message_publish;
 mod message_subscription;
+mod metadata;
 mod modify_checks;
 mod modify_moves;
 mod process_instance_batch;
@@ -64,7 +65,7 @@ use tidemill_record::{
     AdHocSubProcessInstructionIntent, BatchOperationChunkIntent, BatchOperationCreationIntent,
     BatchOperationLifecycleIntent, ClockIntent, ClusterIntent, CommandDistributionIntent,
     DecisionEvaluationIntent, DeploymentIntent, HistoryDeletionIntent, IncidentIntent, JobBatchIntent,
-    JobIntent, Malformed, MessageCorrelationIntent, MessageIntent, MessageSubscriptionIntent,
+    JobIntent, Malformed, MessageCorrelationIntent, MessageIntent, MessageSubscriptionIntent, MetadataIntent,
     ProcessInstanceBatchIntent, ProcessInstanceCreationIntent, ProcessInstanceIntent as Element,
     ProcessInstanceMigrationIntent, ProcessInstanceModificationIntent, ProcessMessageSubscriptionIntent,
     PurgeIntent, RejectionType, ResourceDeletionIntent, SignalIntent, TimerIntent, TopicIntent,
@@ -283,6 +284,7 @@ fn processor(context: &Context<'_, '_, '_>) -> Option<Processor> {
             Some(history_delete::process)
         }
         ValueType::ProcessInstanceBusinessId => business_id::processor(intent),
+        ValueType::Metadata if intent == MetadataIntent::Put.into() => Some(metadata::put),
         ValueType::Identity => identity::processor(intent),
         ValueType::ClusterVariable => cluster_variable::processor(intent),
         ValueType::Purge if intent == PurgeIntent::Purge.into() => Some(purge::process),

@@ -48,7 +48,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     Ok(())
 }
 
-/// The first id for a new partition range. Rejects the current command if a limit is reached.
+/// Allocates a new partition range, and returns its first id. Rejects the current command if a limit is reached.
 pub(super) fn allocate(
     context: &mut Context<'_, '_, '_>,
     range: &TopicValue<'_>,
@@ -69,6 +69,7 @@ pub(super) fn allocate(
         );
         context.reject(RejectionType::InvalidState, &reason, body)?;
     }
+    super::metadata::invite_founders(context, first);
     Ok(first as i32)
 }
 

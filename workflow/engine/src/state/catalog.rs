@@ -1,10 +1,11 @@
-//! The catalog of topics, brokers and moved partitions. Only partition 1 has it.
+//! The catalog of topics, brokers, moved partitions and metadata entries. Only partition 1 has it.
 
 use tidemill_record::TopicStage;
-use tidemill_record::value::{ClusterValue, TopicValue, Value};
+use tidemill_record::value::{ClusterValue, MetadataValue, TopicValue, Value};
 
 use super::{Counter, State};
 use crate::config::EngineConfig;
+use crate::table::text_hash_wide;
 
 /// The first key of rows with lists of brokers. The smaller keys are partition ids.
 pub const FIRST_ROSTER: i64 = 1 << 32;
@@ -35,6 +36,22 @@ impl State {
     /// The number of changes to the partition ranges of topics.
     pub fn topic_change(&self) -> i64 {
         self.topics.len() as i64 + self.counter(Counter::TopicStages)
+    }
+
+    /// The revision of the last change of a metadata entry; 0 if there was none.
+    pub fn metadata_revision(&self) -> i64 {
+        self.counter(Counter::Metadata)
+    }
+
+    /// The metadata entry with this name.
+    pub fn metadata_entry(&self, name: &str) -> Option<MetadataValue<'_>> {
+        self.metadata.row(&text_hash_wide(name))
+    }
+
+    /// All metadata entries, in no particular order.
+    pub fn metadata_entries(&self) -> impl Iterator<Item = MetadataValue<'_>> {
+        let rows = self.metadata.range_from(0);
+        rows.map(|(_, bytes)| MetadataValue::take(bytes).expect("rows contain valid values"))
     }
 
     /// The id of the next partition. Ids are never reused.

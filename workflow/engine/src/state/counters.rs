@@ -20,6 +20,8 @@ pub enum Counter {
     Purge = 8,
     /// The number of changes to the stages of topics, on partition 1.
     TopicStages = 12,
+    /// The revision of the metadata store, on partition 1.
+    Metadata = 20,
 }
 
 /// The row of the time at which the clock is pinned. It is missing while the clock runs.

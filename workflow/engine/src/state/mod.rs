@@ -285,6 +285,8 @@ tables! {
         182 => leaving: Ordered<(i64, u8, i64, u128)> = Ordered::new;
         /// The first partitions of added ranges that are not active yet, only on partition 1.
         183 => growing_topics: Ordered<i64> = Ordered::new;
+        /// The metadata store by hash of the name, only on partition 1: `MetadataValue`.
+        190 => metadata: Table<u128> = Table::ordered;
         beside
         /// Element instances that the current entry has changed. Their rows in `elements` are old until it ends, so
         /// [`State::element`] and its neighbours are the way to them.

@@ -10,6 +10,7 @@ impl State {
             self.counters.id(),
             self.topics.id(),
             self.cluster.id(),
+            self.metadata.id(),
             self.growth.id(),
             self.growth_sources.id(),
         ];

@@ -270,7 +270,7 @@ impl Harness {
     }
 
     fn add_records(&mut self, bytes: &[u8], processed: Processed) {
-        let mut position = processed.first_position;
+        let mut position = processed.first_position + processed.skipped_positions();
         for record in records(bytes) {
             let record = record.expect("a record that the engine wrote");
             assert_eq!(record.header.position, position, "positions are contiguous");

@@ -27,6 +27,7 @@ mod incident;
 mod job;
 mod job_result;
 mod message;
+mod metadata;
 mod process_instance;
 mod process_instance_migration;
 mod process_instance_modification;
@@ -73,6 +74,7 @@ pub use message::{
     MessageBatchValue, MessageCorrelationValue, MessageStartEventSubscriptionValue, MessageSubscriptionValue,
     MessageValue, ProcessMessageSubscriptionValue,
 };
+pub use metadata::{MetadataValue, RECOVERY_ENTRY, founders_entry};
 pub use process_instance::{
     ElementKind, ElementTemplate, ProcessEventValue, ProcessInstanceBatchValue, ProcessInstanceCreationValue,
     ProcessInstanceResultValue, ProcessInstanceValue, StartInstruction,

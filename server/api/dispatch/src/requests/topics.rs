@@ -11,7 +11,7 @@ use tidemill_record::{DEFAULT_TENANT, TopicStage, partition_of_key};
 use super::{Failure, PendingRequests};
 use crate::RequestContext;
 use crate::commands::{ActivateJobs, Command};
-use crate::error::{ApiError, foreign_tenant, invalid, unknown_topic};
+use crate::error::{ApiError, foreign_tenant, invalid, unknown_catalog, unknown_topic};
 use crate::placement::{Placement, hash_of_variable};
 use crate::route::correlation_hash;
 use crate::tenant::{Tenants, check_tenant, check_tenants, is_default};
@@ -193,12 +193,15 @@ impl PendingRequests {
     /// The topic of this name.
     ///
     /// # Errors
-    /// NOT_FOUND.
+    /// NOT_FOUND, or UNAVAILABLE while the broker does not know all topics.
     pub(crate) fn topic_named(&mut self, principal: &Principal, name: &str) -> Result<usize, ApiError> {
+        let is_complete = self.topics.topic_directory.is_complete();
         self.refresh_topics();
         // Other tenants' topics count as missing.
         let is_it = |topic: &Topic| topic.name == name && principal.may_act_for(&topic.tenant);
-        self.topics.position(is_it).ok_or_else(|| unknown_topic(name))
+        self.topics
+            .position(is_it)
+            .ok_or_else(|| if is_complete { unknown_topic(name) } else { unknown_catalog() })
     }
 
     /// The topic of a request: the one in its options, else the tenant's, else that of its key (0 for none), else the
@@ -212,6 +215,7 @@ impl PendingRequests {
         tenants: Tenants<'_>,
         key: i64,
     ) -> Result<usize, ApiError> {
+        let is_complete = self.topics.topic_directory.is_complete();
         self.refresh_topics();
         let named = context
             .options
@@ -231,7 +235,8 @@ impl PendingRequests {
                 // Tenants without a topic are refused with Zeebe's message.
                 false => match self.topics.position(|topic| topic.tenant == tenant) {
                     Some(index) => index,
-                    None => continue,
+                    None if is_complete => continue,
+                    None => return Err(unknown_catalog()),
                 },
             };
             if chosen.is_some_and(|other| other != bound) {

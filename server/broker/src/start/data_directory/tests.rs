@@ -15,7 +15,7 @@ fn open(
 fn identity(cluster_id: u64, partitions: u32) -> Identity {
     Identity {
         level: Level::LATEST,
-        cluster_id,
+        cluster_id: storable(cluster_id),
         partitions,
         node_id: 0,
         cluster_size: 1,
@@ -23,6 +23,7 @@ fn identity(cluster_id: u64, partitions: u32) -> Identity {
         cluster_name: String::new(),
         joined: false,
         restored: false,
+        founding: Some(FoundingRecord::of_founder()),
     }
 }
 
@@ -41,7 +42,7 @@ fn the_partition_count_of_the_first_start_stays() {
     let error = open(&path, Some(3), 1, 8).unwrap_err();
     assert!(error.to_string().contains("created with --partitions 2"), "{error}");
     let again = open(&path, Some(2), 1, 8).unwrap();
-    assert_eq!(again.identity().cluster_id, 7);
+    assert_eq!(again.identity().cluster_id, storable(7));
     fs::remove_dir_all(&path).unwrap();
 }
 
@@ -156,7 +157,7 @@ fn directories_of_before_are_clusters_of_one() {
     let path = folder("before");
     fs::create_dir_all(&path).unwrap();
     fs::write(path.join("tidemill.toml"), "format = 1\ncluster-id = 7\npartitions = 2\n").unwrap();
-    let of_before = Identity { level: Level::RELEASE_0_1, ..identity(7, 2) };
+    let of_before = Identity { level: Level::RELEASE_0_1, cluster_id: 7, founding: None, ..identity(7, 2) };
     assert_eq!(open(&path, None, 1, 8).unwrap().identity(), &of_before);
     fs::remove_dir_all(&path).unwrap();
 }
@@ -168,13 +169,13 @@ fn a_directory_names_the_release_that_it_needs() {
     fs::create_dir_all(&path).unwrap();
     let notes = path.join("tidemill.toml");
     fs::write(&notes, "format = 1\ncluster-id = 7\npartitions = 2\n").unwrap();
-    open(&path, None, 1, 8).unwrap().raise_level(Level::LATEST).unwrap();
+    open(&path, None, 1, 8).unwrap().update(|it| it.level = Level::LATEST).unwrap();
     let text = fs::read_to_string(&notes).unwrap();
-    assert!(text.contains("format = \"needs Tidemill 0.3.0 or later\"\n"), "{text}");
+    assert!(text.contains("format = \"needs Tidemill 0.4.0 or later\"\n"), "{text}");
     let again = open(&path, None, 1, 8).unwrap();
     assert_eq!((again.identity().level, again.placement().level()), (Level::LATEST, Level::LATEST));
     drop(again);
-    fs::write(&notes, text.replace("0.3.0", "9.0.0")).unwrap();
+    fs::write(&notes, text.replace("0.4.0", "9.0.0")).unwrap();
     let error = open(&path, None, 1, 8).unwrap_err().to_string();
     assert!(error.contains("it needs Tidemill 9.0.0 or later, but this is version"), "{error}");
     fs::remove_dir_all(&path).unwrap();

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tidemill_backup::standby::{Layout, Mirror, Promotion, RecoveryPoint, Status, Updater};
 use tidemill_backup::{BackupError, Moment, Progress, Store, time_text};
+use tidemill_core::background::Backoff;
 use tidemill_core::time::Clock;
 use tidemill_shard::disk_space::free_bytes;
 
@@ -55,7 +56,8 @@ impl Standby {
     /// Updates the mirror until a promotion is accepted.
     pub(super) fn follow(&self) {
         let mut updater = Updater::new(Arc::clone(&self.mirror));
-        let (mut source, mut pause, mut check_ns, mut logged) = (None, Duration::ZERO, 0, Vec::new());
+        let (mut source, mut check_ns, mut logged) = (None, 0, Vec::new());
+        let mut backoff = Backoff::new(UPDATE_INTERVAL, RETRY_PAUSE_MAX);
         while self.mirror.promotion().is_none() {
             let opened = source.take().map_or_else(|| self.source.open(), Ok);
             let updated = opened.inspect_err(|error| updater.report_failure(error)).and_then(|store| {
@@ -65,11 +67,14 @@ impl Standby {
                     free_bytes(&self.config.data_dir),
                 )
             });
-            pause = match updated {
+            if updated.is_ok() {
+                backoff.reset();
+            }
+            let pause = match updated {
                 Ok(true) => Duration::ZERO,
                 Ok(false) => UPDATE_INTERVAL,
                 Err(BackupError::Cancelled) => return,
-                Err(_) => (2 * pause).clamp(UPDATE_INTERVAL, RETRY_PAUSE_MAX),
+                Err(_) => backoff.next_delay(),
             };
             let status = self.status();
             let is_due = self.clock.monotonic_ns() >= check_ns || !status.problems.is_empty();

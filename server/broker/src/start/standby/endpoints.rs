@@ -10,6 +10,7 @@ use tidemill_auth::declare::*;
 use tidemill_backup::standby::{Mirror, Phase, Status};
 use tidemill_cluster::ClusterView;
 use tidemill_cluster::topology::{Topology, TopologySource};
+use tidemill_core::background;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::Registry;
@@ -211,6 +212,6 @@ pub(in crate::start) fn declare_if_promoted(
             std::thread::sleep(START_POLL_INTERVAL);
         }
     };
-    let thread = std::thread::Builder::new().name("standby-start".to_owned()).spawn(watch);
+    let thread = background::spawn("standby-start", watch);
     thread.map(drop).map_err(|error| no_thread("standby-start", &error))
 }

@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use tidemill_backup::Key;
 use tidemill_backup::standby::Mirror;
+use tidemill_core::background;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::signal::StopSignals;
 
@@ -47,7 +48,7 @@ pub(super) struct Watchdog {
 impl Watchdog {
     fn start() -> Result<Self, Fatal> {
         let ((running, dropped), supervisor) = (channel(), Supervisor::from_environment());
-        let thread = std::thread::Builder::new().name("standby-watchdog".to_owned()).spawn(move || {
+        let thread = background::spawn("standby-watchdog", move || {
             while dropped.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 supervisor.keep_alive();
             }
@@ -67,6 +68,16 @@ fn is_restored(data_dir: &Path) -> bool {
     data_dir.join("tidemill.toml").exists() && !data_dir.join(RESTORING).exists()
 }
 
+fn is_accepted(data_dir: &Path) -> Result<bool, Fatal> {
+    let directory = data_dir.join(STANDBY);
+    Ok(directory.exists() && Mirror::promotion_in(&directory).map_err(unusable)?.is_some())
+}
+
+/// Whether a data directory is the result of a promotion.
+pub(super) fn is_promoted(data_dir: &Path) -> Result<bool, Fatal> {
+    Ok(is_accepted(data_dir)? && is_restored(data_dir))
+}
+
 /// Runs the standby, if this broker is one. Returns `None` if a signal stopped it before it was promoted.
 ///
 /// # Errors
@@ -77,8 +88,7 @@ pub(super) fn run_until_promoted(
     supervisor: &Supervisor,
 ) -> Result<Option<Watchdog>, Fatal> {
     let (data_dir, directory) = (&config.data_dir, config.data_dir.join(STANDBY));
-    let is_accepted = directory.exists() && Mirror::promotion_in(&directory).map_err(unusable)?.is_some();
-    let is_promoted = is_accepted && is_restored(data_dir);
+    let (is_accepted, is_promoted) = (is_accepted(data_dir)?, is_promoted(data_dir)?);
     let source = match &config.standby_of {
         Some(_) if is_promoted => {
             tracing::warn!("ignoring --standby-of, because this broker was promoted; remove the setting");
@@ -118,7 +128,7 @@ pub(super) fn run_until_promoted(
     // The threads are not joined: either of them may be waiting for the store, and both tolerate a crash.
     let spawn = |name: &str, work: fn(&Standby)| {
         let standby = Arc::clone(&standby);
-        let thread = std::thread::Builder::new().name(name.to_owned()).spawn(move || work(&standby));
+        let thread = background::spawn(name, move || work(&standby));
         thread.map_err(|error| no_thread(name, &error))
     };
     spawn("standby-follow", Standby::follow)?;

@@ -5,7 +5,7 @@ import { useState } from "preact/hooks";
 import { type Topology, ask, get } from "../api";
 import { tidemill } from "../command";
 import { useData } from "../live";
-import { Act, Choice, CopyAs, Dialog, Loaded, Table, bytes, millis, tell } from "../parts";
+import { Act, Choice, CopyAs, Dialog, Loaded, Table, Time, bytes, millis, tell } from "../parts";
 import { may } from "../session";
 import { formatted, text } from "../text";
 
@@ -37,6 +37,8 @@ interface Health {
   disk_nearly_full: boolean;
   open_to_network: string[];
   flush_may_lose_ms: number;
+  problems?: { kind: string; message: string }[];
+  backups?: { last_backup_ms: number | null; restorable_ms: number | null } | null;
 }
 
 interface Sink {
@@ -210,6 +212,17 @@ function SinkRows({ sinks }: { sinks: Sink[] }) {
   );
 }
 
+function Moment({ name, ms }: { name: string; ms: number | null }) {
+  return (
+    <div>
+      <dt>{name}</dt>
+      <dd>
+        <Time at={ms === null ? null : new Date(ms).toISOString()} />
+      </dd>
+    </div>
+  );
+}
+
 function Disk({ health, history }: { health?: Health; history?: HistoryUse | null }) {
   const { cluster } = text;
   return (
@@ -221,6 +234,12 @@ function Disk({ health, history }: { health?: Health; history?: HistoryUse | nul
             {cluster.free(bytes(health.disk_free_bytes))} {health.disk_nearly_full && cluster.full}
           </dd>
         </div>
+      )}
+      {health?.backups && (
+        <>
+          <Moment name={cluster.lastBackup} ms={health.backups.last_backup_ms} />
+          <Moment name={cluster.restorable} ms={health.backups.restorable_ms} />
+        </>
       )}
       {history && (
         <div>
@@ -273,6 +292,11 @@ export function Cluster() {
         <Loaded data={more}>
           {({ state, health, sinks, history }) => (
             <>
+              {health.problems?.map(({ kind, message }) => (
+                <p key={kind} class="trouble">
+                  {message}
+                </p>
+              ))}
               <Disk health={health} history={history} />
               <Partitions state={state} />
               <h2>{text.cluster.sinks}</h2>

@@ -721,6 +721,8 @@ export const german = ({ number, count }: Words): Text => ({
     moved: (partition: number, broker: string) => `Broker ${broker} ist jetzt Leader von Partition ${partition}.`,
     moving: (partition: number, brokers: string) => `Partition ${partition} wird auf die Broker ${brokers} verschoben.`,
     lacks: (what: string) => `Es fehlt noch: ${what}.`,
+    lastBackup: "Letztes Backup",
+    restorable: "Wiederherstellbar bis",
     disk: "Speicherplatz",
     free: (size: string) => `${size} frei`,
     full: "Der Datenträger ist fast voll, daher lehnt der Broker neue Arbeit ab.",

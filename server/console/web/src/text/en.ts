@@ -723,6 +723,8 @@ export const english = ({ number, count }: Words) => ({
     moved: (partition: number, broker: string) => `Broker ${broker} is now the leader of partition ${partition}.`,
     moving: (partition: number, brokers: string) => `Partition ${partition} is moving to brokers ${brokers}.`,
     lacks: (what: string) => `Waiting for ${what}.`,
+    lastBackup: "Last backup",
+    restorable: "Restorable up to",
     disk: "Disk",
     free: (size: string) => `${size} free`,
     full: "The disk is almost full, so the broker is refusing new work.",

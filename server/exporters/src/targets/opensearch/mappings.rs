@@ -323,6 +323,7 @@ const VALUES: &[(ValueType, Fields)] = &[
         (Stored, "variables"),
     ]),
     (ValueType::Identity, &[(Long, "revision")]),
+    (ValueType::Metadata, &[(Keyword, "name"), (Long, "revision")]),
     (ValueType::Purge, &[(Keyword, "tenantId")]),
     (ValueType::RuntimeInstruction, &[(Keyword, "elementId tenantId"), (Long, "processInstanceKey")]),
     (ValueType::Deferral, &[(Keyword, "valueType tenantId"), (Long, "processInstanceKey targetKey")]),

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use tidemill_core::limits::POSITION_JUMP_UNIT;
 use tidemill_history::History;
 use tidemill_history::external::{Chunk, EndedReader, POSITION};
 use tidemill_journal::JournalHandle;
@@ -74,6 +75,7 @@ impl Export {
 impl Exporter for Export {
     fn export(&mut self, batch: &Batch) -> Result<(), Failure> {
         let first = batch.records().next().transpose().map_err(Failure::of)?.map(|record| record.header);
+        let starts_with_recovery = first.is_some_and(|header| header.value_type == ValueType::Cluster);
         let first = Origin {
             position: first.map_or(batch.place().next_position, |header| header.position),
             time_ms: first.map_or_else(|| self.target.clock.wall().ms(), |header| header.timestamp),
@@ -82,7 +84,10 @@ impl Exporter for Export {
             self.session = Some(Session::open(self.target.clone(), context, first)?);
         }
         let session = self.session.as_mut().expect("an exporter is dropped after an error");
-        session.replay_until(first.position)?;
+        // A recovery skips positions, but no records.
+        if (first.position - session.next_record) % POSITION_JUMP_UNIT != 0 || !starts_with_recovery {
+            session.replay_until(first.position)?;
+        }
         session.take(batch)
     }
 

@@ -1,0 +1,72 @@
+//! A broker's settings as text, for `tidemill config` and for the comparison with other brokers.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use super::{Config, Settings};
+
+/// The settings from flags, the environment and the file. Tables contribute only their names, because a URL in them can
+/// contain a token.
+pub(super) fn given(flags: &Settings, file: &Settings) -> BTreeMap<String, String> {
+    let entries = |settings: &Settings| match serde_json::to_value(settings) {
+        Ok(Value::Object(entries)) => entries,
+        // A path is not UTF-8.
+        _ => serde_json::Map::new(),
+    };
+    let all = entries(file).into_iter().chain(entries(flags));
+    all.filter(|(_, value)| !value.is_null()).map(|(name, value)| (name, text_of(&value))).collect()
+}
+
+fn text_of(value: &Value) -> String {
+    match value {
+        Value::String(text) => without_credentials(text),
+        Value::Array(items) => Vec::from_iter(items.iter().map(text_of)).join(","),
+        Value::Object(tables) => Vec::from_iter(tables.keys().map(String::as_str)).join(","),
+        other => other.to_string(),
+    }
+}
+
+fn without_credentials(text: &str) -> String {
+    match text.split_once("://").and_then(|(scheme, rest)| Some((scheme, rest.rsplit_once('@')?.1))) {
+        Some((scheme, rest)) if scheme != "file" => format!("{scheme}://***@{rest}"),
+        _ => text.to_owned(),
+    }
+}
+
+impl Config {
+    /// The settings that must be the same on all brokers. Only the presence of a store counts, because a shared directory
+    /// may be mounted at different paths.
+    pub(crate) fn shared(&self) -> BTreeMap<String, String> {
+        let presence = |is_set: bool| if is_set { "set" } else { "not set" }.to_owned();
+        let listeners = twox_hash::XxHash3_64::oneshot(&self.global_listeners);
+        let values = [
+            ("auth", self.security.method().name().to_owned()),
+            ("backup-log", self.sends_log.to_string()),
+            ("backup-store", presence(self.backup.is_some())),
+            ("document-store", presence(self.documents.store.is_some())),
+            ("global-task-listeners", format!("checksum {listeners:016x}")),
+            ("sinks", Vec::from_iter(self.sinks.keys().map(String::as_str)).join(",")),
+            ("time-zone", self.time_zone.zone.to_string()),
+            ("unique-business-ids", self.placement.has_unique_business_ids.to_string()),
+        ];
+        values.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flags_override_the_file_and_credentials_are_hidden() {
+        let file: Settings = toml::from_str(
+            "partitions = 2\nshards = 3\noidc-issuer = 'https://ann:secret@host/a'\n[sinks.hook]\nurl = 'https://h/secret'",
+        )
+        .unwrap();
+        let given = given(&Settings { partitions: Some(5), ..Settings::default() }, &file);
+        let expected =
+            [("oidc-issuer", "https://***@host/a"), ("partitions", "5"), ("shards", "3"), ("sinks", "hook")];
+        assert_eq!(given, expected.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
+    }
+}

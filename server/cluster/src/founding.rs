@@ -1,0 +1,257 @@
+//! Decides which cluster an empty data directory belongs to. Until then, its broker is a *candidate* without replicas.
+//!
+//! A candidate joins any existing cluster that it hears of. Otherwise the initial brokers found one in two phases:
+//!
+//! 1. Each candidate announces a random token. When it sees enough of them, it stores their hash as its *proposal*.
+//! 2. When all these candidates announce the same proposal, that becomes the cluster ID.
+//!
+//! A broker that has founded the cluster refuses the connections of the others, which tells them the ID. A disk is a founder
+//! if and only if it has stored that ID as a proposal, so a replacement disk never is.
+//!
+//! A candidate never drops a broker from its proposal without hearing from it, because that broker may have founded the
+//! cluster already.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use tidemill_net::gossip::MemberState;
+use tidemill_net::limits::{BACK_OFF_NS_MAX, CONNECT_NS_MAX, SILENCE_NS_MAX};
+
+use crate::{ClusterView, Distribution, Release, joined};
+
+/// How long a majority waits for the other initial brokers, any of which may have the data of an existing cluster.
+pub const FOUNDING_GRACE_NS: u64 = 10_000_000_000;
+/// How long a sole founder listens for the brokers of a cluster that has grown from it.
+pub const FOUNDING_LISTEN_NS: u64 = BACK_OFF_NS_MAX + 500_000_000;
+/// How long a candidate listens for other clusters before it joins one that only a minority has reported.
+const CHOICE_NS: u64 = 1_000_000_000;
+/// The number of proposals that a candidate remembers.
+const PROPOSAL_COUNT_MAX: usize = 16;
+
+const _: () = assert!(
+    FOUNDING_GRACE_NS > SILENCE_NS_MAX + CONNECT_NS_MAX + BACK_OFF_NS_MAX,
+    "a running broker is heard before a cluster is founded without it"
+);
+
+/// The part that a data directory has in founding its cluster and its partitions.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+pub struct FoundingRecord {
+    /// Whether the cluster was founded with this directory, by release 0.4 or later.
+    pub is_founder: bool,
+    /// The ID of an earlier cluster that turned out to expect this broker.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub conflict: Option<u64>,
+    /// Present until the directory belongs to a cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub candidate: Option<Candidate>,
+    /// Present until the replicas of a new partition range have files.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub claim: Option<Claim>,
+}
+
+impl FoundingRecord {
+    /// The record of a new directory. `random` must differ for each directory.
+    pub fn of_candidate(random: u64) -> Self {
+        let candidate = Candidate { token: storable(random), ..Candidate::default() };
+        Self { candidate: Some(candidate), ..Self::default() }
+    }
+
+    /// The record of a directory that has just founded a cluster, and may therefore create its initial replicas.
+    pub fn of_founder() -> Self {
+        let claim = Claim { first_partition: 1, token: 0, is_granted: true };
+        Self { is_founder: true, claim: Some(claim), ..Self::default() }
+    }
+}
+
+/// A disk's claim to be the first one that its broker uses for a partition range.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Claim {
+    /// The first partition of the range.
+    pub first_partition: u32,
+    /// A random number, by which the disk recognizes its claim in the metadata store.
+    pub token: u64,
+    /// Whether the claim is committed.
+    pub is_granted: bool,
+}
+
+/// The durable state of a candidate.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+pub struct Candidate {
+    token: u64,
+    /// The brokers of the last proposal.
+    brokers: Vec<u32>,
+    /// The oldest one first.
+    proposals: Vec<u64>,
+}
+
+/// What a candidate announces through gossip.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Announcement {
+    /// Its token; 0 if it must not found a cluster.
+    pub token: u64,
+    /// Its last proposal; 0 for none.
+    pub proposal: u64,
+}
+
+/// The next step of a candidate.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Decision {
+    /// Wait, for this reason.
+    Wait(String),
+    /// Store this state, and then announce it.
+    Propose(Candidate),
+    /// Create the initial replicas of the cluster with this ID.
+    Found(u64),
+    /// Join the existing cluster with this ID.
+    Join(u64),
+}
+
+/// A random number that is not 0 and fits in a TOML integer.
+pub fn storable(random: u64) -> u64 {
+    (random >> 1).max(1)
+}
+
+impl ClusterView {
+    /// The running peers (from 0), each with its announcement if it is a candidate.
+    pub fn announcements(&self) -> BTreeMap<u32, Option<Announcement>> {
+        let peers = self.locked();
+        let alive = peers.iter().map(|peer| &peer.member).filter(|it| it.state == MemberState::Alive);
+        alive.map(|member| (member.node - 1, Release::of(member).candidate)).collect()
+    }
+}
+
+/// A candidate during one process.
+#[derive(Debug)]
+pub struct Candidacy {
+    broker: u32,
+    initial: Distribution,
+    /// The ID that follows from the cluster's name. Candidates connect with it, and so do the clusters that releases up to
+    /// 0.3 have founded.
+    default_id: u64,
+    /// Why this broker must not found a cluster.
+    refusal: Option<String>,
+    /// The cluster ID of each broker (from 0) that has refused a connection.
+    refused_by: BTreeMap<u32, u64>,
+    first_heard_ns: Option<u64>,
+}
+
+impl Candidacy {
+    /// Starts without knowledge of any other broker. With a `refusal`, the broker can only join a cluster.
+    pub fn new(broker: u32, initial: Distribution, default_id: u64, refusal: Option<String>) -> Self {
+        assert!(refusal.is_some() || broker < initial.broker_count(), "only initial brokers found a cluster");
+        Self { broker, initial, default_id, refusal, refused_by: BTreeMap::new(), first_heard_ns: None }
+    }
+
+    /// The announcement for a stored state.
+    pub fn announcement(&self, candidate: &Candidate) -> Announcement {
+        let proposal = candidate.proposals.last().copied().unwrap_or(0);
+        Announcement { token: if self.refusal.is_none() { candidate.token } else { 0 }, proposal }
+    }
+
+    /// Notes that a broker (from 0) belongs to a cluster.
+    pub fn note_cluster(&mut self, broker: u32, cluster_id: u64) {
+        self.refused_by.insert(broker, cluster_id);
+    }
+
+    /// Decides the next step, `elapsed_ns` after the start. `peers` is [`ClusterView::announcements`].
+    pub fn decide(
+        &mut self,
+        candidate: &Candidate,
+        peers: &BTreeMap<u32, Option<Announcement>>,
+        elapsed_ns: u64,
+    ) -> Decision {
+        if let Some(cluster_id) = self.refused_by.values().find(|id| candidate.proposals.contains(id)) {
+            return Decision::Found(*cluster_id);
+        }
+        let members = peers.iter().filter(|(_, announcement)| announcement.is_none());
+        let mut clusters: BTreeMap<u32, u64> =
+            members.map(|(broker, _)| (*broker, self.default_id)).collect();
+        clusters.extend(&self.refused_by);
+        if !clusters.is_empty() {
+            return self.choose(&clusters, elapsed_ns);
+        }
+        match &self.refusal {
+            Some(reason) => Decision::Wait(reason.clone()),
+            None => self.propose(candidate, peers, elapsed_ns),
+        }
+    }
+
+    /// Chooses the cluster with the most brokers. Any other one is probably a leftover volume.
+    fn choose(&mut self, clusters: &BTreeMap<u32, u64>, elapsed_ns: u64) -> Decision {
+        let count = |id: u64| clusters.values().filter(|other| **other == id).count();
+        let best = clusters.values().copied().max_by_key(|id| count(*id)).expect("there is a cluster");
+        if clusters.values().any(|id| *id != best && count(*id) == count(best)) {
+            let brokers = joined(&Vec::from_iter(clusters.keys().copied()));
+            return Decision::Wait(format!(
+                "the brokers {brokers} belong to different clusters; stop those that have the wrong data directory, and \
+                 restart this broker"
+            ));
+        }
+        let first_heard_ns = *self.first_heard_ns.get_or_insert(elapsed_ns);
+        let is_majority = 2 * count(best) >= self.initial.broker_count() as usize;
+        if is_majority || elapsed_ns - first_heard_ns >= CHOICE_NS {
+            Decision::Join(best)
+        } else {
+            Decision::Wait("it has just found an existing cluster".to_owned())
+        }
+    }
+
+    fn propose(
+        &self,
+        candidate: &Candidate,
+        peers: &BTreeMap<u32, Option<Announcement>>,
+        elapsed_ns: u64,
+    ) -> Decision {
+        let count = self.initial.broker_count();
+        let founders = peers.iter().filter_map(|(broker, it)| Some((*broker, (*it)?)));
+        let mut founders: BTreeMap<u32, Announcement> =
+            founders.filter(|(broker, it)| *broker < count && it.token != 0).collect();
+        founders.insert(self.broker, self.announcement(candidate));
+        let brokers: BTreeSet<u32> = founders.keys().copied().collect();
+        let missing: Vec<u32> = (0..count).filter(|broker| !brokers.contains(broker)).collect();
+        let is_silent = |broker: &u32| *broker != self.broker && !peers.contains_key(broker);
+        let may_proceed = if missing.is_empty() {
+            count > 1 || elapsed_ns >= FOUNDING_LISTEN_NS
+        } else {
+            elapsed_ns >= FOUNDING_GRACE_NS
+                && self.is_quorum(&brokers)
+                && !candidate.brokers.iter().any(is_silent)
+        };
+        if !may_proceed {
+            return Decision::Wait(match missing.is_empty() {
+                true => "it is listening for the brokers of an existing cluster".to_owned(),
+                false => format!("it is waiting for these initial brokers: {}", joined(&missing)),
+            });
+        }
+        let tokens: Vec<u8> = founders.values().flat_map(|it| it.token.to_le_bytes()).collect();
+        let proposal = storable(twox_hash::XxHash3_64::oneshot(&tokens));
+        if candidate.proposals.last() != Some(&proposal) {
+            let earlier =
+                &candidate.proposals[candidate.proposals.len().saturating_sub(PROPOSAL_COUNT_MAX - 1)..];
+            let (brokers, proposals) = (Vec::from_iter(brokers), [earlier, &[proposal]].concat());
+            return Decision::Propose(Candidate { token: candidate.token, brokers, proposals });
+        }
+        match founders.iter().find(|(_, it)| it.proposal != proposal) {
+            Some((broker, _)) => {
+                Decision::Wait(format!("broker {broker} does not see the same initial brokers"))
+            }
+            None => Decision::Found(proposal),
+        }
+    }
+
+    /// Whether these brokers are a majority, also of each initial partition. The others can only join as learners.
+    fn is_quorum(&self, brokers: &BTreeSet<u32>) -> bool {
+        let has_majority = |partition: u32| {
+            let present = self.initial.members(partition).filter(|member| brokers.contains(member));
+            2 * present.count() > self.initial.replication_factor() as usize
+        };
+        2 * brokers.len() > self.initial.broker_count() as usize
+            && (1..=self.initial.partition_count()).all(has_majority)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,73 @@
+//! Conditions that need an operator. `/health`, the metrics and `tidemill status` report them.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// The kinds of problems. A broker has at most one of each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Problem {
+    /// The broker belongs to no cluster yet.
+    Founding,
+    /// Brokers with the same settings belong to another cluster.
+    ForeignBrokers,
+    /// The only replica of a partition has lost its files.
+    LostPartitions,
+    /// A setting that must be the same on all brokers is not.
+    Settings,
+    /// The backup store is unusable, or backups are overdue.
+    Backups,
+    /// The log archive does not reach a recent time.
+    LogArchive,
+}
+
+impl Problem {
+    /// All kinds.
+    pub const ALL: [Self; 6] = [
+        Self::Founding,
+        Self::ForeignBrokers,
+        Self::LostPartitions,
+        Self::Settings,
+        Self::Backups,
+        Self::LogArchive,
+    ];
+
+    /// The name in JSON and in metric labels.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Founding => "founding",
+            Self::ForeignBrokers => "foreign-brokers",
+            Self::LostPartitions => "lost-partitions",
+            Self::Settings => "settings",
+            Self::Backups => "backups",
+            Self::LogArchive => "log-archive",
+        }
+    }
+}
+
+/// The current problems of a broker.
+#[derive(Debug, Default)]
+pub struct Problems(Mutex<BTreeMap<Problem, String>>);
+
+impl Problems {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Problem, String>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Sets or clears a problem, and logs the change. The message should not change while its cause lasts.
+    pub fn set(&self, problem: Problem, message: Option<String>) {
+        let (mut problems, kind) = (self.lock(), problem.name());
+        match message {
+            Some(message) if problems.get(&problem) != Some(&message) => {
+                tracing::warn!(problem = kind, "{message}");
+                problems.insert(problem, message);
+            }
+            None if problems.remove(&problem).is_some() => tracing::info!(problem = kind, "resolved"),
+            _ => {}
+        }
+    }
+
+    /// The problems with their messages.
+    pub fn list(&self) -> BTreeMap<Problem, String> {
+        self.lock().clone()
+    }
+}

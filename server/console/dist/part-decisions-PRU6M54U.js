@@ -1,1 +1,0 @@
-import{a,b}from"./part-chunk-BDRXYT2G.js";import"./part-chunk-SF35T4ZP.js";import"./part-chunk-REJSLQNF.js";import"./part-chunk-G3P3WWPH.js";import"./part-chunk-EYV7FQCR.js";import"./part-chunk-UPTVZNLV.js";import"./part-chunk-AO5PHMIN.js";export{b as Decisions,a as Evaluations};

@@ -1,0 +1,81 @@
+//! Passes the broker's own commands to the leader of partition 1. They have no response: the sender repeats a command until
+//! the catalog shows its effect.
+
+use tidemill_cluster::peer_frames::PeerFrameKind;
+use tidemill_core::level::Level;
+use tidemill_core::shard::Context;
+use tidemill_engine::Command;
+use tidemill_record::value::{ClusterValue, MetadataValue, Value};
+use tidemill_record::{ClusterIntent, Intent, MetadataIntent, ValueType};
+
+use super::BrokerShard;
+use super::topics::CATALOG_PARTITION;
+
+impl BrokerShard {
+    pub(super) fn put_metadata(&mut self, context: &Context<'_>, value: &[u8]) {
+        self.submit_to_catalog(context, PeerFrameKind::MetadataPut, MetadataIntent::Put.into(), value);
+    }
+
+    /// Sends a command to the leader, wherever that is. The kind of frame determines its value type.
+    pub(super) fn submit_to_catalog(
+        &mut self,
+        context: &Context<'_>,
+        kind: PeerFrameKind,
+        intent: Intent,
+        value: &[u8],
+    ) {
+        if self.serving(CATALOG_PARTITION).is_some() {
+            return self.process_catalog_command(context, kind, intent, value);
+        }
+        let partition = CATALOG_PARTITION as u32;
+        let (elsewhere, node) = (self.outbound.leads_elsewhere(partition), self.outbound.node());
+        let Some(remote) = self.outbound.remote() else { return };
+        let shard = remote.view.map().shard_of(partition);
+        if let Some(leader) = elsewhere {
+            let _ = remote.hub.send(leader, partition, kind.number(), &[&[intent.0], value]);
+        } else if remote.view.map().is_held(partition) && shard != usize::from(remote.hub.settings().shard) {
+            let body = [&[intent.0], value].concat();
+            self.outbound.pass_to_shard(shard, [node, partition, u32::from(kind.number())], &body);
+        }
+    }
+
+    /// Handles the command of another broker or shard.
+    pub(super) fn on_catalog_command(
+        &mut self,
+        context: &Context<'_>,
+        (from, kind): (u32, PeerFrameKind),
+        body: &[u8],
+    ) {
+        let is_valid = |value: &[u8]| match kind {
+            PeerFrameKind::MetadataPut => MetadataValue::take(value).is_ok(),
+            _ => ClusterValue::take(value).is_ok(),
+        };
+        match body.split_first().filter(|(_, value)| is_valid(value)) {
+            Some((intent, value)) => self.process_catalog_command(context, kind, Intent(*intent), value),
+            None => tracing::warn!(broker = from - 1, "cannot decode a catalog command from another broker"),
+        }
+    }
+
+    fn process_catalog_command(
+        &mut self,
+        context: &Context<'_>,
+        kind: PeerFrameKind,
+        intent: Intent,
+        value: &[u8],
+    ) {
+        let (value_type, is_known) = if kind == PeerFrameKind::MetadataPut {
+            let has_store = self.view.level().get() >= Level::RELEASE_0_4;
+            (ValueType::Metadata, has_store && intent == MetadataIntent::Put.into())
+        } else {
+            let known = [ClusterIntent::Change, ClusterIntent::Move, ClusterIntent::Arrive];
+            (ValueType::Cluster, known.into_iter().any(|it| Intent::from(it) == intent))
+        };
+        let Some(place) = self.serving(CATALOG_PARTITION).filter(|_| is_known) else { return };
+        let partition = &mut self.partitions[place];
+        if partition.has_room() {
+            let command =
+                Command { value_type, intent, key: -1, operation_reference: -1, request_id: -1, value };
+            partition.process(&command, context.now, -1, &mut self.scratch);
+        }
+    }
+}

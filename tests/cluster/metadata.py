@@ -1,0 +1,271 @@
+"""A cluster is founded once, and its settings and sinks survive whatever its replicated log survives.
+
+  python -m tests.cluster.metadata [WORD...]
+
+WORDs select checks by title.
+"""
+
+import shutil
+import sys
+import tarfile
+import time
+
+from tests.cluster.partitions import MESSAGE_WAIT
+from tests.harness import (
+    PASSWORD,
+    PROCESSES,
+    Broker,
+    Cluster,
+    Suite,
+    contains,
+    eventually,
+    expect,
+    free_address,
+    same,
+    temporary_directory,
+)
+from tests.sinks.exports import add, statuses, wait_until_exported
+from tests.sinks.targets import Directory
+
+suite = Suite("metadata")
+PROCESS = PROCESSES / "one_task.bpmn"
+SINGLE = ["--cluster-size", 1, "--replication-factor", 1]
+INTERVAL, RETENTION = "backup-interval-seconds", "backup-retention-seconds"
+
+
+def create(broker, topic=None):
+    return int(broker.create(PROCESS.stem, {"type": "work"}, topic))
+
+
+def wipe(*brokers):
+    for broker in brokers:
+        broker.kill()
+        shutil.rmtree(broker.data_dir)
+
+
+def wait_for_problems(broker, *kinds):
+    def found():
+        return [problem["kind"] for problem in broker.health()["problems"]]
+
+    eventually(lambda: f"the problems {kinds}, with {broker.health()['problems']}", lambda: found() == list(kinds))
+
+
+def sink_names(broker):
+    return {status["sink"] for status in broker.get("/sinks")["sinks"]} - {"history", "backup-log"}
+
+
+def backup_ids(broker):
+    return sorted(backup["id"] for backup in broker.get("/backups")["backups"])
+
+
+@suite.check("a leftover volume is refused and reported, and an empty one joins")
+def foreign_volume():
+    with Cluster(partitions=1) as cluster:
+        first, second, third = cluster.brokers
+        earlier_id, leftover = first.health()["cluster_id"], cluster.directory / "leftover"
+        for broker in cluster.brokers:
+            broker.kill()
+        third.data_dir.rename(leftover)
+        for broker in (first, second):
+            shutil.rmtree(broker.data_dir)
+        cluster.start()
+        cluster.wait_until_healthy()
+        cluster_id = first.health()["cluster_id"]
+        expect(cluster_id != earlier_id, "two foundings have the same ID")
+        first.run("deploy", PROCESS)
+        key = create(first)
+
+        wipe(third)
+        leftover.rename(third.data_dir)
+        third.start()
+        wait_for_problems(first, "foreign-brokers")
+        first.fails([earlier_id, "are refused: 2"], "status")
+        same(first.metric("tidemill_problem", 'kind="foreign-brokers"'), 1)
+
+        wipe(third)
+        third.start()
+        cluster.wait_until_healthy()
+        same({broker.health()["cluster_id"] for broker in cluster.brokers}, {cluster_id})
+        expect(third.is_active(key), "the instance is lost")
+
+
+@suite.check("any majority starts a topic, and an empty disk never founds it again")
+def topics():
+    with Cluster(partitions=1) as cluster:
+        first = cluster.brokers[0]
+        first.run("topic", "create", "single", "--partitions", 3, "--replication-factor", 1)
+        for absent in cluster.brokers:
+            absent.stop()
+            present, name = cluster.others(absent)[0], f"without-{absent.node}"
+            present.run("topic", "create", name, "--partitions", 1)
+            present.run("deploy", PROCESS, "--topic", name)
+            create(present, name)
+            absent.start()
+            cluster.wait_until_healthy()
+        lost = [partition for partition in first.topics()["single"] if first.leaders()[partition] == 0]
+        wipe(first)
+        first.start()
+        wait_for_problems(first, "lost-partitions")
+        eventually("the replicated partitions", lambda: first.health()["partitions_without_leader"] == lost)
+        first.run("topic", "delete", "single", "--yes", "--force")
+        cluster.wait_until_healthy()
+
+
+@suite.check("a backup store keeps an empty majority from founding a new cluster")
+def empty_majority():
+    with temporary_directory() as store, Cluster(partitions=1, flags=["--backup-store", f"file://{store}"]) as cluster:
+        *lost, survivor = cluster.brokers
+        cluster.transfer(1, survivor)
+        survivor.run("deploy", PROCESS)
+        key = create(survivor)
+        survivor.run("backup", "create", 1)
+        survivor.kill()
+        wipe(*lost)
+        cluster.start(lost)
+        wait_for_problems(lost[0], "founding")
+        same(lost[0].health()["cluster_id"], None)
+        survivor.run("cluster", "force", "--data-dir", survivor.data_dir, "--lost", "0,1", "--yes")
+        survivor.start()
+        cluster.wait_until_healthy()
+        expect(lost[0].is_active(key), "the instance is lost")
+
+
+@suite.check("different settings are reported, and an override needs a quorum and survives disks")
+def settings():
+    with temporary_directory() as store, Cluster(partitions=1, flags=["--backup-store", f"file://{store}"], start=False) as cluster:
+        first, second, third = cluster.brokers
+        third.flags += [f"--{RETENTION}", 1]
+        cluster.start()
+        cluster.wait_for_leaders()
+        cluster.transfer(1, third)
+        wait_for_problems(first, "settings")
+        first.fails(RETENTION, "status")
+        for backup in (1, 2, 3):
+            first.run("backup", "create", backup)
+        first.fails("cannot be changed", "config", "set", "partitions", 2)
+        first.fails("number of seconds", "config", "set", RETENTION, "soon")
+        same(backup_ids(first), [1, 2, 3])
+
+        first.run("config", "set", RETENTION, 1)
+        eventually("the deletion of expired backups", lambda: backup_ids(first) == [3])
+        first.run("config", "set", RETENTION, 0)
+        second.run("config", "set", INTERVAL, 1)
+        eventually("a scheduled backup", lambda: (third.health()["backups"]["last_backup"] or 0) > 3)
+        second.run("config", "unset", INTERVAL)
+        wipe(second)
+        second.start()
+        cluster.wait_until_healthy()
+        same(second.json("config")["cluster"], {RETENTION: 0})
+
+        second.kill()
+        third.kill()
+        first.fails("partition 1", "config", "set", RETENTION, 5)
+
+
+@suite.check("a removed sink stays removed, and a restored one is paused until it is resumed or replaced")
+def sinks():
+    with temporary_directory() as directory:
+        flags = ["--backup-store", f"file://{directory}/store", "--sink-dir", directory]
+        targets = {name: Directory(f"{directory}/{name}") for name in ("removed", "resumed", "replaced", "new")}
+        with Cluster(partitions=1, flags=flags) as cluster:
+            first, second, third = cluster.brokers
+            for name in ("removed", "resumed", "replaced"):
+                add(first, name, targets[name].settings())
+            third.stop()
+            second.run("sinks", "remove", "removed")
+            third.start()
+            # The broker may or may not know of the removal yet.
+            third.run("sinks", "resume", "removed", check=False)
+            cluster.wait_until_healthy()
+            eventually("the removal", lambda: all(sink_names(broker) == {"resumed", "replaced"} for broker in cluster.brokers))
+            first.run("deploy", PROCESS)
+            first.run("backup", "create", 1)
+
+        with Broker(partitions=1, flags=flags, start=False) as restored:
+            restored.run("backup", "restore", 1, *flags[:2], *SINGLE, "--data-dir", restored.data_dir)
+            restored.start()
+            eventually("the restored sinks", lambda: sink_names(restored) == {"resumed", "replaced"})
+            key = create(restored)
+            same([status["state"] for name in ("resumed", "replaced") for status in statuses(restored, name)], ["paused"] * 2)
+            restored.run("sinks", "resume", "resumed")
+            add(restored, "replaced", targets["new"].settings())
+            for name in ("resumed", "replaced"):
+                wait_until_exported(restored, name, 1)
+        same({name for name, target in targets.items() if any(it["key"] == key for it in target.read())}, {"resumed", "new"})
+
+
+@suite.check("positions are not reused by a forced recovery or by repeated restores, and the history continues")
+def positions():
+    with temporary_directory() as directory:
+        flags, target = ["--backup-store", f"file://{directory}/store", "--sink-dir", directory], Directory(f"{directory}/out")
+        used = []
+
+        def work(broker):
+            """Correlates a message, whose row in the history has a key that is derived from its position."""
+            key = broker.create("message_wait", {"order": str(len(used))})
+            broker.post("/v2/messages/correlation", {"name": "payment", "correlationKey": str(len(used))})
+            same(len(broker.find("correlated-message-subscriptions", processInstanceKey=key)), 1)
+            positions = [record["position"] for record in broker.records(key)]
+            expect(min(positions) > max(used, default=0), f"{positions} after {used}")
+            used.append(max(positions))
+            return int(key)
+
+        with Cluster(partitions=1, flags=flags) as cluster:
+            *lost, survivor = cluster.brokers
+            cluster.transfer(1, survivor)
+            survivor.run("deploy", MESSAGE_WAIT)
+            add(survivor, "out", target.settings() | {"on-lag": "backpressure"})
+            work(survivor)
+            survivor.run("backup", "create", 1)
+            survivor.stop()
+            work(cluster.leader())
+            wipe(*lost)
+            survivor.run("cluster", "force", "--data-dir", survivor.data_dir, "--lost", "0,1", "--yes")
+            cluster.start([survivor, *lost])
+            cluster.wait_until_healthy()
+            key = work(survivor)
+            wait_until_exported(survivor, "out", 1)
+            expect(any(it["key"] == key for it in target.read()), "the new instance was not exported")
+            same([status["skippedRecords"] for status in statuses(survivor, "out")], [0])
+            cluster.transfer(1, lost[0])
+            work(lost[0])
+            lost[0].run("backup", "create", 2)
+        for backup in (2, 1, 1):
+            # The clock-based position has a resolution of one second.
+            time.sleep(2)
+            with Broker(partitions=1, flags=flags, start=False) as restored:
+                restored.run("backup", "restore", backup, *flags[:2], *SINGLE, "--data-dir", restored.data_dir)
+                restored.start()
+                work(restored)
+                restored.kill()
+                restored.start()
+                work(restored)
+
+
+@suite.check("a diagnostics bundle has no variables or secrets, and can be written while the broker is down")
+def bundle():
+    def contents(name):
+        broker.run("doctor", "--bundle", broker.directory / name, "--data-dir", broker.data_dir)
+        with tarfile.open(broker.directory / name) as archive:
+            return {it.name.removeprefix("tidemill-bundle/"): archive.extractfile(it).read().decode() for it in archive}
+
+    with temporary_directory() as store, Broker(users={"ann": "--role admin"}, flags=["--backup-store", f"file://{store}"]) as broker:
+        broker.run("deploy", PROCESS)
+        broker.create(PROCESS.stem, {"type": "work", "card": "planted"})
+        add(broker, "hook", {"type": "webhook", "url": f"http://{free_address()}/planted"})
+        eventually("a failure of the sink", lambda: any(status["reason"] for status in statuses(broker, "hook")))
+        files = contents("running.tar.gz")
+        same(files["missing.txt"], "")
+        contains(files["health.json"], broker.health()["cluster_id"])
+        contains(files["sinks.json"], "failing")
+        contains(files["data/files.txt"], "partitions/1/journal")
+        same([name for name, text in files.items() if "planted" in text or PASSWORD in text], [])
+        broker.fails("cannot write", "doctor", "--bundle", broker.directory / "running.tar.gz")
+        broker.kill()
+        files = contents("stopped.tar.gz")
+        contains(files["missing.txt"], "health.json")
+        contains(files["data/tidemill.toml"], "cluster-id")
+
+
+if __name__ == "__main__":
+    sys.exit(suite.main())

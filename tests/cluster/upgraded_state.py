@@ -1,0 +1,88 @@
+"""A rolling upgrade from release 0.3 keeps sinks and their positions, users, backups and a running standby.
+
+  python -m tests.cluster.upgraded_state OLD_BINARY
+"""
+
+import shutil
+import sys
+import time
+
+from tests.broker.standby import catch_up, command
+from tests.cluster.metadata import SINGLE
+from tests.harness import (
+    OUTAGE,
+    PROCESSES,
+    TIDEMILL,
+    Broker,
+    Cluster,
+    Suite,
+    eventually,
+    retry,
+    same,
+    temporary_directory,
+)
+from tests.sinks.exports import add, check_documents, expected_documents, statuses, wait_until_exported
+from tests.sinks.targets import Receiver
+
+suite = Suite("upgraded state")
+PROCESS = PROCESSES / "one_task.bpmn"
+USERS = {"ann": "--role admin"}
+
+
+@suite.check("sinks, users, backups and a standby survive the upgrade, a lost disk and a promotion")
+def upgrade(old):
+    keys = []
+
+    def work():
+        keys.append(retry(OUTAGE, first.create, PROCESS.stem, {"type": "work"}))
+        wait_until_exported(first, "hook", 1)
+
+    def replace(broker):
+        broker.stop()
+        broker.binary = TIDEMILL
+        broker.start()
+
+    with temporary_directory() as directory:
+        store, receiver = f"file://{directory}/store", Receiver(directory)
+        flags = ["--sink-dir", directory, "--backup-store", store, "--backup-log"]
+        standby = Broker(partitions=1, binary=old, users=USERS, flags=["--standby-of", store, "--sink-dir", directory, *SINGLE])
+        with Cluster(partitions=1, binary=old, users=USERS, flags=flags) as cluster, standby:
+            first, second, _ = cluster.brokers
+            first.run("deploy", PROCESS)
+            first.post("/users", {"name": "bob", "roles": ["reader"]}, (200, 201))
+            add(first, "hook", receiver.settings() | {"on-lag": "backpressure"})
+            first.run("backup", "create", 1)
+            work()
+            # Brokers share the position twice per second.
+            time.sleep(2)
+            exported = len(receiver.read())
+            replace(standby)
+            for broker in cluster.brokers:
+                replace(broker)
+                cluster.wait_until_healthy()
+                work()
+            second.run("cluster", "upgrade", "--finish")
+            eventually("the import of the sink", lambda: any(it["value"].get("name") == "sinks" for it in first.records("METADATA")))
+            second.kill()
+            shutil.rmtree(second.data_dir)
+            second.start()
+            cluster.wait_until_healthy()
+            cluster.transfer(1, second)
+            work()
+            check_documents(receiver.read(), expected_documents(first.records()), deduplicates=False)
+            same(receiver.read()[exported:].count(receiver.read()[0]), 0)
+            first.run("backup", "verify", 1, "--backup-store", store)
+            first.run("backup", "create", 2)
+            catch_up([standby], backup_id=2)
+            for broker in cluster.brokers:
+                broker.kill()
+
+            command([standby], "promote", "--force")
+            same([key for key in keys if not standby.is_active(key)], [])
+            same({user["name"] for user in standby.get("/users")["users"]}, {"ann", "bob"})
+            key = int(standby.create(PROCESS.stem, {"type": "work"}))
+            eventually(lambda: f"the export, with {statuses(standby, 'hook')}", lambda: any(it["key"] == key for it in receiver.read()))
+
+
+if __name__ == "__main__":
+    sys.exit(suite.main(sys.argv[1], only=[]))
