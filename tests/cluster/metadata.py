@@ -162,6 +162,25 @@ def settings():
         first.fails("partition 1", "config", "set", RETENTION, 5)
 
 
+@suite.check("an unusable store fails the status only if the cluster relies on it")
+def unusable_store():
+    with temporary_directory() as directory, Broker(partitions=1, start=False) as broker:
+        store, key = ["--backup-store", f"file://{directory}/store"], directory / "key"
+        broker.run("backup", "new-key", key)
+        broker.flags = [*store, "--backup-key-file", key]
+        broker.start()
+        broker.run("backup", "create", 1)
+        eventually("the backup in the status", lambda: broker.json("status")["backups"]["lastBackup"] == 1)
+        broker.stop()
+        broker.flags = store
+        broker.start()
+        broker.run("status")
+        broker.run("config", "set", INTERVAL, 3600)
+        wait_for_problems(broker, "backups")
+        broker.fails("encrypted", "status")
+        same(broker.health()["status"], "UP")
+
+
 @suite.check("a removed sink stays removed, and a restored one is paused until it is resumed or replaced")
 def sinks():
     with temporary_directory() as directory:

@@ -147,7 +147,10 @@ impl Maker {
             Err(_) if now_ms - expectation.read_ms < LATE_MS => return,
             Err(error) => Some(format!("cannot read the backups: {error}")),
         };
-        self.view.problems().set(Problem::Backups, problem);
+        // Otherwise only commands use the store, and they report its errors themselves.
+        let is_automatic =
+            expectation.archives_log || self.settings.get(OnlineSetting::BackupIntervalSeconds).is_some();
+        self.view.problems().set(Problem::Backups, problem.filter(|_| is_automatic));
         let restorable_ms = self.monitor.recoverability().restorable_ms;
         let is_late = now_ms - restorable_ms.unwrap_or(0).max(expectation.since_ms) > LATE_MS;
         let problem = (expectation.archives_log && is_late).then(|| match restorable_ms {
