@@ -203,6 +203,12 @@ impl JournalHandle {
         self.durable_index().min(self.shared.committed_index.load(Ordering::Acquire))
     }
 
+    /// Last committed index; `None` without consensus. A quorum of other replicas can commit entries that are not durable
+    /// here yet.
+    pub fn committed_index(&self) -> Option<u64> {
+        Some(self.shared.committed_index.load(Ordering::Acquire)).filter(|index| *index != u64::MAX)
+    }
+
     /// Asks the owner of the log for a snapshot of entry `index` or a later one.
     pub fn request_snapshot(&self, index: u64) {
         self.shared.requested_snapshot.fetch_max(index, Ordering::Relaxed);

@@ -298,6 +298,7 @@ impl OpenSink for Opener {
             round,
             is_damaged: false,
             gap_round: None,
+            unmarked: None,
         };
         Ok(Box::new(upload))
     }
@@ -335,6 +336,8 @@ struct Upload {
     is_damaged: bool,
     /// The round in which the current gap was found.
     gap_round: Option<u64>,
+    /// The oldest time that could not be marked yet, and the entry that the archive needs for it.
+    unmarked: Option<(i64, u64)>,
 }
 
 impl Upload {
@@ -393,18 +396,26 @@ impl JournalSink for Upload {
         if std::mem::replace(&mut self.round, round) == round {
             return Ok(self.blocked.clone());
         }
-        // In this order: the log up to `end` has everything that was acknowledged before `covered_ms`.
+        // In this order: the log up to `committed` has everything that was acknowledged before `covered_ms`.
         let covered_ms = archiver.clock.wall().ms() - CLOCK_DIFFERENCE_MS_MAX;
-        let end = self.journal.readable_index();
+        let committed = self.journal.committed_index().unwrap_or_else(|| self.journal.readable_index());
         let oldest_round = if self.stream.is_some() { 0 } else { round };
         let mut session = lock(&archiver.session);
         session.failure.take_if(|_| is_last);
         archiver.with_listing(&mut session, (round, oldest_round), |session, listing| {
+            // On a slow disk, the readable log ends before `committed`.
+            let end = self.journal.readable_index();
             self.send(session, listing, end)?;
+            let (current, earlier) = ((covered_ms, committed), self.unmarked);
+            let reached = [Some(current), earlier].into_iter().flatten().find(|(_, index)| *index <= end);
+            self.unmarked =
+                (committed > end).then(|| earlier.filter(|_| reached.is_none()).unwrap_or(current));
             if let Some(it) = lock(&archiver.partitions).get_mut(&self.partition) {
                 (it.place, it.round, it.mark) =
                     (self.place, round, it.mark.filter(|_| listing.stored.has_base()));
-                if let Some(index) = self.stream.as_ref().map(LogStream::sent_index) {
+                if let Some((index, (covered_ms, _))) =
+                    self.stream.as_ref().map(LogStream::sent_index).zip(reached)
+                {
                     it.mark = Some(Mark { partition: self.partition, term: self.term, index, covered_ms });
                     it.covered_ms = Some(covered_ms);
                 }
