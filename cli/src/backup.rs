@@ -11,8 +11,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use tidemill_backup::{BackupId, Key, Location, Overview, Progress, Wanted, delete, list, time_text};
-use tidemill_broker::backup::StoreSettings;
-use tidemill_broker::start::{Restore, verify_backup};
+use tidemill_recovery::{Restore, StoreSettings, verify_backup};
 
 use crate::connection::Connection;
 use crate::{CliError, json, output};

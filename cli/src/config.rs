@@ -32,9 +32,10 @@ enum Command {
     /// The value is stored in the replicated log, and takes precedence over flags, environment variables and
     /// configuration files.
     Set {
-        /// `backup-interval-seconds` or `backup-retention-seconds`
+        /// `backup-interval-seconds`, `backup-log`, `backup-retention-seconds`, `time-zone` or `unique-business-ids`
         name: String,
-        /// The new value. 0 turns the feature off
+        /// The new value, as for the flag. 0 seconds turn the feature off
+        #[arg(allow_hyphen_values = true)]
         value: String,
     },
     /// Remove an override, so that each broker's own setting applies again

@@ -41,7 +41,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
 }
 
 fn run_inspect(inspect: &Inspect) -> Result<(), CliError> {
-    let inspected = tidemill_broker::start::inspect_journal(&inspect.data_dir, inspect.partition, |line| {
+    let inspected = tidemill_directory::inspect_journal(&inspect.data_dir, inspect.partition, |line| {
         if inspect.records && json::is_envelope() {
             json::print_record(serde_json::from_str(line).unwrap_or_default());
         } else if inspect.records {

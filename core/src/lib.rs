@@ -30,6 +30,8 @@ pub mod shard;
 pub mod signal;
 pub mod stages;
 mod sync;
+#[cfg(not(loom))]
+pub mod task;
 pub mod text;
 pub mod time;
 pub mod wake;

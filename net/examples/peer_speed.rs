@@ -47,6 +47,7 @@ fn side(choice: BackendChoice, node: u32) -> (Side, ListenerThread) {
         None,
         Box::new(|_| 0),
         vec![handoff],
+        None,
     );
     let hub = PeerHub::new(HubSettings::new(node, 0, 1, CLUSTER, 1, u64::from(node)));
     (

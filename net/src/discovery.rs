@@ -5,6 +5,9 @@
 //! and the cluster IDs are not, the listener refuses the connection, but it sends its welcome first. Both sides then know
 //! the other's cluster ID, whichever of them has connected.
 //!
+//! Clusters of releases up to 0.3 keep the ID of their name in their logs and connections, so two of them can have the same
+//! one. Their brokers combine the name ID with a *tag*, and refuse each other if both have one and the tags differ.
+//!
 //! This module only records these IDs. The broker decides whether to adopt one.
 
 use std::collections::BTreeMap;
@@ -23,6 +26,8 @@ pub struct Discovery {
 #[derive(Debug, Default)]
 struct State {
     adopted: Option<u64>,
+    /// 0 for none.
+    tag: u64,
     /// The cluster ID of each refused broker (from 1).
     seen: BTreeMap<u32, u64>,
 }
@@ -51,8 +56,20 @@ impl Discovery {
         self.state().adopted
     }
 
+    /// Sets the tag of new connections; 0 for none.
+    pub fn set_tag(&self, tag: u64) {
+        self.state().tag = tag;
+    }
+
+    /// The value that hellos carry.
     pub(crate) fn name_id(&self) -> u64 {
-        self.name_id
+        self.name_id ^ self.state().tag
+    }
+
+    /// The tag in a hello with this broker's cluster ID, if it conflicts with this broker's own.
+    pub(crate) fn other_tag(&self, name_id: u64) -> Option<u64> {
+        let (own, tag) = (self.state().tag, name_id ^ self.name_id);
+        (name_id != 0 && own != 0 && tag != 0 && tag != own).then_some(tag)
     }
 
     /// Whether a hello with this name ID comes from a broker with the same settings. Releases 0.1 and 0.2 send 0.

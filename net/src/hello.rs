@@ -82,7 +82,7 @@ pub enum HelloError {
     /// The hello is from another cluster.
     #[error(
         "the peer belongs to cluster {theirs:#x}, but this is cluster {ours:#x}; they have different names or initial \
-         sizes, or were founded separately"
+         sizes, or were bootstrapped separately"
     )]
     Cluster {
         /// The caller's cluster id.
@@ -93,6 +93,14 @@ pub enum HelloError {
         caller: u32,
         /// The caller's name id.
         name_id: u64,
+    },
+    /// The hello is from another cluster with the same name and ID; see [`crate::discovery`].
+    #[error("the peer belongs to another cluster with the same name")]
+    Tag {
+        /// The caller's tag.
+        tag: u64,
+        /// The caller, from 1.
+        caller: u32,
     },
     /// The hello is for another broker.
     #[error("the peer expected broker {}, but this is broker {}", .receiver.wrapping_sub(1), .node.wrapping_sub(1))]

@@ -30,6 +30,7 @@ pub mod frame;
 pub mod gossip;
 pub mod hello;
 pub mod hub;
+pub mod inquiry;
 pub mod limits;
 pub mod listener;
 pub mod tls;
@@ -40,6 +41,6 @@ pub use frame::{Frame, FrameError, FrameHeader, FrameReader};
 pub use hello::{Hello, HelloError, Welcome};
 pub use hub::{AdoptError, HubSettings, PeerFrame, PeerHub, SendError};
 pub use listener::{
-    Adoption, Handoff, ListenerError, ListenerSettings, ListenerThread, PeerListener, ShardOf,
+    Adoption, Handoff, ListenerError, ListenerSettings, ListenerThread, PeerListener, Responder, ShardOf,
 };
 pub use tls::{Accepted, PeerTls, TlsError};

@@ -30,6 +30,8 @@ pub const UNRESOLVED_COUNT_MAX: usize = 16;
 pub const PENDING_HELLO_COUNT_MAX: usize = 64;
 /// Maximum number of sockets between the listener and one shard.
 pub const ADOPTION_COUNT_MAX: usize = 64;
+/// Maximum body of the response to an inquiry.
+pub const INQUIRY_RESPONSE_BYTES_MAX: usize = 16 * 1024;
 /// Node ids from this one on are contact points: addresses whose broker is not yet known.
 pub const CONTACT_NODE_FIRST: u32 = 0x8000_0000;
 

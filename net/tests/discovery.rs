@@ -60,3 +60,17 @@ fn a_broker_that_adopts_the_cluster_id_gets_frames() {
     brokers[0].shards[0].hub.send(2, 1, 3, &[b"frame"]).expect("room");
     drive(&mut brokers, &Clock::system(), "the frame", |brokers| brokers[1].inboxes().count() == 1);
 }
+
+#[test]
+fn brokers_with_the_same_id_are_refused_only_if_their_tags_conflict() {
+    for (tags, is_refused) in [([8, 9], true), ([8, 8], false), ([0, 9], false), ([8, 0], false)] {
+        let mut brokers = Vec::from([1, 2].map(|node| start(BackendChoice::Portable, node, 100, 5, None)));
+        brokers.iter().zip(tags).for_each(|(it, tag)| it.shards[0].hub.settings().discovery.set_tag(tag));
+        introduce(&mut brokers);
+        brokers[0].shards[0].hub.send(2, 1, 3, &[b"frame"]).expect("room");
+        drive(&mut brokers, &Clock::system(), "the frame or a refusal", |brokers| {
+            brokers[1].inboxes().count() == 1 || found(&brokers[1]).is_some()
+        });
+        assert_eq!(found(&brokers[1]), is_refused.then_some(8), "{tags:?}");
+    }
+}

@@ -31,7 +31,7 @@ fn frames_between_hubs_allocate_nothing() {
         let peer_listener =
             ListenerSettings { hello_ns_max: PATIENCE_NS, ..ListenerSettings::new(2, CLUSTER, 9) };
         let peer_listener =
-            ListenerThread::start(any, peer_listener, None, owner, vec![handoff]).expect("a free port");
+            ListenerThread::start(any, peer_listener, None, owner, vec![handoff], None).expect("a free port");
         let mut one = settings(1, 0, 1);
         one.tenant = 1;
         let mut two = settings(2, 0, 1);

@@ -10,6 +10,7 @@ import sys
 import tarfile
 import time
 
+from tests.broker.documents import Documents
 from tests.cluster.partitions import MESSAGE_WAIT
 from tests.harness import (
     PASSWORD,
@@ -31,6 +32,10 @@ suite = Suite("metadata")
 PROCESS = PROCESSES / "one_task.bpmn"
 SINGLE = ["--cluster-size", 1, "--replication-factor", 1]
 INTERVAL, RETENTION = "backup-interval-seconds", "backup-retention-seconds"
+OFFSET = "=string(now().time offset)"
+ZONE_PROCESS = f"""<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" xmlns:zeebe="http://camunda.org/schema/zeebe/1.0"
+  targetNamespace="test"><process id="zone" isExecutable="true"><startEvent id="start"><extensionElements><zeebe:ioMapping>
+  <zeebe:output source="{OFFSET}" target="offset"/></zeebe:ioMapping></extensionElements></startEvent></process></definitions>"""
 
 
 def create(broker, topic=None):
@@ -142,6 +147,8 @@ def settings():
         first.fails(RETENTION, "status")
         for backup in (1, 2, 3):
             first.run("backup", "create", backup)
+        # The leader checks for expired backups once per second.
+        time.sleep(3)
         first.fails("cannot be changed", "config", "set", "partitions", 2)
         first.fails("number of seconds", "config", "set", RETENTION, "soon")
         same(backup_ids(first), [1, 2, 3])
@@ -160,6 +167,88 @@ def settings():
         second.kill()
         third.kill()
         first.fails("partition 1", "config", "set", RETENTION, 5)
+
+
+@suite.check("overrides change the time zone, the uniqueness of business IDs and log archiving on all brokers, also after a restart")
+def overrides():
+    def offsets(broker):
+        """The offset of the time zone in the gateway and in each partition."""
+        request = {"processDefinitionId": "zone", "awaitCompletion": True}
+        results = {broker.post("/v2/process-instances", request)["variables"]["offset"] for _ in range(3)}
+        return results | {broker.post("/v2/expression/evaluation", {"expression": OFFSET})["result"]}
+
+    def is_unique(broker, name):
+        request = {"processDefinitionId": PROCESS.stem, "variables": {"type": "work"}, "businessId": name}
+        return sorted(broker.request("POST", "/v2/process-instances", request).status for _ in range(4)) == [200, 409, 409, 409]
+
+    def archives(broker):
+        return any(status["sink"] == "backup-log" and status["broker"] == broker.node for status in broker.get("/sinks")["sinks"])
+
+    with temporary_directory() as store, Cluster(flags=["--backup-store", f"file://{store}", "--time-zone", "UTC"]) as cluster:
+        first, second, third = cluster.brokers
+        first.run("deploy", PROCESS)
+        first.deploy({"zone.bpmn": ZONE_PROCESS})
+        first.fails("Europe/Berlin", "config", "set", "time-zone", "Mars/Olympus")
+        first.fails("true or false", "config", "set", "backup-log", "1")
+        expect(not is_unique(first, "before") and not archives(first), "the defaults have changed")
+        for name, value in (("time-zone", "-05:00"), ("unique-business-ids", "true"), ("backup-log", "true")):
+            second.run("config", "set", name, value)
+        eventually("the archivers", lambda: all(archives(broker) for broker in cluster.brokers))
+        first.run("backup", "create", 1)
+        wipe(third)
+        third.start()
+        cluster.wait_until_healthy()
+        for broker in cluster.brokers:
+            broker.kill()
+        # Without a quorum, it has only its own copy of the overrides.
+        third.start()
+        same((third.health()["time_zone"], archives(third)), ("-05:00", True))
+        cluster.start()
+        cluster.wait_until_healthy()
+        for broker in cluster.brokers:
+            cluster.transfer(1, broker)
+            expect(is_unique(broker, f"after-{broker.node}"), f"broker {broker.node} has created duplicates")
+            same(offsets(broker), {"-PT5H"})
+        now_ms = time.time() * 1000
+        eventually("the archived log", lambda: (first.health()["backups"]["restorable_ms"] or 0) > now_ms)
+        for name in ("time-zone", "unique-business-ids", "backup-log"):
+            first.run("config", "unset", name)
+        eventually("the end of archiving", lambda: not any(archives(broker) for broker in cluster.brokers))
+        same((offsets(second), is_unique(second, "unset")), ({"P0D"}, False))
+
+
+@suite.check("backup and document stores are shared by a cluster and its restored copies, and refuse other clusters")
+def stores():
+    with temporary_directory() as directory:
+        backups, documents = (["--backup-store", f"file://{directory}/backups"], ["--document-store", f"file://{directory}/documents"])
+        foreign = ["--backup-store", f"file://{directory}/other-backups", "--document-store", f"file://{directory}/other-documents"]
+        with Broker(partitions=1, flags=backups + documents) as original, Broker(partitions=1, flags=foreign) as other:
+            reference, original_id = Documents(original).upload(b"invoice"), original.health()["cluster_id"]
+            original.run("backup", "create", 1)
+            Documents(other).upload(b"other")
+            other.run("backup", "create", 1)
+            other.stop()
+            other.flags = backups + documents
+            other.start()
+            wait_for_problems(other, "document-store")
+            same([Documents(other).download(reference).status, Documents(other).try_upload(b"new").status], [409, 409])
+            other.fails(f"belongs to cluster {original_id}", "backup", "create", 2)
+            Documents(original).has(reference, b"invoice")
+        ancestors = [original_id]
+        for backup in (1, 2):
+            with Broker(partitions=1, flags=backups + documents, start=False) as restored:
+                restore = ["backup", "restore", backup, *backups, "--data-dir", restored.data_dir]
+                restored.fails("The document store belongs to cluster", *restore, *foreign[2:])
+                restored.run(*restore, *documents)
+                restored.start()
+                Documents(restored).has(reference, b"invoice")
+                same(restored.health()["cluster_ancestors"], ancestors)
+                ancestors.insert(0, restored.health()["cluster_id"])
+                restored.run("backup", "create", backup + 1)
+                restored.stop()
+                restored.flags = foreign[:2] + documents
+                restored.start()
+                restored.fails("belongs to cluster", "backup", "create", 9)
 
 
 @suite.check("an unusable store fails the status only if the cluster relies on it")

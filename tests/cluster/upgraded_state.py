@@ -8,7 +8,7 @@ import sys
 import time
 
 from tests.broker.standby import catch_up, command
-from tests.cluster.metadata import SINGLE
+from tests.cluster.metadata import SINGLE, wait_for_problems, wipe
 from tests.harness import (
     OUTAGE,
     PROCESSES,
@@ -63,8 +63,7 @@ def upgrade(old):
                 work()
             second.run("cluster", "upgrade", "--finish")
             eventually("the import of the sink", lambda: any(it["value"].get("name") == "sinks" for it in first.records("METADATA")))
-            second.kill()
-            shutil.rmtree(second.data_dir)
+            wipe(second)
             second.start()
             cluster.wait_until_healthy()
             cluster.transfer(1, second)
@@ -82,6 +81,55 @@ def upgrade(old):
             same({user["name"] for user in standby.get("/users")["users"]}, {"ann", "bob"})
             key = int(standby.create(PROCESS.stem, {"type": "work"}))
             eventually(lambda: f"the export, with {statuses(standby, 'hook')}", lambda: any(it["key"] == key for it in receiver.read()))
+
+
+@suite.check("clusters with the same name get different IDs, and then refuse each other's disks and stores")
+def identities(old):
+    def upgrade_all(cluster):
+        for broker in cluster.brokers:
+            broker.stop()
+            broker.binary = broker.client_binary = TIDEMILL
+            broker.start()
+            cluster.wait_until_healthy()
+        before = cluster.brokers[0].health()["cluster_id"]
+        cluster.brokers[0].run("cluster", "upgrade", "--finish")
+
+        def new_id():
+            ids = {broker.health()["cluster_id"] for broker in cluster.brokers}
+            return len(ids) == 1 and before not in ids and ids.pop()
+
+        return before, eventually("a new ID on all brokers", new_id)
+
+    with temporary_directory() as directory:
+        flags = ["--backup-store", f"file://{directory}/store"]
+        with Cluster(partitions=1, binary=old, flags=flags) as cluster, Cluster(partitions=1, binary=old, flags=flags) as other:
+            first, _, third = cluster.brokers
+            first.run("deploy", PROCESS)
+            key, leftovers = first.create(PROCESS.stem, {"type": "work"}), [directory / "not-upgraded", directory / "upgraded"]
+            other.brokers[2].stop()
+            shutil.copytree(other.brokers[2].data_dir, leftovers[0])
+            other.brokers[2].start()
+            other.wait_until_healthy()
+            (name_id, own_id), (other_name_id, other_id) = upgrade_all(cluster), upgrade_all(other)
+            same((name_id == other_name_id, own_id == other_id), (True, False))
+            first.run("backup", "create", 1)
+            other.brokers[0].fails(f"belongs to cluster {own_id}", "backup", "create", 2)
+            for broker in other.brokers:
+                broker.stop()
+            other.brokers[2].data_dir.rename(leftovers[1])
+
+            for leftover, leftover_id in zip(leftovers, (name_id, other_id), strict=True):
+                wipe(third)
+                leftover.rename(third.data_dir)
+                third.start()
+                wait_for_problems(first, "foreign-brokers")
+                eventually("the report", lambda it=leftover_id: it in first.health()["problems"][0]["message"])
+                same(third.health()["cluster_id"], leftover_id)
+            wipe(third)
+            third.start()
+            cluster.wait_until_healthy()
+            cluster.transfer(1, third)
+            same((third.health()["cluster_id"], third.is_active(key)), (own_id, True))
 
 
 if __name__ == "__main__":

@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 use tidemill_feel::temporal::LocalDateTime;
 
 use crate::{CliError, json, output};
-use tidemill_broker::start::Survivor;
 use tidemill_cluster::joined;
+use tidemill_directory::Survivor;
 use tidemill_partition::{BrokerSurvey, Verdict, judge};
 
 /// Command-line options.

@@ -17,7 +17,9 @@ mod method;
 
 use std::path::Path;
 
-use tidemill_core::io::{Backend, DurableMethod, Io, IoError, filesystem_of, probe_direct_io};
+use tidemill_core::io::{
+    Backend, DurableMethod, Io, IoError, RealFiles, filesystem_of, probe_direct_io, replace_file,
+};
 
 pub(crate) use measure::{Candidate, Series, Target};
 
@@ -101,10 +103,7 @@ pub fn load_or_calibrate(io: &mut dyn Io, directory: &Path) -> Result<Calibratio
         return Ok(kept);
     }
     let calibration = calibrate(io, directory)?;
-    let temporary = directory.join(".io-method.tmp");
-    std::fs::write(&temporary, calibration.to_text())
-        .and_then(|()| std::fs::rename(&temporary, &path))
-        .map_err(|error| IoError::from_std("write", &path, &error))?;
+    replace_file(&RealFiles, &path, calibration.to_text().as_bytes())?;
     Ok(calibration)
 }
 

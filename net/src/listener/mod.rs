@@ -20,6 +20,7 @@ use tidemill_core::io::{AlignedBuffer, Completion, Io, Operation, Outcome, Socke
 use crate::counters::ListenerCounters;
 use crate::discovery::Discovery;
 use crate::hello::{Hello, HelloError, Welcome};
+use crate::inquiry::{self, Inquiry};
 use crate::limits::{ADOPTION_COUNT_MAX, HELLO_NS_MAX, PENDING_HELLO_COUNT_MAX};
 use crate::tls::{PeerTls, Session};
 use pending::{Pending, Progress};
@@ -84,11 +85,15 @@ impl ListenerSettings {
 /// Returns the shard that owns a partition, also for partition 0.
 pub type ShardOf = Box<dyn Fn(u32) -> u16 + Send>;
 
+/// Returns the body of the response to an inquiry. It must not block.
+pub type Responder = Box<dyn Fn(&Inquiry) -> Vec<u8> + Send>;
+
 /// The listener of the peer port.
 pub struct PeerListener {
     settings: ListenerSettings,
     listener: Socket,
     tls: Option<PeerTls>,
+    responder: Option<Responder>,
     next_warning_ns: u64,
     shard_of: ShardOf,
     handoffs: Vec<Handoff>,
@@ -114,6 +119,7 @@ impl PeerListener {
             settings,
             listener,
             tls: None,
+            responder: None,
             next_warning_ns: 0,
             shard_of,
             handoffs,
@@ -130,6 +136,12 @@ impl PeerListener {
     /// Enables TLS on all connections.
     pub fn with_tls(mut self, tls: Option<PeerTls>) -> Self {
         self.tls = tls;
+        self
+    }
+
+    /// Responds to inquiries. Otherwise, their connections are closed.
+    pub fn with_responder(mut self, responder: Option<Responder>) -> Self {
+        self.responder = responder;
         self
     }
 
@@ -259,9 +271,18 @@ impl PeerListener {
     fn on_received(&mut self, slot: usize, buffer: AlignedBuffer, count: usize) {
         let pending = self.pending[slot].as_mut().expect("a slot lives as long as its operations");
         let cluster_id = self.settings.discovery.adopted().unwrap_or(self.settings.cluster_id);
-        match pending.on_received(buffer, count, self.settings.node, cluster_id) {
+        match pending.on_received(buffer, count, (self.settings.node, cluster_id, &self.settings.discovery)) {
             Progress::More => {}
             Progress::Hello(hello) => self.finish(slot, hello),
+            Progress::Inquiry(inquiry) => {
+                if let Some(body) = self.responder.as_ref().map(|respond| respond(&inquiry)) {
+                    pending.send_before_close(&inquiry::encode_response(&body));
+                }
+            }
+            Progress::Bad(HelloError::Tag { tag, caller }) if pending.is_from(caller) => {
+                self.settings.discovery.record(caller, tag);
+                ListenerCounters::add(&self.counters.bad_hello);
+            }
             Progress::Gone => ListenerCounters::add(&self.counters.bad_hello),
             Progress::Bad(error) => {
                 if let HelloError::Cluster { theirs, ours, caller, name_id } = error
@@ -270,7 +291,7 @@ impl PeerListener {
                 {
                     self.settings.discovery.record(caller, theirs);
                     // No shard takes the connection, so the other fields have no meaning.
-                    pending.send_before_close(&Welcome {
+                    let welcome = Welcome {
                         cluster_id: ours,
                         node: self.settings.node,
                         receiver: caller,
@@ -278,7 +299,8 @@ impl PeerListener {
                         shard: 0,
                         shard_count: 0,
                         level: 0,
-                    });
+                    };
+                    pending.send_before_close(&welcome.encode());
                 } else {
                     // The broker reports discovered clusters itself, because they are normal while it joins one.
                     self.warn(slot, &error);

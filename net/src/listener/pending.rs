@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use tidemill_core::io::{AlignedBuffer, Io, Operation, Socket, Token, WriteBuffer};
 
-use crate::hello::{HELLO_BYTES, Hello, HelloError, WELCOME_BYTES, Welcome};
+use crate::Discovery;
+use crate::hello::{HELLO_BYTES, Hello, HelloError};
+use crate::inquiry::{self, Inquiry};
 use crate::tls::{Session, SessionError};
 
 /// A connection between accept and hello.
@@ -23,8 +25,8 @@ pub(super) struct Pending {
     is_sending: bool,
     /// The complete hello, while TLS still has to send.
     hello: Option<Hello>,
-    /// A welcome to send before the close, without TLS.
-    welcome: Option<WriteBuffer>,
+    /// A frame to send before the close, without TLS, and its length.
+    response: Option<(WriteBuffer, usize)>,
     /// Number of operations in flight.
     pub(super) operations: u8,
 }
@@ -35,6 +37,8 @@ pub(super) enum Progress {
     More,
     /// The hello is complete and valid. The socket can be handed over.
     Hello(Hello),
+    /// The peer has sent an inquiry instead of a hello.
+    Inquiry(Inquiry),
     /// The peer has closed the connection before a complete hello.
     Gone,
     /// The hello is invalid or for another broker.
@@ -58,7 +62,7 @@ impl Pending {
             is_receiving: false,
             is_sending: false,
             hello: None,
-            welcome: None,
+            response: None,
             operations: 0,
         }
     }
@@ -73,15 +77,15 @@ impl Pending {
         node != 0 && self.session.as_ref().is_none_or(|session| session.check_name(node).is_ok())
     }
 
-    /// Sends a welcome on a connection that is refused after its hello.
-    pub(super) fn send_before_close(&mut self, welcome: &Welcome) {
+    /// Sends a frame on a connection that no shard takes.
+    pub(super) fn send_before_close(&mut self, frame: &[u8]) {
         assert!(self.is_closing, "a shard welcomes all other connections");
         if let Some(session) = &mut self.session {
-            return session.write(&welcome.encode());
+            return session.write(frame);
         }
-        let mut buffer = AlignedBuffer::new(WELCOME_BYTES);
-        buffer[..WELCOME_BYTES].copy_from_slice(&welcome.encode());
-        self.welcome = Some(Arc::new(buffer));
+        let mut buffer = AlignedBuffer::new(frame.len());
+        buffer[..frame.len()].copy_from_slice(frame);
+        self.response = Some((Arc::new(buffer), frame.len()));
     }
 
     /// Starts the next operations. The tokens are for receive, send and close.
@@ -96,8 +100,8 @@ impl Pending {
             self.is_sending = io.submit(send, operation).is_ok();
             self.operations += u8::from(self.is_sending);
         }
-        if let Some(buffer) = self.welcome.take() {
-            let operation = Operation::Send { socket: self.socket.clone(), buffer, range: 0..WELCOME_BYTES };
+        if let Some((buffer, length)) = self.response.take() {
+            let operation = Operation::Send { socket: self.socket.clone(), buffer, range: 0..length };
             self.is_sending = io.submit(send, operation).is_ok();
             self.operations += u8::from(self.is_sending);
         }
@@ -153,8 +157,7 @@ impl Pending {
         &mut self,
         buffer: AlignedBuffer,
         count: usize,
-        node: u32,
-        cluster_id: u64,
+        listener: (u32, u64, &Discovery),
     ) -> Progress {
         self.operations -= 1;
         self.is_receiving = false;
@@ -166,12 +169,12 @@ impl Pending {
             None => {
                 self.filled += count;
                 assert!(self.filled <= HELLO_BYTES, "more received than asked for");
-                Self::read_hello(&buffer[..self.filled], node, cluster_id)
+                Self::read_hello(&buffer[..self.filled], listener)
             }
             Some(session) => {
                 let taken = decrypt(session, &buffer[..count], &mut self.plain, &mut self.filled);
                 match taken {
-                    Ok(()) => match Self::read_hello(&self.plain[..self.filled], node, cluster_id) {
+                    Ok(()) => match Self::read_hello(&self.plain[..self.filled], listener) {
                         Progress::Hello(hello) => match session.check_name(hello.node) {
                             Ok(()) => Progress::Hello(hello),
                             Err(error) => Progress::Untrusted(error),
@@ -197,9 +200,19 @@ impl Pending {
         }
     }
 
-    fn read_hello(bytes: &[u8], node: u32, cluster_id: u64) -> Progress {
+    /// `node`, `cluster_id` and `discovery` are those of the listener.
+    fn read_hello(bytes: &[u8], (node, cluster_id, discovery): (u32, u64, &Discovery)) -> Progress {
+        if inquiry::has_header(bytes) {
+            return match inquiry::decode(bytes) {
+                Ok(inquiry) => inquiry.map_or(Progress::More, Progress::Inquiry),
+                Err(error) => Progress::Bad(error.into()),
+            };
+        }
         match Hello::decode(bytes, node, cluster_id) {
-            Ok(Some(hello)) => Progress::Hello(hello),
+            Ok(Some(hello)) => match discovery.other_tag(hello.name_id) {
+                Some(tag) => Progress::Bad(HelloError::Tag { tag, caller: hello.node }),
+                None => Progress::Hello(hello),
+            },
             Ok(None) => Progress::More,
             Err(error) => Progress::Bad(error),
         }

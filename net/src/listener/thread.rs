@@ -10,7 +10,7 @@ use tidemill_core::background;
 use tidemill_core::io::{BackendError, Io, IoError, PortableIo, Socket, Waker};
 use tidemill_core::time::Clock;
 
-use super::{Handoff, ListenerSettings, PeerListener, ShardOf};
+use super::{Handoff, ListenerSettings, PeerListener, Responder, ShardOf};
 use crate::counters::ListenerCounters;
 use crate::limits::PENDING_HELLO_COUNT_MAX;
 use crate::tls::PeerTls;
@@ -52,12 +52,14 @@ impl ListenerThread {
         tls: Option<PeerTls>,
         shard_of: ShardOf,
         handoffs: Vec<Handoff>,
+        responder: Option<Responder>,
     ) -> Result<Self, ListenerError> {
         let mut io = PortableIo::for_network(3 * PENDING_HELLO_COUNT_MAX + 2)?;
         let listener: Socket = io.listen(address)?;
         let address = listener.address();
         let (waker, stop) = (io.waker(), Arc::new(AtomicBool::new(false)));
-        let peer_listener = PeerListener::new(settings, listener, shard_of, handoffs).with_tls(tls);
+        let peer_listener =
+            PeerListener::new(settings, listener, shard_of, handoffs).with_tls(tls).with_responder(responder);
         let counters = peer_listener.counters();
         let stopped = Arc::clone(&stop);
         let thread = background::spawn("tm-peers", move || run(peer_listener, io, &stopped))?;

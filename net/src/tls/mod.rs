@@ -122,10 +122,13 @@ impl PeerTls {
 
     /// A session for an outbound connection.
     pub fn connect(&self) -> Session {
+        Session::new(self.client_connection().into())
+    }
+
+    pub(crate) fn client_connection(&self) -> ClientConnection {
         // The name is checked after the welcome. This one is only a placeholder that the library requires.
         let name = ServerName::try_from("tidemill").expect("a name");
-        let made = ClientConnection::new(self.client.clone(), name);
-        Session::new(made.expect("a configuration that was checked").into())
+        ClientConnection::new(self.client.clone(), name).expect("a configuration that was checked")
     }
 
     /// A session for an inbound connection.

@@ -109,8 +109,8 @@ impl Broker {
             ..ListenerSettings::new(node, shards[0].hub.settings().cluster_id, TENANT + 1)
         };
         let shard_of = Box::new(move |partition| shard_of(partition, shard_count));
-        let peer_listener =
-            ListenerThread::start(address, peer_listener, tls, shard_of, handoffs).expect("a free port");
+        let peer_listener = ListenerThread::start(address, peer_listener, tls, shard_of, handoffs, None)
+            .expect("a free port");
         Self { node, shards, peer_listener }
     }
 

@@ -81,6 +81,7 @@ impl Creation {
             bytes: completed.bytes,
             sent_bytes: completed.sent_bytes,
             cluster_id: begun.cluster_id,
+            lineage: begun.lineage.clone(),
             cuts: begun.cuts.clone(),
             deleted_below: begun.deleted_partitions().max().map_or(0, |last| last + 1),
         };

@@ -5,7 +5,7 @@
 //! that a restore returns to, and [`verify()`] checks a backup with a dry run of the restore. The [`standby`] module
 //! keeps a local mirror of a store.
 //!
-//! `tidemill-broker` coordinates backups across the cluster. `docs/internals/backup.md` explains the design.
+//! `tidemill-recovery` coordinates backups across the cluster. `docs/internals/backup.md` explains the design.
 //!
 //! # Store layout
 //!

@@ -6,13 +6,11 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use ring::rand::{SecureRandom, SystemRandom};
 use serde::{Deserialize, Serialize};
-use tidemill_core::background;
+use tidemill_core::task::{Next, Task};
 
 use crate::{BackupError, Store, manifest};
 
@@ -44,7 +42,7 @@ pub struct StoreLock {
     store: Arc<Store>,
     holder: Holder,
     is_lost: Arc<AtomicBool>,
-    refreshing: Option<(SyncSender<()>, JoinHandle<()>)>,
+    refreshing: Option<Task>,
 }
 
 /// Whoever holds the lock of a store, if it was refreshed lately.
@@ -88,26 +86,28 @@ impl StoreLock {
                 ));
             }
         }
-        let (stop, stopped) = sync_channel(1);
-        let is_lost = Arc::new(AtomicBool::new(false));
+        let (is_lost, mut is_due) = (Arc::new(AtomicBool::new(false)), false);
         let (kept, own, lost) = (Arc::clone(store), holder.clone(), Arc::clone(&is_lost));
-        let refreshing = background::spawn("backup-lock", move || {
-            while stopped.recv_timeout(REFRESH) == Err(RecvTimeoutError::Timeout) {
-                match manifest::read::<Holder>(&kept, NAME) {
-                    Ok(Some(holder)) if holder == own => {
-                        if let Err(error) = manifest::write(&kept, NAME, &own) {
-                            tracing::warn!("cannot refresh the lock on the backup store: {error}");
-                        }
+        let refreshing = Task::start("backup-lock", move || {
+            match std::mem::replace(&mut is_due, true).then(|| manifest::read::<Holder>(&kept, NAME)) {
+                None => {}
+                Some(Ok(Some(holder))) if holder == own => {
+                    if let Err(error) = manifest::write(&kept, NAME, &own) {
+                        tracing::warn!("cannot refresh the lock on the backup store: {error}");
                     }
-                    Err(error) => tracing::warn!("cannot read the lock on the backup store: {error}"),
-                    Ok(_) => return lost.store(true, Ordering::Release),
+                }
+                Some(Err(error)) => tracing::warn!("cannot read the lock on the backup store: {error}"),
+                Some(Ok(_)) => {
+                    lost.store(true, Ordering::Release);
+                    return Next::Done;
                 }
             }
+            Next::After(REFRESH)
         });
         let refreshing = refreshing.map_err(|error| {
             BackupError::Local(format!("cannot start the thread that refreshes the lock: {error}"))
         })?;
-        Ok(Self { store: Arc::clone(store), holder, is_lost, refreshing: Some((stop, refreshing)) })
+        Ok(Self { store: Arc::clone(store), holder, is_lost, refreshing: Some(refreshing) })
     }
 
     /// Checks that it still holds, before the step that counts.
@@ -130,9 +130,8 @@ impl StoreLock {
 
 impl Drop for StoreLock {
     fn drop(&mut self) {
-        if let Some((stop, refreshing)) = self.refreshing.take() {
-            drop(stop);
-            let _ = refreshing.join();
+        if let Some(refreshing) = self.refreshing.take() {
+            refreshing.stop();
         }
         // Left over, it ends by itself.
         if self.check().is_ok()

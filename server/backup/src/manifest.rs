@@ -6,6 +6,7 @@ use std::str::FromStr;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use tidemill_cluster::Lineage;
 use tidemill_feel::temporal::LocalDateTime;
 use tidemill_record::TopicStage;
 
@@ -143,6 +144,9 @@ pub struct Begun {
     pub covered_ms: Option<i64>,
     /// Names the log entries of the cluster.
     pub cluster_id: u64,
+    /// The cluster and its ancestors. Releases up to 0.3 do not record this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lineage: Option<Lineage>,
     /// The cluster's name; empty when it has none.
     pub cluster_name: String,
     /// Partitions of the default topic.
@@ -162,6 +166,11 @@ pub struct Begun {
 }
 
 impl Begun {
+    /// The cluster and its ancestors.
+    pub fn lineage(&self) -> Lineage {
+        self.lineage.clone().unwrap_or_else(|| Lineage::of_log(self.cluster_id, true))
+    }
+
     pub(crate) fn deleted_partitions(&self) -> impl Iterator<Item = u32> {
         self.topics.iter().filter(|range| range.is_deleted()).flat_map(KeptTopic::partitions)
     }
@@ -253,6 +262,8 @@ pub(crate) struct Complete {
     /// Names the log behind it; 0 where no cuts are told.
     #[serde(default)]
     pub(crate) cluster_id: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) lineage: Option<Lineage>,
     /// Where each partition was cut. Earlier versions do not tell: no log is behind their backups.
     #[serde(default)]
     pub(crate) cuts: Vec<Cut>,

@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
+use tidemill_cluster::Lineage;
+
 use crate::archive::{Archive, prune};
 use crate::collect::collect;
 use crate::lock::current;
@@ -186,13 +188,14 @@ pub(crate) fn complete_backups(
 ///
 /// # Errors
 /// The store cannot be read.
-pub fn clusters(store: &Store) -> Result<BTreeMap<u64, BackupId>, BackupError> {
+pub fn clusters(store: &Store) -> Result<Vec<(Lineage, BackupId)>, BackupError> {
     let mut clusters = BTreeMap::new();
     for found in complete_backups(store)? {
-        let (id, complete) = found?;
-        clusters.extend(complete.map(|complete| (complete.cluster_id, id)));
+        let (id, Ok(complete)) = found? else { continue };
+        let lineage = complete.lineage.unwrap_or_else(|| Lineage::of_log(complete.cluster_id, true));
+        clusters.insert(lineage.id, (lineage, id));
     }
-    Ok(clusters)
+    Ok(clusters.into_values().collect())
 }
 
 /// The backups of a cluster that no restore to `since_ms` or a later time needs, the oldest one first.

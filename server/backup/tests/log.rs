@@ -123,6 +123,7 @@ pub fn describe(id: BackupId, nonce: u64, (cut, began_ms): (Cut, i64)) -> Begun 
         began_ms,
         covered_ms: Some(began_ms),
         cluster_id: CLUSTER,
+        lineage: None,
         cluster_name: String::new(),
         partition_count: 1,
         replication_factor: 1,

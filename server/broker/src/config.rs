@@ -30,13 +30,13 @@ use tidemill_core::limits;
 use tidemill_gateway::{HandedSockets, PlacementSettings, RestAddress};
 use tidemill_model::encoding;
 use tidemill_partition::snapshot::CheckpointSettings;
+use tidemill_recovery::StoreSettings;
 use tidemill_secrets::{SecretSettings, Secrets};
 
-use crate::backup::StoreSettings;
 pub use cluster::ClusterConfig;
 pub use documents::DocumentConfig;
 pub use global_listeners::ListenerSettings;
-pub use history::{BYTES_MIN as HISTORY_BYTES_MIN, HistoryChoice, HistoryConfig};
+pub use history::{BYTES_MIN as HISTORY_BYTES_MIN, HistoryConfig};
 pub use log_filter::{LEVELS, LogFilter};
 pub use may_lose::FlushDelay;
 pub use nearest::nearest;
@@ -45,6 +45,7 @@ pub use placement::PlacementChoice;
 pub(crate) use security::restrict_access;
 pub use security::{AuthChoice, ClientAuthChoice, SecurityConfig};
 pub use tidemill_connectors::Kind as ConnectorKind;
+pub use tidemill_directory::HistoryChoice;
 pub use tidemill_documents::limits::DOCUMENT_BYTES_MAX;
 pub use tidemill_size::{ByteCount, KibCount, MibCount, Size};
 pub use time_zone::TimeZone;
@@ -163,14 +164,14 @@ pub struct Settings {
     /// crash can lose [default: 16MiB]
     #[arg(long, env = "TIDEMILL_FLUSH_MAY_LOSE_KIB", value_name = "KIB", help_heading = STORAGE)]
     pub flush_may_lose_kib: Option<KibCount>,
-    /// ID of this broker in the cluster, starting at 0. It cannot be changed after the first start [default: 0]
+    /// ID of this broker in the cluster, starting at 0. It cannot be changed after the first start [default: assigned by
+    /// the cluster that the broker joins, else 0]
     #[arg(long, env = "TIDEMILL_NODE_ID", value_name = "N", help_heading = CLUSTER)]
     pub node_id: Option<u32>,
-    /// Join an existing cluster as a new broker [default: false]
+    /// Join the cluster at the contact points, and never create a new one [default: false]
     ///
-    /// Use a new --node-id, and the same cluster settings as the initial members. The broker holds no partitions until you
-    /// run `tidemill cluster add-node`. Also use this option for a broker that was removed, or that lost its disk after a
-    /// membership change.
+    /// The broker gets the cluster's initial settings from there. It hosts no partitions until you run
+    /// `tidemill cluster change --add`.
     #[arg(long, env = "TIDEMILL_JOIN", num_args = 0..=1, default_missing_value = "true", help_heading = CLUSTER)]
     pub join: Option<bool>,
     /// Open the peer port of a single broker, so that other brokers can join it. After the first one was added, the port is

@@ -4,13 +4,7 @@
 //! opens the data directory, starts the gateway threads and the shards, and shuts them down again. Each shard runs a
 //! [`tidemill_shard::BrokerShard`], which routes frames between the gateway, its partitions and other brokers.
 //!
-//! This crate also coordinates backups and implements the broker's own HTTP routes,
-//! such as `/cluster`. The logic of a single replica is in `tidemill-partition`.
+//! This crate has no features of its own.
 
-pub mod backup;
-mod cluster_settings;
 pub mod config;
-mod documents;
-mod history;
-mod http;
 pub mod start;

@@ -13,7 +13,7 @@ use crate::Topic;
 use tidemill_core::level::Level;
 use tidemill_record::value::{ClusterValue, MetadataValue, TopicValue, Value};
 
-use super::{ClusterRow, Metadata, ReplicaPlacement};
+use super::{ClusterRow, Metadata, ReplicaPlacement, SharedSettings};
 
 /// Flag in the length of an encoded row: the row is a change of the cluster, not a topic.
 const CLUSTER_CHANGE_FLAG: u32 = 1 << 31;
@@ -42,6 +42,7 @@ pub struct Catalog {
     metadata_revision: AtomicU64,
     is_confirmed: AtomicBool,
     has_metadata: AtomicBool,
+    settings: Arc<SharedSettings>,
 }
 
 #[derive(Debug)]
@@ -69,13 +70,17 @@ impl Catalog {
             metadata_revision: AtomicU64::new(0),
             is_confirmed: AtomicBool::new(false),
             has_metadata: AtomicBool::new(false),
+            settings: Arc::default(),
         }
     }
 
     /// Notes that the catalog has caught up with the leader of partition 1, and whether that leader has a metadata store.
     pub fn confirm(&self, has_metadata: bool) {
         if !self.is_confirmed() || (has_metadata && !self.has_metadata()) {
-            let _known = self.locked();
+            let known = self.locked();
+            if has_metadata {
+                self.settings.learn(&known.metadata);
+            }
             self.has_metadata.fetch_or(has_metadata, Ordering::AcqRel);
             self.is_confirmed.store(true, Ordering::Release);
             self.grown.notify_all();
@@ -90,6 +95,11 @@ impl Catalog {
     /// The metadata entries. They are empty or outdated until the catalog is confirmed.
     pub fn metadata(&self) -> Arc<Metadata> {
         Arc::clone(&self.locked().metadata)
+    }
+
+    /// The settings, whose overrides follow the metadata once it is confirmed.
+    pub fn settings(&self) -> &Arc<SharedSettings> {
+        &self.settings
     }
 
     /// The revision of [`Catalog::metadata`].
@@ -112,6 +122,9 @@ impl Catalog {
             let mut known = self.locked();
             if metadata.revision() > known.metadata.revision() {
                 self.metadata_revision.store(metadata.revision(), Ordering::Release);
+                if self.has_metadata() {
+                    self.settings.learn(&metadata);
+                }
                 known.metadata = Arc::new(metadata);
             }
         }
@@ -210,28 +223,26 @@ impl Catalog {
         self.locked().topics.clone()
     }
 
-    /// Waits until the catalog differs from these topics, this placement or this state of confirmation, for at most
-    /// `time`. Returns `false` if the broker stops instead.
+    /// Waits until the catalog differs from these topics, this placement, or this state of confirmation and metadata
+    /// revision, for at most `time`. Returns `false` if the broker stops instead.
     pub fn wait_for_change(
         &self,
-        (topics, placement, is_confirmed): (&[Topic], &ReplicaPlacement, bool),
+        (topics, placement, state): (&[Topic], &ReplicaPlacement, (bool, u64)),
         time: Duration,
     ) -> bool {
         let is_idle = |known: &mut Known| {
             !known.is_closed
                 && known.topics == topics
                 && known.placement == *placement
-                && self.is_confirmed() == is_confirmed
+                && (self.is_confirmed(), known.metadata.revision()) == state
         };
         let waited = self.grown.wait_timeout_while(self.locked(), time, is_idle);
         !waited.unwrap_or_else(PoisonError::into_inner).0.is_closed
     }
 
-    /// Sleeps for `time`; `true` when the broker stops meanwhile.
-    pub fn pause(&self, time: Duration) -> bool {
-        let open = |known: &mut Known| !known.is_closed;
-        let waited = self.grown.wait_timeout_while(self.locked(), time, open);
-        waited.unwrap_or_else(PoisonError::into_inner).0.is_closed
+    /// Whether the broker stops.
+    pub fn is_closed(&self) -> bool {
+        self.locked().is_closed
     }
 
     /// Ends all waits, because the broker stops.
@@ -319,13 +330,10 @@ mod tests {
         catalog.learn([deleted.clone()].into_iter());
         catalog.learn([a.clone()].into_iter());
         assert_eq!(catalog.topics(), [deleted, b.clone()], "a stage never decreases");
-        assert!(catalog.wait_for_change((&[a, b], &founded, false), Duration::MAX));
-        assert!(!catalog.pause(Duration::ZERO));
+        assert!(catalog.wait_for_change((&[a, b], &founded, (false, 0)), Duration::MAX));
+        assert!(!catalog.is_closed());
         catalog.close();
-        assert!(
-            !catalog.wait_for_change((&[], &founded, false), Duration::MAX)
-                && catalog.pause(Duration::from_secs(60))
-        );
+        assert!(!catalog.wait_for_change((&[], &founded, (false, 0)), Duration::MAX) && catalog.is_closed());
     }
 
     #[test]

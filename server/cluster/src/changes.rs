@@ -189,14 +189,8 @@ impl ClusterView {
                 )));
             }
             if !self.is_alive(broker) {
-                let initial = self.map().distribution();
                 return Err(ChangeError::Unreachable(format!(
-                    "broker {broker} is not reachable; start it with --join --node-id {broker} --cluster-size {} \
-                     --partitions {} --replication-factor {}, with --contact-points, and with the same --cluster-name as \
-                     the other brokers",
-                    initial.broker_count(),
-                    initial.partition_count(),
-                    initial.replication_factor()
+                    "broker {broker} is not reachable; start it with --join --node-id {broker} and --contact-points"
                 )));
             }
             brokers.push(broker);

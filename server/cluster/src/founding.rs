@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use tidemill_net::gossip::MemberState;
 use tidemill_net::limits::{BACK_OFF_NS_MAX, CONNECT_NS_MAX, SILENCE_NS_MAX};
 
-use crate::{ClusterView, Distribution, Release, joined};
+use crate::{ClusterView, Distribution, Lineage, Release, SettingValues, joined};
 
 /// How long a majority waits for the other initial brokers, any of which may have the data of an existing cluster.
 pub const FOUNDING_GRACE_NS: u64 = 10_000_000_000;
@@ -33,7 +33,7 @@ const _: () = assert!(
     "a running broker is heard before a cluster is founded without it"
 );
 
-/// The part that a data directory has in founding its cluster and its partitions.
+/// The facts about its cluster that a broker needs before it has the catalog.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct FoundingRecord {
@@ -48,6 +48,12 @@ pub struct FoundingRecord {
     /// Present until the replicas of a new partition range have files.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub claim: Option<Claim>,
+    /// The identity of a cluster that was restored, promoted or upgraded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lineage: Option<Lineage>,
+    /// The overrides of settings, which must apply before the catalog is known.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub overrides: SettingValues,
 }
 
 impl FoundingRecord {

@@ -8,6 +8,7 @@
 //! All threads of a broker share this state. Shards publish the roles of their replicas, gossip updates the status of
 //! other brokers, and the gateway reads both. This crate does not depend on the contents of partitions or on clients.
 
+pub mod admission;
 mod broker_id;
 mod catalog;
 mod changes;
@@ -23,6 +24,7 @@ mod host_names;
 mod hub_metrics;
 mod layout;
 mod leaders;
+mod lineage;
 mod live_leaders;
 mod map;
 pub mod members_file;
@@ -32,6 +34,7 @@ pub mod peer_rpc;
 mod placement;
 mod problems;
 mod release;
+mod settings;
 mod shard_assignment;
 mod topics;
 pub mod topics_file;
@@ -49,12 +52,14 @@ pub use host_names::HostNames;
 pub use hub_metrics::HubMetrics;
 pub use layout::{Layout, Tolerance};
 pub use leaders::Leaders;
+pub use lineage::{LINEAGE_ENTRY, Lineage};
 pub use map::PartitionMap;
 pub use tidemill_net::frame::VERSION as PEER_PROTOCOL_VERSION;
 
 pub use metadata::{METADATA_RESEND_INTERVAL, Metadata, MetadataError, MetadataWriter};
 pub use problems::{Problem, Problems};
 pub use release::Release;
+pub use settings::{OnlineSetting, SettingValues, SharedSettings};
 
 pub use placement::{ClusterRow, ReplicaPlacement, joined};
 pub use topics::{DEFAULT_TOPIC, Policy, Topic, TopicDirectory};

@@ -18,17 +18,20 @@ pub enum Problem {
     Backups,
     /// The log archive does not reach a recent time.
     LogArchive,
+    /// The document store belongs to another cluster.
+    DocumentStore,
 }
 
 impl Problem {
     /// All kinds.
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::Founding,
         Self::ForeignBrokers,
         Self::LostPartitions,
         Self::Settings,
         Self::Backups,
         Self::LogArchive,
+        Self::DocumentStore,
     ];
 
     /// The name in JSON and in metric labels.
@@ -40,6 +43,7 @@ impl Problem {
             Self::Settings => "settings",
             Self::Backups => "backups",
             Self::LogArchive => "log-archive",
+            Self::DocumentStore => "document-store",
         }
     }
 }

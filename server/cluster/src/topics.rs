@@ -15,6 +15,8 @@ use tidemill_core::limits::PARTITION_COUNT_MAX;
 use tidemill_record::value::TopicValue;
 use tidemill_record::{TopicStage, partition_of_key, slots};
 
+use crate::SharedSettings;
+
 /// The topic for clients that name none.
 pub const DEFAULT_TOPIC: &str = "default";
 
@@ -178,6 +180,7 @@ pub struct TopicDirectory {
     broker_count: AtomicU32,
     partition_count_max: u32,
     level: AgreedLevel,
+    settings: Arc<SharedSettings>,
     is_complete: AtomicBool,
 }
 
@@ -196,6 +199,7 @@ impl TopicDirectory {
             broker_count: AtomicU32::new(1),
             partition_count_max: PARTITION_COUNT_MAX as u32,
             level: AgreedLevel::default(),
+            settings: Arc::default(),
             is_complete: AtomicBool::new(true),
         }
     }
@@ -210,6 +214,17 @@ impl TopicDirectory {
     #[must_use]
     pub fn with_level(self, level: AgreedLevel) -> Self {
         Self { level, ..self }
+    }
+
+    /// Shares the cluster's settings.
+    #[must_use]
+    pub fn with_settings(self, settings: Arc<SharedSettings>) -> Self {
+        Self { settings, ..self }
+    }
+
+    /// The settings that must be the same on all brokers.
+    pub fn settings(&self) -> &SharedSettings {
+        &self.settings
     }
 
     /// The formats that all brokers can read.

@@ -15,7 +15,7 @@ use tidemill_net::Discovery;
 use tidemill_net::gossip::{DiskHealth, Member, MemberState, PartitionRole, RoleKind, Status};
 
 use super::founding::Announcement;
-use super::{Catalog, LaggingReplica, Leaders, PartitionMap, Problems, Release};
+use super::{Catalog, LaggingReplica, Leaders, Lineage, PartitionMap, Problems, Release, SharedSettings};
 
 /// Maximum number of partitions of one shard.
 pub const SHARD_PARTITION_COUNT_MAX: u32 = PARTITIONS_PER_SHARD_MAX as u32;
@@ -42,6 +42,8 @@ pub struct ClusterView {
     /// The cluster's ID; that of its name while this broker is a candidate, and 0 for none.
     cluster_id: AtomicU64,
     candidate: Mutex<Option<Announcement>>,
+    /// `None` while the data directory has recorded none.
+    lineage: Mutex<Option<Lineage>>,
     discovery: Discovery,
     problems: Problems,
     map: PartitionMap,
@@ -107,16 +109,19 @@ impl ClusterView {
         let topic_directory = TopicDirectory::new(topic)
             .with_limits(placement.brokers().len() as u32, room)
             .with_level(level.clone());
+        let catalog = Catalog::new(default.partition_count(), placement);
+        let topic_directory = topic_directory.with_settings(Arc::clone(catalog.settings()));
         Self {
             node,
             gateway_address,
             zone: None,
             cluster_id: AtomicU64::new(0),
             candidate: Mutex::default(),
+            lineage: Mutex::default(),
             discovery: Discovery::default(),
             problems: Problems::default(),
             level,
-            catalog: Catalog::new(default.partition_count(), placement),
+            catalog,
             topic_directory: Arc::new(topic_directory),
             leaders: Leaders::new(PARTITION_COUNT_MAX as u32),
             peers: Mutex::default(),
@@ -147,7 +152,7 @@ impl ClusterView {
         Self { cluster_id: AtomicU64::new(id), discovery, ..self }
     }
 
-    /// The cluster's ID. It changes at most once, when a candidate founds or joins a cluster, before any replica is open.
+    /// The ID in the cluster's logs and connections. It changes at most once, when a candidate founds or joins a cluster, before any replica is open.
     pub fn cluster_id(&self) -> u64 {
         self.cluster_id.load(Ordering::Acquire)
     }
@@ -178,6 +183,31 @@ impl ClusterView {
     /// The cluster's ID, unless this broker is a candidate.
     pub fn founded_id(&self) -> Option<u64> {
         self.candidate().is_none().then(|| self.cluster_id())
+    }
+
+    /// The identity of the cluster, unless this broker is a candidate.
+    pub fn lineage(&self) -> Option<Lineage> {
+        let stored = self.lineage.lock().unwrap_or_else(std::sync::PoisonError::into_inner).clone();
+        self.founded_id().map(|id| stored.unwrap_or_else(|| Lineage::of_log(id, false)))
+    }
+
+    /// Sets the identity that the data directory has recorded.
+    pub fn set_lineage(&self, lineage: Lineage) {
+        assert_eq!(lineage.log_id, self.cluster_id(), "a member never changes its cluster");
+        *self.lineage.lock().unwrap_or_else(std::sync::PoisonError::into_inner) = Some(lineage);
+    }
+
+    /// The settings that must be the same on all brokers.
+    pub fn settings(&self) -> &SharedSettings {
+        self.catalog.settings()
+    }
+
+    /// The labels of a partition's metrics.
+    pub fn metric_labels(&self, partition: u32) -> [(&'static str, String); 2] {
+        let topics = self.catalog.topics();
+        let topic = topics.iter().find(|topic| topic.contains(partition));
+        let name = topic.map_or(crate::DEFAULT_TOPIC, |topic| &topic.name).to_owned();
+        [("partition", partition.to_string()), ("topic", name)]
     }
 
     /// The conditions that need an operator.

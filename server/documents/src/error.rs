@@ -31,6 +31,17 @@ pub enum DocumentError {
     /// The store cannot be used at the moment.
     #[error("The document store is unavailable: {0}")]
     Unavailable(String),
+    /// The store belongs to an unrelated cluster.
+    #[error(
+        "The document store belongs to cluster {owner:016x}, but this is cluster {own:016x}; choose another --document-store, \
+         or take this one over by deleting `clusters/` and `brokers/` in it"
+    )]
+    Foreign {
+        /// The ID of that cluster.
+        owner: u64,
+        /// The ID of this one.
+        own: u64,
+    },
     /// An object differs from what was written.
     #[error("The document store is corrupt: {0}")]
     Corrupt(String),

@@ -22,6 +22,7 @@ mod document;
 mod error;
 mod layout;
 pub mod limits;
+mod ownership;
 mod quota;
 mod service;
 mod store;

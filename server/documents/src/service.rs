@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ring::rand::{SecureRandom, SystemRandom};
-use tidemill_cluster::{BrokerId, ClusterView};
-use tidemill_core::background;
+use tidemill_cluster::{BrokerId, ClusterView, Lineage, Problem};
 use tidemill_core::level::Level;
 use tidemill_core::metrics::{Gauge, Registry};
+use tidemill_core::task::{Next, Task};
 use tidemill_core::time::Clock;
 use tidemill_objects::Location;
 
@@ -23,7 +23,7 @@ use crate::{Document, DocumentError, DocumentStore, NewDocument, Page};
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 /// The delay after a sweep has failed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
-const FOUNDING_POLL_INTERVAL: Duration = Duration::from_millis(20);
+const CANDIDATE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A listing that took longer than this is not repeated for an upload until ten times its duration has passed.
 const SLOW_LISTING_NS: u64 = 250_000_000;
 
@@ -53,6 +53,8 @@ pub struct Documents {
     listing: Mutex<()>,
     /// Uploads do not list the store before this time, on the monotonic clock.
     next_listing_ns: AtomicU64,
+    /// The identity with which the cluster has claimed the store.
+    claimed: Mutex<Option<Lineage>>,
     /// The peers that are known to use the same store.
     sharing: Mutex<HashSet<BrokerId>>,
     count_gauge: Gauge,
@@ -104,6 +106,7 @@ impl Documents {
             ledger: Mutex::default(),
             listing: Mutex::default(),
             next_listing_ns: AtomicU64::new(0),
+            claimed: Mutex::default(),
             sharing: Mutex::default(),
             count_gauge: registry.gauge("tidemill_documents", "Documents in the document store.", &[]),
             bytes_gauge: registry.gauge(
@@ -112,27 +115,21 @@ impl Documents {
                 &[],
             ),
         });
-        let weak = Arc::downgrade(&documents);
-        let maintain = move || {
-            // The registration has the cluster's ID.
-            while weak.upgrade().is_some_and(|documents| documents.view.candidate().is_some()) {
-                std::thread::sleep(FOUNDING_POLL_INTERVAL);
+        let mut is_failing = false;
+        let task = Task::start_for("document-sweep", &documents, move |documents| {
+            if documents.view.candidate().is_some() {
+                return Next::After(CANDIDATE_POLL_INTERVAL);
             }
-            let mut is_failing = false;
-            while let Some(result) = weak.upgrade().map(|documents| documents.maintain()) {
-                match &result {
-                    Err(error) if !is_failing => {
-                        tracing::warn!("cannot maintain the document store: {error}")
-                    }
-                    Ok(()) if is_failing => tracing::info!("the document store is available again"),
-                    _ => {}
-                }
-                is_failing = result.is_err();
-                std::thread::sleep(if is_failing { RETRY_INTERVAL } else { SWEEP_INTERVAL });
+            let result = documents.maintain();
+            match &result {
+                Err(error) if !is_failing => tracing::warn!("cannot maintain the document store: {error}"),
+                Ok(()) if is_failing => tracing::info!("the document store is available again"),
+                _ => {}
             }
-        };
-        let thread = background::spawn("document-sweep", maintain);
-        thread.map_err(|error| DocumentError::Unavailable(format!("cannot start a thread: {error}")))?;
+            is_failing = result.is_err();
+            Next::After(if is_failing { RETRY_INTERVAL } else { SWEEP_INTERVAL })
+        });
+        task.map_err(|error| DocumentError::Unavailable(format!("cannot start a thread: {error}")))?;
         Ok(documents)
     }
 
@@ -146,6 +143,7 @@ impl Documents {
     /// # Errors
     /// It is not the store of the other running brokers, so it may lack their documents.
     pub fn store(&self) -> Result<&DocumentStore, DocumentError> {
+        self.check_owner()?;
         lock(&self.sharing).clear();
         self.check_sharing(&self.peers()).map(|()| &self.store)
     }
@@ -158,7 +156,21 @@ impl Documents {
         format!("brokers/{:016x}-{broker}", self.view.cluster_id())
     }
 
+    /// Claims a shared store before its first use, and again when an upgrade has given the cluster its ID.
+    fn check_owner(&self) -> Result<(), DocumentError> {
+        let no_cluster = || DocumentError::Unavailable("this broker belongs to no cluster yet".to_owned());
+        let lineage = self.view.lineage().ok_or_else(no_cluster)?;
+        if self.settings.is_in_data_directory || lock(&self.claimed).as_ref() == Some(&lineage) {
+            return Ok(());
+        }
+        let result = self.store.claim(&lineage);
+        let refusal = result.as_ref().err().filter(|it| matches!(it, DocumentError::Foreign { .. }));
+        self.view.problems().set(Problem::DocumentStore, refusal.map(ToString::to_string));
+        result.map(|()| *lock(&self.claimed) = Some(lineage))
+    }
+
     fn maintain(&self) -> Result<(), DocumentError> {
+        self.check_owner()?;
         let name = self.registration(self.view.broker_id());
         if !self.settings.is_in_data_directory && self.store.objects.find(&name)?.is_none() {
             self.store
@@ -197,6 +209,7 @@ impl Documents {
         if self.view.level().get() < Level::RELEASE_0_3 {
             return Err(DocumentError::UpgradeUnfinished);
         }
+        self.check_owner()?;
         self.check_sharing(peers)
     }
 
@@ -290,6 +303,7 @@ impl Documents {
         id: &str,
         content_hash: Option<&str>,
     ) -> Result<Document, DocumentError> {
+        self.check_owner()?;
         let document = self.store.describe(&description_name(tenant, id))?;
         let document =
             document.filter(|document| !document.is_expired(self.now_ms())).ok_or_else(|| not_found(id))?;
@@ -350,6 +364,7 @@ impl Documents {
     /// # Errors
     /// It does not exist, or the store fails.
     pub fn delete(&self, tenant: &str, id: &str) -> Result<(), DocumentError> {
+        self.check_owner()?;
         let name = description_name(tenant, id);
         let removed = match self.store.remove_if(&name, |_| true) {
             // The sweep removes the content.
@@ -367,6 +382,7 @@ impl Documents {
     /// # Errors
     /// The store fails.
     pub fn list(&self, after: &str) -> Result<Page, DocumentError> {
+        self.check_owner()?;
         self.store.page(after, self.now_ms())
     }
 
@@ -375,6 +391,7 @@ impl Documents {
     /// # Errors
     /// The store fails.
     pub fn purge(&self) -> Result<(), DocumentError> {
+        self.check_owner()?;
         self.store.clear()?;
         self.list_with(DocumentStore::measure)
     }

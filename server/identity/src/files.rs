@@ -2,11 +2,11 @@
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::sync::Weak;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::limits::FILE_LOOK_NS;
-use tidemill_core::background;
+use tidemill_core::task::{Next, Task};
 
 /// What tells one content of some files from another.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,21 +22,17 @@ impl Stamp {
     }
 }
 
-/// Calls `look` again and again on a thread of its own, until `what` is dropped.
+/// Calls `reload` periodically, until `owner` is dropped.
 ///
 /// # Errors
-/// The system gives no thread.
+/// The system provides no thread.
 pub(crate) fn watch<T: Send + Sync + 'static>(
     name: &str,
-    what: Weak<T>,
-    look: impl Fn(&T) + Send + 'static,
+    owner: &Arc<T>,
+    reload: fn(&T),
 ) -> std::io::Result<()> {
-    let work = move || {
-        while let Some(what) = what.upgrade() {
-            look(&what);
-            drop(what);
-            std::thread::sleep(Duration::from_nanos(FILE_LOOK_NS));
-        }
-    };
-    background::spawn(name, work).map(drop)
+    Task::start_for(name, owner, move |owner| {
+        reload(owner);
+        Next::After(Duration::from_nanos(FILE_LOOK_NS))
+    })
 }

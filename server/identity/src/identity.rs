@@ -171,7 +171,7 @@ impl Identity {
             );
         }
         if sources.users_file().is_some() {
-            watch("identity-users", Arc::downgrade(&sources), Sources::reload_file)?;
+            watch("identity-users", &sources, Sources::reload_file)?;
         }
         let replicator = store.map(|store| Arc::new(Replicator::new(store, sources.clone())));
         let guesses = Mutex::new(Guesses::new());

@@ -165,7 +165,7 @@ impl EndpointTls {
         let current = files.load()?;
         files.tell_end();
         let tls = Arc::new(Self { files, stamp: Mutex::new(stamp), current: RwLock::new(current) });
-        watch("identity-tls", Arc::downgrade(&tls), Self::look).map_err(|error| EndpointTlsError {
+        watch("identity-tls", &tls, Self::look).map_err(|error| EndpointTlsError {
             path: tls.files.certificate.clone(),
             message: format!("cannot start a thread to watch the file: {error}"),
         })?;

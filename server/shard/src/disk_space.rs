@@ -52,6 +52,15 @@ impl DiskGauges {
     }
 }
 
+/// The gauge that a partition's journal sets while the disk has no space for its next segment.
+pub fn journal_lacks_space(registry: &Registry, partition: u32) -> Gauge {
+    registry.gauge(
+        "tidemill_journal_lacks_space",
+        "1 while the disk has no space for the next segment of the journal.",
+        &[("partition", &partition.to_string())],
+    )
+}
+
 /// Watches one filesystem.
 pub struct DiskSpace {
     gauges: DiskGauges,

@@ -61,7 +61,7 @@ use tidemill_cluster::ClusterView;
 use tidemill_partition::{
     EffectKind, NoPeers, Partition, PartitionSettings, Peers, RESOURCE_EXHAUSTED, Refusal,
 };
-pub use topics::{OpenedLog, ShardOrder};
+pub use topics::{OpenedLog, OrderSender, ShardOrder};
 pub use workload::Workload;
 
 /// gRPC's UNAVAILABLE.

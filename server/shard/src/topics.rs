@@ -8,11 +8,12 @@ use tidemill_cluster::cut::{CutStep, LeaderStatus};
 use tidemill_core::exit::Fatal;
 use tidemill_core::level::Level;
 use tidemill_core::shard::Context;
+use tidemill_core::wake::Waker;
 use tidemill_journal::{JournalHandle, LogHold};
 
 use super::BrokerShard;
 use tidemill_cluster::peer_frames::PeerFrameKind;
-use tidemill_cluster::{Catalog, CatalogContents, ClusterRow, Metadata};
+use tidemill_cluster::{Catalog, CatalogContents, ClusterRow, Metadata, OnlineSetting};
 use tidemill_partition::{Partition, PartitionSettings};
 
 /// The partition that keeps the catalog of topics.
@@ -39,6 +40,30 @@ pub enum ShardOrder {
     PutMetadata(Vec<u8>),
     /// Run a step of a backup's cut, and report the status of the partitions that this shard leads.
     Cut(CutStep, Sender<Vec<LeaderStatus>>),
+}
+
+/// The channel for orders to one shard.
+#[derive(Clone)]
+pub struct OrderSender {
+    orders: Sender<ShardOrder>,
+    waker: Waker,
+}
+
+impl OrderSender {
+    /// `waker` wakes the shard that receives `orders`.
+    pub fn new(orders: Sender<ShardOrder>, waker: Waker) -> Self {
+        Self { orders, waker }
+    }
+
+    /// Queues an order and wakes the shard.
+    ///
+    /// # Errors
+    /// The shard has stopped.
+    pub fn send(&self, order: ShardOrder) -> Result<(), String> {
+        let sent = self.orders.send(order).map_err(|_| "the shard has stopped".to_owned());
+        self.waker.wake();
+        sent
+    }
 }
 
 /// The log of a partition that a shard has opened.
@@ -96,6 +121,11 @@ impl BrokerShard {
 
     /// Does what it was asked to do since the last turn.
     pub(super) fn take_orders(&mut self, context: &mut Context<'_>) -> Result<(), Fatal> {
+        // A replica gets a new engine with each snapshot that it installs.
+        let version = self.view.settings().version();
+        if version != 0 && self.partitions.iter().any(|it| it.engine().overrides_version() != version) {
+            self.apply_overrides();
+        }
         if self.deletions.is_pending() {
             self.close_deleted(context);
         }
@@ -124,6 +154,19 @@ impl BrokerShard {
             }
         }
         Ok(())
+    }
+
+    /// Passes the cluster's overrides of settings to the engines.
+    #[cold]
+    #[inline(never)]
+    fn apply_overrides(&mut self) {
+        let settings = self.view.settings();
+        let version = settings.version();
+        let zone = settings.override_of(OnlineSetting::TimeZone);
+        let has_unique_business_ids = settings.switch_override(OnlineSetting::UniqueBusinessIds);
+        for partition in &mut self.partitions {
+            partition.engine_mut().set_overrides(version, zone.as_deref(), has_unique_business_ids);
+        }
     }
 
     #[cold]
@@ -160,6 +203,7 @@ impl BrokerShard {
         }
         self.open_streams_of(&mut partition);
         self.partitions.push(partition);
+        self.apply_overrides();
         // Who should vote in it may be news.
         self.moves.forget_targets();
         Ok(opened)

@@ -8,6 +8,7 @@ use std::time::Duration;
 use thiserror::Error;
 use tidemill_core::background;
 use tidemill_core::metrics::Registry;
+use tidemill_core::task::{Next, Task};
 use tidemill_core::time::Clock;
 use tidemill_journal::{JournalHandle, LogHold};
 
@@ -36,8 +37,6 @@ struct Inner {
     clock: Clock,
     metrics: Registry,
     running: Mutex<Running>,
-    /// Ends the thread that watches.
-    watch: Control,
 }
 
 #[derive(Default)]
@@ -45,7 +44,7 @@ struct Running {
     setups: Vec<Setup>,
     followers: Vec<Following>,
     journals: Vec<(u32, JournalHandle)>,
-    watcher: Option<JoinHandle<()>>,
+    watcher: Option<Task>,
     overrides: HashMap<String, Overrides>,
 }
 
@@ -101,8 +100,7 @@ impl Sinks {
     /// The system gives no thread.
     pub fn start(setups: Vec<Setup>, clock: Clock, metrics: Registry) -> std::io::Result<Self> {
         let running = Mutex::default();
-        let watch = Control::new(clock.monotonic_ns());
-        let sinks = Self(Arc::new(Inner { clock, metrics, running, watch }));
+        let sinks = Self(Arc::new(Inner { clock, metrics, running }));
         setups.into_iter().try_for_each(|setup| sinks.add(setup))?;
         Ok(sinks)
     }
@@ -116,7 +114,7 @@ impl Sinks {
         assert!(running.setups.iter().all(|other| other.name != setup.name), "names are unique");
         if running.watcher.is_none() {
             let inner = Arc::clone(&self.0);
-            running.watcher = Some(background::spawn("sinks", move || inner.watch())?);
+            running.watcher = Some(Task::start("sinks", move || inner.update_metrics())?);
         }
         running.setups.push(setup.clone());
         for (partition, journal) in running.journals.clone() {
@@ -213,20 +211,28 @@ impl Sinks {
     /// # Errors
     /// There is no such sink, it refuses to be removed, or some of its data cannot be deleted.
     pub fn remove(&self, name: &str) -> Result<(), String> {
-        let mut running = self.0.lock();
-        let at = running.setups.iter().position(|setup| *setup.name == *name);
-        let at = at.ok_or_else(|| UnknownSink(name.to_owned()).to_string())?;
-        running.setups[at].sink.check_removal().map_err(|failure| failure.0)?;
-        let setup = running.setups.remove(at);
-        running.overrides.remove(name);
-        let gone: Vec<_> = running.followers.extract_if(.., |following| *following.sink == *name).collect();
+        let running = self.0.lock();
+        let setup = running.setups.iter().find(|setup| *setup.name == *name).cloned();
+        let setup = setup.ok_or_else(|| UnknownSink(name.to_owned()).to_string())?;
+        setup.sink.check_removal().map_err(|failure| failure.0)?;
         drop(running);
-        let partitions: Vec<u32> = gone.iter().map(|following| following.partition).collect();
-        self.0.end(gone);
+        let partitions = self.detach(name);
         for partition in partitions {
             setup.sink.remove(partition).map_err(|failure| format!("partition {partition}: {failure}"))?;
         }
         Ok(())
+    }
+
+    /// Stops a sink if it exists, and keeps its data. Returns the partitions that it followed.
+    pub fn detach(&self, name: &str) -> Vec<u32> {
+        let mut running = self.0.lock();
+        running.setups.retain(|setup| *setup.name != *name);
+        running.overrides.remove(name);
+        let gone: Vec<_> = running.followers.extract_if(.., |following| *following.sink == *name).collect();
+        drop(running);
+        let partitions = gone.iter().map(|following| following.partition).collect();
+        self.0.end(gone);
+        partitions
     }
 
     /// Waits until a sink has everything that is committed now on these partitions. Gives those on which that takes
@@ -253,15 +259,12 @@ impl Sinks {
 
     /// Flushes and ends all sinks.
     pub fn stop(&self) {
-        self.0.watch.update(|state| state.is_stopped = true);
         let (followers, watcher) = {
             let mut running = self.0.lock();
             (std::mem::take(&mut running.followers), running.watcher.take())
         };
         self.0.end(followers);
-        if watcher.is_some_and(|thread| thread.join().is_err()) {
-            tracing::warn!("the sink monitor thread panicked");
-        }
+        watcher.into_iter().for_each(Task::stop);
     }
 }
 
@@ -296,13 +299,11 @@ impl Inner {
     }
 
     /// Looks at lag also where a sink hangs.
-    fn watch(&self) {
-        while !self.watch.wait_while(WATCH_EVERY, |state| !state.is_stopped) {
-            let running = self.lock();
-            for following in &running.followers {
-                following.metrics.show(&following.status(&self.clock));
-            }
+    fn update_metrics(&self) -> Next {
+        for following in &self.lock().followers {
+            following.metrics.show(&following.status(&self.clock));
         }
+        Next::After(WATCH_EVERY)
     }
 
     fn end(&self, followers: Vec<Following>) {

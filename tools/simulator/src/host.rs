@@ -145,6 +145,7 @@ impl Host {
         let founding = Founding {
             record: self.site.founding.clone(),
             joined: self.site.joined,
+            restored: false,
             existing: view.map().partitions().filter(has_files).collect(),
             has_peers: self.site.has_peers,
             default_id: DEFAULT_CLUSTER_ID,

@@ -146,16 +146,37 @@ fn clocks_and_leftovers_stay_out() {
 
 #[test]
 fn threads_are_supervised_and_files_are_replaced_in_one_way() {
-    // The first ones are joined by a caller that handles their panic. The others rename files that are not the broker's
+    // Threads from `thread::Builder` are joined by a caller that handles their panic. The last ones rename files that are not the broker's
     // small state files.
-    let rules: [(&str, &str, &[&str]); 3] = [
+    let rules: [(&str, &str, &[&str]); 4] = [
+        (
+            "background::spawn",
+            "use a `Task`, unless the thread serves a queue or does one job",
+            &[
+                "core/src/io/helper.rs",
+                "core/src/task.rs",
+                "net/src/listener/thread.rs",
+                "server/broker/src/start/founding.rs",
+                "server/cluster/src/host_names.rs",
+                "server/cluster/src/members_file.rs",
+                "server/cluster/src/peer_rpc.rs",
+                "server/gateway/src/gateway.rs",
+                "server/history/src/audit/mod.rs",
+                "server/identity/src/identity.rs",
+                "server/identity/src/oidc/provider.rs",
+                "server/recovery/src/coordinator/history.rs",
+                "server/recovery/src/coordinator/maker.rs",
+                "server/recovery/src/coordinator/part.rs",
+                "server/sinks/src/registry.rs",
+            ],
+        ),
         (
             "thread::Builder",
             "use `background::spawn`",
             &[
                 "core/src/io/read_ahead.rs",
                 "journal/src/calibrate/cpu_load.rs",
-                "server/broker/src/start/restore.rs",
+                "server/recovery/src/restore.rs",
                 "server/exporters/src/pipeline.rs",
                 "server/partition/src/snapshot/part_reader.rs",
             ],
@@ -166,7 +187,6 @@ fn threads_are_supervised_and_files_are_replaced_in_one_way() {
             "use `replace_file`",
             &[
                 "core/src/io/real_files.rs",
-                "journal/src/calibrate/mod.rs",
                 "server/history/src/database.rs",
                 "server/history/src/replication.rs",
                 "server/identity/src/access/edit.rs",

@@ -119,7 +119,7 @@ pub fn unknown_partition(partition_id: i64) -> ApiError {
 #[cold]
 pub fn unknown_catalog() -> ApiError {
     let text =
-        "Expected to find the topic of the request, but this broker has not received the list of topics yet";
+        "Expected to serve the request, but this broker has not received the list of topics and brokers yet";
     ApiError::new(ErrorCode::Unavailable, text)
 }
 

@@ -20,6 +20,20 @@ pub fn agreed_level() -> Level {
     thread_local::with(|requests| requests.agreed_level())
 }
 
+/// Checks that the broker knows the cluster's topics and brokers.
+///
+/// # Errors
+/// UNAVAILABLE until then.
+pub fn require_catalog() -> Result<(), ApiError> {
+    thread_local::with(|requests| requests.require_catalog())
+}
+
+/// The cluster's override of `--time-zone`.
+pub fn time_zone_override() -> Option<String> {
+    let setting = tidemill_cluster::OnlineSetting::TimeZone;
+    thread_local::with(|requests| requests.settings().override_of(setting))
+}
+
 /// The topics of the caller's tenants.
 pub fn visible(principal: &Principal) -> Vec<Topic> {
     all().into_iter().filter(|topic| principal.may_act_for(&topic.tenant)).collect()

@@ -311,7 +311,7 @@ impl OpenSink for Opener {
 
     fn check_removal(&self) -> Result<(), Failure> {
         Err(Failure::of(
-            "sink 'backup-log' cannot be removed; pause it, or restart the broker without --backup-log",
+            "sink 'backup-log' cannot be removed; pause it, or run `tidemill config set backup-log false`",
         ))
     }
 

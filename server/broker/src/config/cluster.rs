@@ -3,12 +3,13 @@
 use std::net::SocketAddr;
 
 use tidemill_core::address::{Address, PEER_PORT};
+use tidemill_directory::Wanted;
 use tidemill_net::gossip::{CONTACT_COUNT_MAX, TEXT_BYTES_MAX};
 use tidemill_record::limits::ZONE_NAME_BYTES_MAX;
 use tidemill_record::value::is_zone_name;
 
 use super::peer_tls::PeerTlsFiles;
-use super::{ConfigError, Settings, listening};
+use super::{Config, ConfigError, Settings, listening};
 
 /// Half of this must exceed the time of the most expensive command, about 250 ms, during which no heartbeat is sent.
 const ELECTION_TIMEOUT_MS: u64 = 1_000;
@@ -64,10 +65,34 @@ fn address(setting: &'static str, text: &str) -> Result<String, ConfigError> {
         .ok_or_else(|| out_of_range(setting, text, "an address that others can connect to, like host:26502"))
 }
 
+impl Config {
+    /// The settings that the data directory must have.
+    pub(crate) fn directory_settings(&self) -> Wanted {
+        let cluster = &self.cluster;
+        Wanted {
+            partitions: self.partitions,
+            node_id: cluster.node_id,
+            cluster_size: cluster.cluster_size,
+            replication_factor: cluster.replication_factor,
+            cluster_name: cluster.cluster_name.clone(),
+            joins: cluster.joins,
+            accepts_peers: cluster.accepts_peers,
+            promoted: false,
+        }
+    }
+}
+
 impl ClusterConfig {
     /// Whether the settings ask for a peer port. The data directory can also require one.
     pub fn has_peers(&self) -> bool {
         self.joins || self.accepts_peers || self.cluster_size.is_some_and(|count| count > 1)
+    }
+
+    /// The contact points, except for this broker's own addresses.
+    pub(crate) fn other_contact_points(&self) -> impl Iterator<Item = &String> {
+        self.contact_points
+            .iter()
+            .filter(|it| **it != self.advertised_peer_addr && **it != self.peer_addr.to_string())
     }
 
     pub(super) fn resolve(

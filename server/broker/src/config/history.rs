@@ -1,9 +1,8 @@
 //! Settings of the history: what is kept of instances, and what it may take.
 
-use clap::ValueEnum;
-use serde::{Deserialize, Serialize};
+use tidemill_directory::HistoryChoice;
+use tidemill_history::Masks;
 use tidemill_history::limits::HISTORY_DAYS_DEFAULT;
-use tidemill_history::{Masks, Mode};
 
 use super::{ConfigError, Settings};
 
@@ -11,32 +10,6 @@ use super::{ConfigError, Settings};
 pub const BYTES_MIN: u64 = 64 << 20;
 /// A hundred years.
 const DAYS_MAX: u32 = 36_500;
-
-/// How much is kept.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum HistoryChoice {
-    /// No history. Searches are refused.
-    Off,
-    /// Active instances, and only counts of finished ones.
-    Counts,
-    /// Active instances, unusual finished instances, and a sample of the rest. This mode never applies backpressure.
-    Sampled,
-    /// Every instance, until the retention limits remove it.
-    Full,
-}
-
-impl HistoryChoice {
-    /// `None` if the history is off.
-    pub fn mode(self) -> Option<Mode> {
-        match self {
-            Self::Off => None,
-            Self::Counts => Some(Mode::Counts),
-            Self::Sampled => Some(Mode::Sampled),
-            Self::Full => Some(Mode::Full),
-        }
-    }
-}
 
 /// Settings with everything decided.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -24,6 +24,11 @@ pub struct PeerTlsFiles {
     pub authority: PathBuf,
 }
 
+fn unusable(error: TlsError) -> Fatal {
+    let reason = format!("TLS between brokers: {error}; see --peer-tls-cert, --peer-tls-key, --peer-tls-ca");
+    Fatal::new(ExitCode::Configuration, reason)
+}
+
 impl PeerTlsFiles {
     pub(super) fn resolve(flags: &Settings, file: &Settings) -> Result<Option<Self>, ConfigError> {
         let certificate = flags.peer_tls_cert.clone().or(file.peer_tls_cert.clone());
@@ -50,15 +55,20 @@ impl PeerTlsFiles {
     /// # Errors
     /// One cannot be used, or the other brokers would refuse the certificate.
     pub fn load(&self, node: u32) -> Result<PeerTls, Fatal> {
-        let unusable = |error: TlsError| {
-            let reason =
-                format!("TLS between brokers: {error}; see --peer-tls-cert, --peer-tls-key, --peer-tls-ca");
-            Fatal::new(ExitCode::Configuration, reason)
-        };
-        let tls = PeerTls::load(&self.certificate, &self.key, &self.authority).map_err(unusable)?;
+        let tls = self.read()?;
         let accepted = tls.check(node).map_err(unusable)?;
         self.tell(accepted);
         Ok(tls)
+    }
+
+    /// Reads the files of a broker that may not have its node ID yet.
+    pub(crate) fn read(&self) -> Result<PeerTls, Fatal> {
+        PeerTls::load(&self.certificate, &self.key, &self.authority).map_err(unusable)
+    }
+
+    /// Fails if the other brokers would refuse the certificate from broker `node` (from 1).
+    pub(crate) fn check(&self, node: u32) -> Result<(), Fatal> {
+        self.read()?.check(node).map(drop).map_err(unusable)
     }
 
     fn tell(&self, accepted: Accepted) {

@@ -42,6 +42,8 @@ impl Config {
         let listeners = twox_hash::XxHash3_64::oneshot(&self.global_listeners);
         let values = [
             ("auth", self.security.method().name().to_owned()),
+            ("backup-interval-seconds", self.backup_interval_seconds.map_or(0, u32::from).to_string()),
+            ("backup-retention-seconds", self.backup_retention_seconds.map_or(0, u32::from).to_string()),
             ("backup-log", self.sends_log.to_string()),
             ("backup-store", presence(self.backup.is_some())),
             ("document-store", presence(self.documents.store.is_some())),

@@ -36,9 +36,7 @@ impl TimeZone {
             value: name.to_owned(),
             range: range.to_owned(),
         };
-        // An offset is meant as people write it, not with the signs that TZ has.
-        let zone = Zone::parse(name).filter(|zone| matches!(zone, Zone::Offset(_)));
-        let zone = zone.or_else(|| Zone::from_posix(name)).ok_or_else(unknown)?;
+        let zone = Zone::from_setting(name).ok_or_else(unknown)?;
         Ok(Self { zone, source: "--time-zone".to_owned(), is_unknown: false })
     }
 

@@ -3,11 +3,11 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs, UdpSocket};
 
-use tidemill_core::exit::{ExitCode, Fatal};
-
-use super::data_directory::DataDirectory;
-use crate::config::{ClusterConfig, Config};
 use tidemill_cluster::members_file;
+use tidemill_core::exit::{ExitCode, Fatal};
+use tidemill_directory::DataDirectory;
+
+use crate::config::{ClusterConfig, Config};
 
 /// Addresses of documentation, which no machine has: the way there is the one to the world.
 const WORLD: [IpAddr; 2] =
@@ -28,7 +28,10 @@ pub(super) fn settle(config: &Config, directory: &DataDirectory) -> Result<Confi
 }
 
 /// For other brokers: as this machine reaches the contact points, or the brokers that it `known` in an earlier life.
-fn settle_peer(cluster: &mut ClusterConfig, known: impl Iterator<Item = String>) -> Result<(), Fatal> {
+pub(super) fn settle_peer(
+    cluster: &mut ClusterConfig,
+    known: impl Iterator<Item = String>,
+) -> Result<(), Fatal> {
     let Some(all) = unspecified(&cluster.advertised_peer_addr) else { return Ok(()) };
     let ip = own_ip(all.ip(), cluster.contact_points.iter().cloned().chain(known)).ok_or_else(|| {
         let reason = format!(

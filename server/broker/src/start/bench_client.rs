@@ -8,10 +8,10 @@ use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ring::{Consumer, Producer};
 use tidemill_core::time::Clock;
 use tidemill_core::wake::Sleeper;
+use tidemill_directory::DataDirectory;
 
-use super::data_directory::DataDirectory;
 use super::running::Running;
-use super::{advertised_address, founding, logging, machine, wanted};
+use super::{advertised_address, founding, logging, machine};
 use crate::config::{Config, Settings};
 
 /// The visiting broker, and the rings to and from its only shard.
@@ -37,8 +37,9 @@ impl BenchClient {
         let settings = Settings { shards: Some(1), gateway_threads: Some(1), ..settings };
         let config: Config = settings.resolve().map_err(|error| bad(error.to_string()))?;
         logging::install(&config.log, config.log_format).map_err(bad)?;
-        let directory = DataDirectory::open(&config.data_dir, &wanted(&config), 1, founding::random())
-            .map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
+        let directory =
+            DataDirectory::open(&config.data_dir, &config.directory_settings(), 1, founding::random())
+                .map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
         if !directory.hosted().is_empty() {
             return Err(bad(
                 "the benchmark client must not host a partition; use the highest node id of a larger cluster"

@@ -3,23 +3,25 @@
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, sync_channel};
 
-use tidemill_core::exit::{ExitCode, Fatal};
-use tidemill_core::metrics::Registry;
-use tidemill_core::time::Clock;
-use tidemill_net::gossip::{Member, MemberState};
-use tidemill_net::limits::{BACK_OFF_NS_MAX, CONNECT_NS_MAX, SILENCE_NS_MAX};
-use tidemill_net::{Discovery, Handoff, HubSettings, ListenerSettings, ListenerThread, PeerHub, PeerTls};
-use tidemill_partition::BOOTSTRAP_GRACE_NS;
-use tidemill_shard::wiring::ShardSide;
-use tidemill_shard::{ClusterRequest, PeerRouting, ShardClusterState};
-
-use super::data_directory::{DataDirectory, Identity};
-use crate::config::Config;
-use crate::http::ShardControl;
+use tidemill_admin::ShardControl;
 use tidemill_cluster::peer_rpc::PeerRpc;
 use tidemill_cluster::{
     ClusterView, GossipSettings, HostNames, HubMetrics, PartitionMap, Release, cluster_id_of, members_file,
 };
+use tidemill_core::exit::{ExitCode, Fatal};
+use tidemill_core::metrics::Registry;
+use tidemill_core::time::Clock;
+use tidemill_directory::{DataDirectory, Identity};
+use tidemill_net::gossip::{Member, MemberState};
+use tidemill_net::limits::{BACK_OFF_NS_MAX, CONNECT_NS_MAX, SILENCE_NS_MAX};
+use tidemill_net::{
+    Discovery, Handoff, HubSettings, ListenerSettings, ListenerThread, PeerHub, PeerTls, Responder,
+};
+use tidemill_partition::BOOTSTRAP_GRACE_NS;
+use tidemill_shard::wiring::ShardSide;
+use tidemill_shard::{ClusterRequest, PeerRouting, ShardClusterState};
+
+use crate::config::Config;
 
 /// The tenant's byte of peer connections in the tokens of a shard's `Io`; partitions count from 0.
 pub const HUB_TENANT: u8 = u8::MAX;
@@ -77,6 +79,7 @@ impl Clustering {
         let view = Arc::new(
             view.with_cluster_id(identity.cluster_id, discovery).in_zone(config.cluster.zone.clone()),
         );
+        view.settings().set_own(config.shared());
         view.catalog().learn(directory.topics().iter().cloned());
         let (parts, handoffs, to_shards) = (Vec::new(), Vec::new(), Vec::new());
         let tls = config.cluster.peer_tls.as_ref().map(|files| files.load(node)).transpose()?;
@@ -148,7 +151,7 @@ impl Clustering {
         std::mem::take(&mut self.to_shards)
     }
 
-    /// Opens the peer port; nothing for a broker alone.
+    /// Opens the peer port, unless the broker is standalone. `submit` sends a command to the metadata store.
     ///
     /// # Errors
     /// The address cannot be had.
@@ -156,6 +159,7 @@ impl Clustering {
         &mut self,
         config: &Config,
         identity: &Identity,
+        submit: impl Fn(Vec<u8>) + Send + 'static,
     ) -> Result<Option<ListenerThread>, Fatal> {
         if self.handoffs.is_empty() {
             return Ok(None);
@@ -166,7 +170,12 @@ impl Clustering {
         let shard_of = Box::new(move |partition| view.map().shard_of(partition) as u16);
         let handoffs = std::mem::take(&mut self.handoffs);
         let address = config.cluster.peer_addr;
-        let peer_listener = ListenerThread::start(address, settings, self.tls.clone(), shard_of, handoffs);
+        let (view, name) = (self.view.clone(), identity.cluster_name.clone());
+        let responder: Responder = Box::new(move |inquiry| {
+            serde_json::to_vec(&view.admit(inquiry, &name, &submit)).expect("plain data")
+        });
+        let peer_listener =
+            ListenerThread::start(address, settings, self.tls.clone(), shard_of, handoffs, Some(responder));
         let peer_listener = peer_listener.map_err(|error| {
             let reason =
                 format!("cannot listen on {address}: {error}; choose another address with --peer-addr");

@@ -4,11 +4,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::Request;
+use tidemill_cluster::{ClusterView, OnlineSetting};
 use tidemill_connectors::{Broker, Connectors, Host, Transport, TransportFuture};
 use tidemill_core::descriptors;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::metrics::Registry;
 use tidemill_core::time::Clock;
+use tidemill_feel::Zone;
 use tidemill_gateway::{GatewayHandle, LocalClient};
 use tidemill_identity::{Caller, CallerKind, Permission, Permissions, TenantScope};
 
@@ -43,6 +45,7 @@ impl Transport for LocalTransport {
 pub(super) fn start(
     config: &Config,
     gateway: &GatewayHandle,
+    view: &ClusterView,
     (clock, registry): (&Clock, &Registry),
 ) -> Result<Option<Connectors>, Fatal> {
     let Some(client) = gateway.local_client().filter(|_| config.connectors.is_enabled()) else {
@@ -56,12 +59,13 @@ pub(super) fn start(
         allowance: Permissions::of(&PERMISSIONS).into(),
         tenants: TenantScope::All,
     });
+    let zone = view.settings().override_of(OnlineSetting::TimeZone);
     let host = Host {
         broker: Broker::new(Arc::new(LocalTransport { client, caller }), None),
         secrets: config.secrets.clone(),
         registry: registry.clone(),
         clock: clock.clone(),
-        zone: config.time_zone.zone,
+        zone: zone.and_then(|it| Zone::from_setting(&it)).unwrap_or(config.time_zone.zone),
     };
     let mut settings = config.connectors.clone();
     let count_max = (descriptors::raise_limit() / FILES_PER_JOB).clamp(1, u64::from(u32::MAX)) as usize;

@@ -9,9 +9,9 @@ use tidemill_cluster::{ClusterView, cluster_id_of};
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::time::Clock;
 use tidemill_core::{background, signal};
+use tidemill_directory::DataDirectory;
 use tidemill_shard::reconciler::{Founding, conflict_message};
 
-use super::DataDirectory;
 use crate::config::Config;
 
 /// A backup store that does not respond within this time does not keep a new cluster from starting.
@@ -31,7 +31,8 @@ fn refusal(config: &Config) -> Option<String> {
         move || sender.send(settings.open().and_then(|store| tidemill_backup::clusters(&store))).is_ok();
     background::spawn("backup-owner", read).ok()?;
     let clusters = receiver.recv_timeout(STORE_TIMEOUT).ok()?.ok()?;
-    let (cluster_id, backup) = clusters.into_iter().max_by_key(|(_, backup)| *backup)?;
+    let (cluster_id, backup) =
+        clusters.into_iter().map(|(it, backup)| (it.id, backup)).max_by_key(|it| it.1)?;
     Some(format!(
         "the backup store {location} belongs to cluster {cluster_id:016x} (backup {backup}), so no new cluster is founded; \
          bring back that cluster's data directory, run `tidemill backup restore`, or choose another --backup-store"
@@ -68,6 +69,7 @@ pub(super) fn examine(config: &Config, directory: &DataDirectory) -> Result<Foun
         refusal: (identity.is_candidate() && !identity.joined).then(|| refusal(config)).flatten(),
         record,
         joined: identity.joined,
+        restored: identity.restored,
         // This includes partitions that the stored topics lack.
         existing: partitions.filter(has_files).collect(),
         has_peers,

@@ -3,28 +3,33 @@
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 
+use tidemill_admin::health::{self, BrokerFacts};
+use tidemill_admin::{
+    BrokerHistory, ClusterRoutes, ClusterSettings, Records, backups, sinks, stages, standby,
+};
 use tidemill_cluster::peer_rpc::PeerRpc;
+use tidemill_cluster::{ClusterView, ViewTopology};
 use tidemill_core::descriptors;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::metrics::Registry;
 use tidemill_core::time::Clock;
+use tidemill_directory::{DataDirectory, STANDBY};
 use tidemill_gateway::{
     Gateway, GatewayConfig, GatewayHandle, GatewayThread, HttpParts, RestAddress, ShardLink,
 };
+use tidemill_recovery::coordinator::{BrokerPart, Maker};
+use tidemill_recovery::documents::MaybeDocuments;
 use tidemill_rest::{Backends, Routes};
 use tidemill_search::scatter::{AuditSearch, HistorySearch};
 use tidemill_shard::wiring::GatewaySide;
 
+use super::errors::no_thread;
+use super::errors::unusable;
 use super::loading::Loading;
 use super::machine::Machine;
-use super::no_thread;
 use super::sinks::Following;
-use crate::backup::{BrokerPart, Maker};
-use crate::cluster_settings::ClusterSettings;
+use super::{loggers, open_doors};
 use crate::config::{Config, ConnectorKind};
-use crate::history::BrokerHistory;
-use crate::http::{ClusterRoutes, Records, backups, health, loggers, sinks, stages};
-use tidemill_cluster::{ClusterView, ViewTopology};
 
 /// Makes sure that no other process listens at the addresses, before anything is replayed. The
 /// gateway's own sockets share their port between threads and would not notice.
@@ -86,7 +91,7 @@ fn wanted_addresses(config: &Config) -> Vec<(&'static str, SocketAddr)> {
 }
 
 /// The backends of routes and searches.
-type Parts = (Records, Following, Option<Arc<PeerRpc>>, Arc<BrokerPart>);
+type Parts = (Records, Following, Option<Arc<PeerRpc>>, Arc<BrokerPart>, MaybeDocuments);
 
 /// Opens the endpoints.
 ///
@@ -94,12 +99,12 @@ type Parts = (Records, Following, Option<Arc<PeerRpc>>, Arc<BrokerPart>);
 /// An address was taken in the meantime, or the system gives no thread.
 pub fn open(
     config: &Config,
-    machine: &Machine,
+    (machine, directory): (&Machine, &DataDirectory),
     gateways: Vec<GatewaySide>,
     view: &Arc<ClusterView>,
     (cluster, loading): (ClusterRoutes, &Loading),
     (clock, registry): (&Clock, &Registry),
-    (records, following, rpc, backup): Parts,
+    (records, following, rpc, backup, documents): Parts,
 ) -> Result<GatewayHandle, Fatal> {
     let map = view.map();
     let partition_count = map.distribution().partition_count();
@@ -139,22 +144,23 @@ pub fn open(
     if let Some(rpc) = &rpc {
         backup.serve_peers(rpc).map_err(|error| no_thread("rpc-backup", &error))?;
     }
-    let (documents, directory) = (backup.documents.clone(), backup.directory.clone());
-    let settings = ClusterSettings::start(config, (view.clone(), rpc.clone()), following.metadata.clone())
-        .map_err(|error| no_thread("settings", &error))?;
-    let maker = Maker::new(backup, view.clone(), rpc.clone(), Arc::clone(&settings), registry);
+    let settings =
+        ClusterSettings::start(config.given.clone(), (view.clone(), rpc.clone()), following.metadata.clone())
+            .map_err(|error| no_thread("settings", &error))?;
+    let maker = Maker::new(backup, view.clone(), rpc.clone(), registry);
     if config.backup.is_some() {
         maker
-            .start_automatic(config.sends_log, following.archive_gaps.clone())
-            .and_then(|()| maker.start_monitor(config.sends_log, registry))
+            .start_automatic(following.archive_gaps.clone())
+            .and_then(|()| maker.start_monitor(registry))
             .map_err(|error| no_thread("backup", &error))?;
     }
     let mut routes = Routes::default();
     cluster.declare(&mut routes);
     backups::declare(&mut routes, &maker);
-    super::standby::declare_if_promoted(&mut routes, config, view, clock)?;
+    standby::declare_if_promoted(&mut routes, config.data_dir.join(STANDBY), view, clock)
+        .map_err(unusable)?;
     loggers::declare(&mut routes);
-    crate::http::config::declare(&mut routes, &settings);
+    tidemill_admin::config::declare(&mut routes, &settings);
     sinks::declare(&mut routes, &following.exporters, &following.history);
     stages::declare(&mut routes, view.clone(), registry.clone());
 
@@ -168,13 +174,14 @@ pub fn open(
     });
     let history = history.map(|local| HistorySearch::start(local, search_client)).transpose();
     let audit = audit.map(AuditSearch::start).transpose();
+    let loading = loading.clone();
     let backends = Backends {
         metrics: health::metrics(view.clone(), registry.clone()),
-        health: health(
-            (config, machine, &directory),
+        health: health::health(
+            facts(config, machine, directory),
             topology.clone(),
             registry.clone(),
-            loading.clone(),
+            move || loading.percents(),
             (copying, maker),
         ),
         records: Arc::new(records),
@@ -185,6 +192,17 @@ pub fn open(
     let parts = HttpParts { backends, routes };
     let opened = Gateway::start(setup, threads, Arc::new(topology), Some(parts), registry);
     opened.map_err(|error| Fatal::new(ExitCode::Port, format!("cannot open the client endpoints: {error}")))
+}
+
+fn facts(config: &Config, machine: &Machine, directory: &DataDirectory) -> BrokerFacts {
+    let open = Vec::from_iter(open_doors::all(config, directory.has_peers()).iter().map(ToString::to_string));
+    let fields = serde_json::json!({
+        "io": machine.backend_name(), "io_diagnosis": machine.io.probe.diagnosis,
+        "durable_step": format!("{:?}", machine.method()),
+        "flush_may_lose_ms": config.may_lose.time_ms, "flush_may_lose_kib": config.may_lose.kib,
+        "auth": config.security.method().name(), "tls": config.security.tls.is_some(), "open_to_network": open,
+    });
+    BrokerFacts { fields, needs_catalog: directory.identity().is_candidate() }
 }
 
 fn thread(side: GatewaySide, partitions: &[Vec<u32>]) -> GatewayThread {

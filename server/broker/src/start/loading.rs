@@ -13,20 +13,20 @@ use std::sync::mpsc::channel;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use tidemill_admin::Records;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::shard::spawn_pinned;
 use tidemill_core::signal;
 use tidemill_core::time::Clock;
 use tidemill_partition::PartitionSettings;
 use tidemill_partition::snapshot::LoadAhead;
+use tidemill_shard::OrderSender;
 use tidemill_shard::{OpenedLog, ShardOrder};
 
+use super::errors::no_thread;
 use super::machine::Machine;
-use super::no_thread;
 use super::sinks::Following;
-use super::topics::ShardWay;
 use crate::config::core_count;
-use crate::http::Records;
 
 /// A partition with larger snapshots is served later than the endpoints open. Less is loaded in a fraction of a second.
 const SMALL_BYTES: u64 = 64 << 20;
@@ -60,7 +60,7 @@ pub struct Loading(Arc<Shared>);
 /// What opened partitions are handed to.
 #[derive(Clone)]
 pub(super) struct Receivers {
-    pub(super) shards: Vec<ShardWay>,
+    pub(super) shards: Vec<OrderSender>,
     pub(super) records: Records,
     pub(super) following: Following,
 }

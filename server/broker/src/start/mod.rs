@@ -9,37 +9,28 @@ mod advertised_address;
 mod bench_client;
 mod clustering;
 mod connectors;
-mod data_directory;
+mod documents;
 mod endpoints;
+mod errors;
 mod founding;
-mod inspect;
+mod joining;
 mod listeners;
-pub(crate) mod loading;
+mod loading;
+mod loggers;
 mod logging;
-pub(crate) mod machine;
+mod machine;
 mod metric_names;
-pub(crate) mod open_doors;
-pub(crate) mod plan;
-mod restore;
+mod open_doors;
+mod plan;
 mod running;
 mod sinks;
 mod standby;
 mod supervisor;
-mod survivor;
 mod topics;
 
 pub use bench_client::BenchClient;
-pub(crate) use data_directory::DataDirectory;
-pub use data_directory::stored_partitions;
 pub use endpoints::Endpoints;
-pub use inspect::inspect_journal;
 pub use logging::install as install_log;
-pub(crate) use logging::levels as log_levels;
-pub(crate) use restore::kept_topic;
-pub use restore::{Restore, Restored, verify_backup};
-pub(crate) use sinks::Following;
-pub use survivor::Survivor;
-pub(crate) use topics::ShardWay;
 
 use std::process::ExitCode as ProcessCode;
 use std::sync::Arc;
@@ -48,10 +39,11 @@ use tidemill_core::descriptors;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::level::Level;
 use tidemill_core::signal::StopSignals;
+use tidemill_directory::DataDirectory;
 use tidemill_gateway::HandedSockets;
 
 use crate::config::{Config, Settings, core_count};
-use data_directory::Wanted;
+use joining::Joined;
 use supervisor::Supervisor;
 
 /// Runs a broker until a signal stops it. It logs `warnings` first, and calls `on_ready` when it serves clients.
@@ -111,10 +103,17 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
     // Before anything is written: a port in use must not fix the partition count of a new directory.
     listeners::check_addresses(config)?;
     config.security.check()?;
-    let Some(watchdog) = standby::run_until_promoted(config, &signals, &supervisor)? else { return Ok(()) };
+    let Some((watchdog, joined)) = standby::run_until_promoted(config, &signals, &supervisor)? else {
+        return Ok(());
+    };
+    let joined =
+        joined.map_or_else(|| joining::join_if_new(config, &signals, &supervisor), |it| Ok(Some(it)))?;
+    if joined.is_none() {
+        founding::check_new_standalone(config)?;
+    }
+    let wanted = joined.map_or_else(|| config.directory_settings(), |Joined(wanted)| wanted);
     let fallback = core_count().min(tidemill_core::limits::PARTITION_COUNT_MAX) as u32;
-    founding::check_new_standalone(config)?;
-    let directory = DataDirectory::open(&config.data_dir, &wanted(config), fallback, founding::random())
+    let directory = DataDirectory::open(&config.data_dir, &wanted, fallback, founding::random())
         .map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
     // Before anything else can fail: the next start would not know that the directory is new.
     sinks::history_mode(config, &directory)?;
@@ -139,7 +138,7 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
         broker = directory.identity().node_id,
         brokers = directory.placement().brokers().len(),
         io = machine.backend_name(),
-        zone = %config.time_zone.zone,
+        zone = running.view().settings().get(tidemill_cluster::OnlineSetting::TimeZone).map(tracing::field::display),
         "ready"
     );
     drop(watchdog);
@@ -153,14 +152,6 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
     running.stop()?;
     tracing::info!("stopped");
     Ok(())
-}
-
-/// The system gives no thread more.
-fn no_thread(name: &str, error: &std::io::Error) -> Fatal {
-    let reason = format!(
-        "cannot start a thread ({name}): {error}; raise `ulimit -u`, or LimitNPROC and TasksMax in the systemd unit"
-    );
-    Fatal::new(ExitCode::Machine, reason)
 }
 
 /// File descriptors without which a broker cannot be trusted to go on: rings, journals and snapshots of its partitions,
@@ -177,17 +168,4 @@ fn check_descriptors() -> Result<(), Fatal> {
          LimitNOFILE in the systemd unit"
     );
     Err(Fatal::new(ExitCode::Machine, reason))
-}
-
-/// What the data directory has to have been made with.
-fn wanted(config: &Config) -> Wanted {
-    Wanted {
-        partitions: config.partitions,
-        node_id: config.cluster.node_id,
-        cluster_size: config.cluster.cluster_size,
-        replication_factor: config.cluster.replication_factor,
-        cluster_name: config.cluster.cluster_name.clone(),
-        joins: config.cluster.joins,
-        accepts_peers: config.cluster.accepts_peers,
-    }
 }

@@ -3,28 +3,27 @@
 
 use std::sync::Arc;
 
-use tidemill_cluster::DEFAULT_TOPIC;
+use tidemill_cluster::ClusterView;
 use tidemill_core::io::Token;
 use tidemill_core::limits;
-use tidemill_core::metrics::{Gauge, Registry};
+use tidemill_core::metrics::Registry;
 use tidemill_core::stages::StageHistograms;
 use tidemill_core::time::Clock;
+use tidemill_directory::DataDirectory;
 use tidemill_engine::EngineConfig;
 use tidemill_journal::{Identity, Options};
-use tidemill_shard::disk_space::disk_bytes;
-use tidemill_shard::memory::{HOT_ROWS_PART, MemoryBudget};
-use tidemill_shard::reconciler::ReplicaSpec;
-
-use super::clustering::HUB_TENANT;
-use super::data_directory::DataDirectory;
-use super::machine::Machine;
-use crate::config::Config;
-use tidemill_cluster::ClusterView;
 use tidemill_partition::snapshot::{CheckpointSettings, Helper, LoadAhead, SnapshotSettings};
 use tidemill_partition::{
     ComparisonMetrics, ConsensusSettings, JobTypes, LagMetrics, PartitionSettings, QueryMetrics,
     RecordMetrics,
 };
+use tidemill_shard::disk_space::{disk_bytes, journal_lacks_space};
+use tidemill_shard::memory::{HOT_ROWS_PART, MemoryBudget};
+use tidemill_shard::reconciler::ReplicaSpec;
+
+use super::clustering::HUB_TENANT;
+use super::machine::Machine;
+use crate::config::Config;
 
 /// Segments of each partition that the disk has to have room for before commands are taken: the one that is
 /// prepared and
@@ -90,9 +89,9 @@ pub(super) fn settings(plan: &Plan, replica: ReplicaSpec) -> PartitionSettings {
     journal.direct = plan.machine.calibration.direct;
     journal.segment_bytes_max = segment_bytes_max(plan);
     journal.flush = plan.config.may_lose.flush_policy();
-    let named = labels(&plan.view, partition);
+    let named = plan.view.metric_labels(partition);
     let labels: Vec<(&str, &str)> = named.iter().map(|(name, value)| (*name, value.as_str())).collect();
-    journal.lacks_space = lacks_space(&plan.registry, partition);
+    journal.lacks_space = journal_lacks_space(&plan.registry, partition);
     PartitionSettings {
         snapshots: SnapshotSettings {
             directory: plan.directory.partition_path(partition).join("snapshots"),
@@ -130,24 +129,6 @@ pub(super) fn settings(plan: &Plan, replica: ReplicaSpec) -> PartitionSettings {
         lag: LagMetrics::new(&plan.registry, &named),
         state_bytes_max: plan.state_bytes_max(),
     }
-}
-
-/// What tells the metrics of a partition apart.
-pub(crate) fn labels(view: &ClusterView, partition: u32) -> [(&'static str, String); 2] {
-    let topics = view.catalog().topics();
-    let topic = topics.iter().find(|topic| topic.contains(partition));
-    let topic_name = topic.map_or(DEFAULT_TOPIC, |topic| &topic.name).to_owned();
-    [("partition", partition.to_string()), ("topic", topic_name)]
-}
-
-/// 1 while the disk has no space for the partition's next segment: written by its journal, shown by `/metrics` and
-/// `/health`.
-pub(crate) fn lacks_space(registry: &Registry, partition: u32) -> Gauge {
-    registry.gauge(
-        "tidemill_journal_lacks_space",
-        "1 while the disk has no space for the next segment of the journal.",
-        &[("partition", &partition.to_string())],
-    )
 }
 
 /// Sets the timeouts of a replica. A tick is half of the heartbeat interval, and an election starts at a random time

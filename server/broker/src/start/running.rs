@@ -5,15 +5,25 @@ use std::sync::Arc;
 use std::sync::mpsc;
 use std::thread::JoinHandle;
 
+use tidemill_admin::{ClusterRoutes, Records};
+use tidemill_cluster::peer_rpc::PeerRpc;
+use tidemill_cluster::{ClusterView, MetadataWriter};
 use tidemill_connectors::Connectors;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::ShardId;
 use tidemill_core::limits;
 use tidemill_core::metrics::Registry;
 use tidemill_core::shard::{Shard, ShardConfig, ShardMetrics, StopHandle, allowed_cpus, spawn_pinned};
+use tidemill_core::task::Task;
 use tidemill_core::time::Clock;
+use tidemill_directory::DataDirectory;
 use tidemill_gateway::GatewayHandle;
 use tidemill_net::ListenerThread;
+use tidemill_partition::JobTypes;
+use tidemill_partition::snapshot::Helper;
+use tidemill_recovery::HistoryPeers;
+use tidemill_recovery::coordinator::{BrokerPart, HistoryBackup};
+use tidemill_shard::OrderSender;
 use tidemill_shard::disk_space::{DiskGauges, DiskSpace};
 use tidemill_shard::memory::{MemoryBudget, MemoryWatch};
 use tidemill_shard::reconciler::Reconciler;
@@ -21,25 +31,16 @@ use tidemill_shard::wiring::{GatewaySide, ShardSide, wire};
 use tidemill_shard::{BrokerShard, Outbound, ShardOrder, Workload};
 
 use super::clustering::Clustering;
-use super::data_directory::DataDirectory;
+use super::errors::no_thread;
 use super::loading::{Loading, Receivers};
 use super::machine::{self, Machine};
 use super::metric_names::ALIASES;
-use super::no_thread;
 use super::plan::{Plan, settings};
 use super::sinks::Following;
 use super::supervisor::Pulse;
-use super::topics::{ShardWay, TopicStarter};
+use super::topics::start_reconciler;
 use super::{founding, listeners};
-use crate::http::{ClusterRoutes, Records};
-use tidemill_cluster::peer_rpc::PeerRpc;
-
-use crate::backup::{BrokerPart, HistoryBackup};
 use crate::config::{Config, core_count};
-use crate::history::HistoryPeers;
-use tidemill_cluster::{ClusterView, MetadataWriter};
-use tidemill_partition::JobTypes;
-use tidemill_partition::snapshot::Helper;
 
 /// All threads of a broker.
 pub struct Running {
@@ -51,7 +52,8 @@ pub struct Running {
     view: Arc<ClusterView>,
     /// The peer port, while it is open.
     peer_port: Option<ListenerThread>,
-    topics: TopicStarter,
+    /// The reconciler and the switch of the log archiver.
+    tasks: Vec<Task>,
     following: Following,
 }
 
@@ -72,6 +74,7 @@ pub(super) struct Inside {
     rpc: Option<Arc<PeerRpc>>,
     loading: Loading,
     backup: Arc<BrokerPart>,
+    documents: tidemill_recovery::documents::MaybeDocuments,
 }
 
 impl Running {
@@ -107,19 +110,20 @@ impl Running {
         machine: &Arc<Machine>,
     ) -> Result<Self, Fatal> {
         let (mut running, inside) = Self::start_inside(config, directory, machine)?;
-        let Inside { gateways, routes, clock, registry, records, following, rpc, loading, backup } = inside;
+        let Inside { gateways, routes, clock, registry, records, following, rpc, loading, backup, documents } =
+            inside;
         founding::wait_for_sole_founder(directory, &running.view, &clock);
         let common = (&clock, &registry);
         let endpoints = listeners::open(
             config,
-            machine,
+            (machine, directory),
             gateways,
             &running.view,
             (routes, &loading),
             common,
-            (records, following, rpc, backup),
+            (records, following, rpc, backup, documents),
         )?;
-        running.connectors = super::connectors::start(config, &endpoints, common)?;
+        running.connectors = super::connectors::start(config, &endpoints, &running.view, common)?;
         running.endpoints = Some(endpoints);
         running.view.set_ready(true);
         loading.wait_for_first(running.view.map().held_count())?;
@@ -155,7 +159,7 @@ impl Running {
         for (number, side) in shard_sides.into_iter().enumerate() {
             let waker = side.sleeper.waker();
             let (order, taken) = mpsc::channel();
-            orders.push(ShardWay::new(order, waker));
+            orders.push(OrderSender::new(order, waker));
             let own =
                 partitions.iter().filter(|it| it.0 == number).map(|it| it.1.engine.partition_id).collect();
             shards.push(start_shard(&plan, number, side, &mut clustering, (own, taken))?);
@@ -164,29 +168,33 @@ impl Running {
         let to_catalog = orders[view.map().shard_of(1)].clone();
         // The writer repeats a command that is lost.
         let submit = move |command| drop(to_catalog.send(ShardOrder::PutMetadata(command)));
-        let metadata = MetadataWriter::new(view.clone(), submit, clock.clone());
-        let following = Following::start(config, directory, (peers, metadata), (&clock, &registry))?;
+        let metadata = MetadataWriter::new(view.clone(), submit.clone(), clock.clone());
+        let (following, archiving) =
+            Following::start(config, directory, (peers, metadata), (&clock, &registry))?;
         let records = Records::new(Vec::new(), view.clone(), &registry);
         let receivers =
             Receivers { shards: orders.clone(), records: records.clone(), following: following.clone() };
         let loading = Loading::start(partitions, &receivers, machine, &clock)?;
         loading.wait_for_small()?;
+        let (journals, documents) =
+            (records.clone(), super::documents::start(config, directory, &view, (&clock, &registry))?);
         let backup = BrokerPart::new(
             config.backup.clone(),
             orders,
             (directory.clone(), view.clone()),
-            records.clone(),
-            HistoryBackup::new(following.clone(), view.level().clone()),
-            crate::documents::start(config, directory, &view, (&clock, &registry))?,
+            Box::new(move |partition| journals.journal(partition)),
+            HistoryBackup::new(following.history.clone(), following.audit.clone(), view.level().clone()),
+            documents.clone(),
             clock.clone(),
         )?;
         let backup = Arc::new(backup);
-        let topics = TopicStarter::start(reconciler, plan, receivers)?;
-        let peer_port = clustering.open_peer_port(config, directory.identity())?;
+        let reconciler = start_reconciler(reconciler, plan, receivers)?;
+        let peer_port = clustering.open_peer_port(config, directory.identity(), submit)?;
         let routes = ClusterRoutes::new(view.clone(), clustering.take_controls());
         let rpc = clustering.rpc.take();
         let following_too = following.clone();
-        let inside = Inside { gateways, routes, clock, registry, records, following, rpc, loading, backup };
+        let inside =
+            Inside { gateways, routes, clock, registry, records, following, rpc, loading, backup, documents };
         let running = Self {
             registry: inside.registry.clone(),
             shards,
@@ -194,7 +202,7 @@ impl Running {
             connectors: None,
             view,
             peer_port,
-            topics,
+            tasks: [reconciler].into_iter().chain(archiving).collect(),
             following: following_too,
         };
         Ok((running, inside))
@@ -223,7 +231,7 @@ impl Running {
         for (_, thread) in self.shards {
             thread.join().map_err(|_| Fatal::new(ExitCode::Panic, "a shard thread panicked"))?;
         }
-        self.topics.join();
+        self.tasks.into_iter().for_each(Task::stop);
         self.following.exporters.stop();
         Ok(())
     }

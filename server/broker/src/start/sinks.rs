@@ -8,22 +8,24 @@ use tidemill_cluster::MetadataWriter;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::io::{BackendChoice, open_io};
 use tidemill_core::metrics::Registry;
+use tidemill_core::task::Task;
 use tidemill_core::time::Clock;
+use tidemill_directory::{AUDIT, DataDirectory, HISTORY, choose_mode};
 use tidemill_exporters::Exporters;
 use tidemill_history::audit::AuditLog;
 use tidemill_history::limits::HISTORY_DISK_DIVISOR;
 use tidemill_history::{History, Settings};
 use tidemill_journal::JournalHandle;
+use tidemill_recovery::coordinator::Archiving;
+use tidemill_recovery::{HistoryPeers, serve_copies};
 use tidemill_search::scatter::{AuditReplication, PeerClient};
 use tidemill_shard::WithStates;
 use tidemill_shard::disk_space::disk_bytes;
 use tidemill_sinks::limits::SINK_LOG_BYTES_MAX;
 use tidemill_sinks::{OnLag, Setup, Sinks};
 
-use super::data_directory::DataDirectory;
-use super::no_thread;
+use super::errors::no_thread;
 use crate::config::{Config, HISTORY_BYTES_MIN, HistoryChoice};
-use crate::history::{AUDIT, HISTORY, HistoryPeers, choose_mode, serve_copies};
 
 /// The history is written at this pace while there are no searches. An instance that ends sooner costs little.
 const HISTORY_FLUSH_AFTER: Duration = Duration::from_secs(1);
@@ -56,7 +58,7 @@ pub(super) fn history_mode(config: &Config, directory: &DataDirectory) -> Result
 }
 
 impl Following {
-    /// Starts sinks for partitions that are added later.
+    /// Starts sinks for partitions that are added later. The task turns the log archiver on and off.
     ///
     /// # Errors
     /// The system gives no thread.
@@ -65,7 +67,7 @@ impl Following {
         directory: &DataDirectory,
         (peers, metadata): (HistoryPeers, MetadataWriter),
         (clock, registry): (&Clock, &Registry),
-    ) -> Result<Self, Fatal> {
+    ) -> Result<(Self, Option<Task>), Fatal> {
         let (wanted, held_count) = (&config.history, peers.view.map().held_count());
         let choice = history_mode(config, directory)?;
         let history = choice.mode().map(|mode| {
@@ -90,18 +92,23 @@ impl Following {
             on_lag: if choice == HistoryChoice::Full { OnLag::Refuse } else { OnLag::Skip },
             flush_after: HISTORY_FLUSH_AFTER,
         };
-        let archive_gaps = ArchiveGaps::default();
-        let archiver = config.backup.clone().filter(|_| config.sends_log).map(|store| {
-            log_archiver(
-                (peers.view.clone(), archive_gaps.clone()),
-                Box::new(move || store.open()),
-                (ARCHIVE_INTERVAL, share),
-                (clock.clone(), registry),
-            )
-        });
-        let setups = history.iter().map(setup).chain(archiver).collect();
-        let sinks = Sinks::start(setups, clock.clone(), registry.clone());
+        let sinks = Sinks::start(history.iter().map(setup).collect(), clock.clone(), registry.clone());
         let sinks = sinks.map_err(|error| no_thread("sinks", &error))?;
+        let archive_gaps = ArchiveGaps::default();
+        let archiving = config.backup.clone().map(|store| {
+            let (view, gaps, clock, registry) =
+                (peers.view.clone(), archive_gaps.clone(), clock.clone(), registry.clone());
+            Archiving::start(view.clone(), sinks.clone(), move || {
+                let (store, cluster) = (store.clone(), (view.clone(), gaps.clone()));
+                log_archiver(
+                    cluster,
+                    Box::new(move || store.open()),
+                    (ARCHIVE_INTERVAL, share),
+                    (clock.clone(), &registry),
+                )
+            })
+        });
+        let archiving = archiving.transpose().map_err(|error| no_thread("backup-log", &error))?;
         if let Some(history) = &history {
             serve_copies(history.clone(), sinks.clone(), peers.clone(), clock.clone())
                 .map_err(|error| no_thread("rpc-history", &error))?;
@@ -126,7 +133,7 @@ impl Following {
             AuditReplication::start(Arc::new(log), Arc::clone(&search_client))
         });
         let audit = audit.transpose().map_err(|error| no_thread("audit", &error))?;
-        Ok(Self { sinks, history, exporters, audit, search_client, metadata, archive_gaps })
+        Ok((Self { sinks, history, exporters, audit, search_client, metadata, archive_gaps }, archiving))
     }
 
     /// Follows the logs of partitions. A sink that gets no thread is told and missed; the partition goes on.

@@ -1,72 +1,47 @@
-//! The thread that drives the [`Reconciler`] with the broker's data directory, shards and sinks.
+//! The task that drives the [`Reconciler`] with the broker's data directory, shards and sinks.
 
-use std::sync::mpsc::Sender;
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use tidemill_cluster::founding::FoundingRecord;
 use tidemill_cluster::{ReplicaPlacement, Topic, cluster_file, topics_file};
-use tidemill_core::background;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::level::Level;
-use tidemill_core::wake::Waker;
+use tidemill_core::task::{Next, Task};
+use tidemill_directory::{Identity, make_partitions};
 use tidemill_journal::JournalHandle;
 use tidemill_partition::PartitionSettings;
 use tidemill_shard::ShardOrder;
 use tidemill_shard::reconciler::{Environment, Membership, Progress, Reconciler, ReplicaSpec};
 
-use super::data_directory::{Identity, make_partitions};
+use super::errors::no_thread;
 use super::loading::Receivers;
-use super::no_thread;
 use super::plan::{Plan, settings};
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The channel for orders to one shard.
-#[derive(Clone)]
-pub struct ShardWay {
-    orders: Sender<ShardOrder>,
-    waker: Waker,
-}
-
-impl ShardWay {
-    /// `waker` wakes the shard that receives `orders`.
-    pub fn new(orders: Sender<ShardOrder>, waker: Waker) -> Self {
-        Self { orders, waker }
-    }
-
-    /// Queues an order and wakes the shard.
-    ///
-    /// # Errors
-    /// The shard has stopped.
-    pub(crate) fn send(&self, order: ShardOrder) -> Result<(), String> {
-        let sent = self.orders.send(order).map_err(|_| "the shard has stopped".to_owned());
-        self.waker.wake();
-        sent
-    }
-}
-
-/// The thread.
-pub struct TopicStarter {
-    thread: JoinHandle<()>,
-}
-
-impl TopicStarter {
-    /// Starts the thread.
-    ///
-    /// # Errors
-    /// The thread cannot be created.
-    pub(super) fn start(reconciler: Reconciler, plan: Plan, receivers: Receivers) -> Result<Self, Fatal> {
-        let broker = Broker { plan, receivers };
-        let thread = background::spawn("topics", move || broker.run(reconciler));
-        Ok(Self { thread: thread.map_err(|error| no_thread("topics", &error))? })
-    }
-
-    /// Waits for the thread to finish, after the catalog was closed.
-    pub fn join(self) {
-        self.thread.join().expect("a panic ends the process");
-    }
+/// Starts the task. It ends when the catalog is closed.
+///
+/// # Errors
+/// Its thread cannot be created.
+pub(super) fn start_reconciler(
+    mut reconciler: Reconciler,
+    plan: Plan,
+    receivers: Receivers,
+) -> Result<Task, Fatal> {
+    let mut broker = Broker { plan, receivers };
+    let task = Task::start("topics", move || match reconciler.step(&mut broker) {
+        Ok(Progress::Idle) if !reconciler.wait() => Next::Done,
+        Ok(Progress::Idle | Progress::Advanced) => Next::After(Duration::ZERO),
+        Ok(Progress::Waiting) => Next::After(POLL_INTERVAL),
+        // The shards may have stopped already.
+        Err(_) if broker.plan.view.catalog().is_closed() => Next::Done,
+        Err(reason) => {
+            tracing::error!("cannot apply a change of the cluster or its topics: {reason}; retrying");
+            Next::After(RETRY_INTERVAL)
+        }
+    });
+    task.map_err(|error| no_thread("topics", &error))
 }
 
 struct Broker {
@@ -77,23 +52,6 @@ struct Broker {
 impl Broker {
     fn update(&self, change: impl FnOnce(&mut Identity)) -> Result<(), String> {
         self.plan.directory.update(change).map_err(|error| error.to_string())
-    }
-
-    fn run(mut self, mut reconciler: Reconciler) {
-        loop {
-            let pause = match reconciler.step(&mut self) {
-                Ok(Progress::Idle) if !reconciler.wait() => return,
-                Ok(Progress::Idle | Progress::Advanced) => Duration::ZERO,
-                Ok(Progress::Waiting) => POLL_INTERVAL,
-                Err(reason) => {
-                    tracing::error!("cannot apply a change of the cluster or its topics: {reason}; retrying");
-                    RETRY_INTERVAL
-                }
-            };
-            if self.plan.view.catalog().pause(pause) {
-                return;
-            }
-        }
     }
 }
 
@@ -163,7 +121,7 @@ impl Environment for Broker {
         self.plan.registry.remove_labeled("partition", &id);
         for path in [
             self.plan.directory.partition_path(partition),
-            self.plan.path().join(crate::history::HISTORY).join(&id),
+            self.plan.path().join(tidemill_directory::HISTORY).join(&id),
         ] {
             match std::fs::remove_dir_all(&path) {
                 Ok(()) => {

@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tidemill_cluster::BrokerId;
 use tidemill_cluster::peer_rpc::{PeerRequest, ServiceId};
-use tidemill_core::background;
 use tidemill_core::level::Level;
+use tidemill_core::task::{Next, Task};
 
 use super::{LocalAuditLog, PeerClient};
 use crate::Value;
@@ -57,12 +57,11 @@ impl<L: LocalAuditLog> AuditReplication<L> {
     pub fn start(local: Arc<L>, peers: Arc<PeerClient>) -> std::io::Result<Arc<Self>> {
         let replication = Arc::new(Self { local, peers, round: Mutex::default() });
         let Some(rpc) = &replication.peers.rpc else { return Ok(replication) };
-        let (local, weak) = (Arc::clone(&replication.local), Arc::downgrade(&replication));
+        let local = Arc::clone(&replication.local);
         rpc.serve(1, move |cursor| local.entries_after(cursor))?;
-        background::spawn("audit-copy", move || {
-            while weak.upgrade().map(|replication| replication.catch_up()).is_some() {
-                std::thread::sleep(INTERVAL);
-            }
+        Task::start_for("audit-copy", &replication, |replication| {
+            replication.catch_up();
+            Next::After(INTERVAL)
         })?;
         Ok(replication)
     }

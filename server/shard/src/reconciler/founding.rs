@@ -9,14 +9,13 @@
 use std::collections::BTreeSet;
 
 use tidemill_cluster::founding::{Claim, FoundingRecord, storable};
-use tidemill_cluster::{ClusterView, METADATA_RESEND_INTERVAL, Metadata, Problem, Release, Topic, joined};
+use tidemill_cluster::{ClusterView, Metadata, Problem, Release, Topic, joined};
 use tidemill_core::level::Level;
 use tidemill_partition::{ConsensusSettings, EmptyReplica};
 use tidemill_raft::NodeId;
 use tidemill_record::value::{RECOVERY_ENTRY, founders_entry};
 
 use super::{Environment, Reconciler};
-use crate::ShardOrder;
 
 /// The history of a data directory, as far as it matters for founding.
 #[derive(Clone, Debug, Default)]
@@ -25,6 +24,8 @@ pub struct Founding {
     pub record: FoundingRecord,
     /// The directory was created for a cluster that already existed.
     pub joined: bool,
+    /// The directory was created by a restore.
+    pub restored: bool,
     /// The partitions that have files.
     pub existing: BTreeSet<u32>,
     /// Whether the broker has a peer port.
@@ -142,7 +143,7 @@ impl Reconciler {
         let own = self.founding.record.claim.filter(|claim| claim.first_partition == first_partition);
         if let Some(token) = metadata.get(&name) {
             let granted = own.filter(|claim| claim.token.to_string() == token);
-            self.next_claim_ns = 0;
+            self.next_put_ns = 0;
             self.store_claim(granted.map(|claim| Claim { is_granted: true, ..claim }), environment)?;
             return Ok(true);
         }
@@ -153,12 +154,7 @@ impl Reconciler {
         }
         let token = own.map_or_else(|| storable(environment.random()), |claim| claim.token);
         self.store_claim(Some(Claim { first_partition, token, is_granted: false }), environment)?;
-        let now_ns = environment.now_ns();
-        if now_ns >= self.next_claim_ns {
-            self.next_claim_ns = now_ns + METADATA_RESEND_INTERVAL.as_nanos() as u64;
-            let command = metadata.put_command(&name, &token.to_string());
-            environment.send(self.view.map().shard_of(1), ShardOrder::PutMetadata(command))?;
-        }
+        self.put_metadata(metadata.put_command(&name, &token.to_string()), environment)?;
         Ok(false)
     }
 

@@ -6,6 +6,7 @@ use tidemill_cluster::founding::{Candidacy, Decision, FOUNDING_GRACE_NS, Foundin
 use tidemill_cluster::{ClusterView, Problem, Release, joined};
 use tidemill_core::level::Level;
 
+use super::registration::NOT_UPGRADED_TAG;
 use super::{Environment, Founding, Progress, Reconciler};
 
 /// How long a broker of another cluster is reported after its last connection attempt.
@@ -93,6 +94,7 @@ impl Reconciler {
         view.level().raise(level);
         view.map().set_placement(self.placement.clone());
         view.adopt_cluster_id(cluster_id);
+        self.publish_lineage();
         view.problems().set(Problem::Founding, None);
         // The shards reconnect with the new ID as soon as they wake up.
         self.has_changed_replicas = true;
@@ -117,13 +119,14 @@ impl Reconciler {
         // Candidates connect with the default ID.
         let is_foreign = |id: u64| id != view.cluster_id() && id != self.founding.default_id;
         let seen = view.discovery().take_seen().into_iter().filter(|(_, id)| is_foreign(*id));
-        self.foreign.extend(seen.map(|(node, cluster_id)| (node - 1, (cluster_id, now_ns))));
+        let id_of = |id: u64| if id == NOT_UPGRADED_TAG { self.founding.default_id } else { id };
+        self.foreign.extend(seen.map(|(node, id)| (node - 1, (id_of(id), now_ns))));
         self.foreign.retain(|_, (_, seen_ns)| now_ns - *seen_ns < FOREIGN_NS_MAX);
         let message = self.foreign.values().next().map(|(other, _)| {
             format!(
                 "this broker belongs to cluster {:016x}, but these brokers belong to another cluster ({other:016x}) and are \
                  refused: {}; start whichever has the wrong data directory with the right one, or with an empty one",
-                view.cluster_id(),
+                view.lineage().map_or(0, |it| it.id),
                 joined(&Vec::from_iter(self.foreign.keys().copied()))
             )
         });

@@ -10,6 +10,7 @@
 mod deletion;
 mod founding;
 mod identity;
+mod registration;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -101,10 +102,12 @@ pub struct Reconciler {
     started_ns: Option<u64>,
     /// When this process founded the cluster.
     founded_ns: Option<u64>,
-    /// When a claim may be sent again.
-    next_claim_ns: u64,
+    /// When a metadata command may be sent again.
+    next_put_ns: u64,
     /// Whether the catalog was confirmed at the start of the last step.
     is_confirmed: bool,
+    /// The revision of the metadata in the last step.
+    metadata_revision: u64,
     /// The placement in the data directory.
     placement: ReplicaPlacement,
     /// The topics in the data directory.
@@ -154,8 +157,9 @@ impl Reconciler {
             foreign: BTreeMap::new(),
             started_ns: None,
             founded_ns: None,
-            next_claim_ns: 0,
+            next_put_ns: 0,
             is_confirmed: false,
+            metadata_revision: 0,
             placement: map.placement().clone(),
             topics: view.catalog().topics(),
             published_count: 0,
@@ -165,6 +169,8 @@ impl Reconciler {
             tenants,
             has_changed_replicas: false,
         };
+        view.settings().set_overrides(reconciler.founding.record.overrides.clone());
+        reconciler.publish_lineage();
         reconciler.publish_topics(reconciler.topics.len());
         let replicas = reconciler.open.iter().map(|it| reconciler.spec(*it)).collect();
         reconciler.founding.existing.extend(&reconciler.open);
@@ -189,10 +195,12 @@ impl Reconciler {
         let catalog = self.view.catalog();
         self.is_confirmed = catalog.is_confirmed();
         let (mut topics, metadata, placement) = (catalog.topics(), catalog.metadata(), catalog.placement());
+        self.metadata_revision = metadata.revision();
         if placement != self.placement {
             self.store_placement(placement, environment)?;
             return Ok(Progress::Advanced);
         }
+        self.store_metadata(&metadata, environment)?;
         if topics[..self.topics.len()] != self.topics {
             topics.truncate(self.topics.len());
             environment.save_topics(&topics)?;
@@ -221,7 +229,13 @@ impl Reconciler {
             if self.is_confirmed || self.has_leader_without_broadcasts() {
                 self.view.topic_directory().set_complete(true);
             }
-            return Ok(if self.deleting.is_empty() { Progress::Idle } else { Progress::Waiting });
+            // A broker with peers checks again after `WATCH_INTERVAL` anyway.
+            let is_registered = self.register(&metadata, environment)? || self.founding.has_peers;
+            return Ok(if is_registered && self.deleting.is_empty() {
+                Progress::Idle
+            } else {
+                Progress::Waiting
+            });
         };
         // A broker that has lost its disk can learn of a topic before it learns of the topic's moves.
         if !self.is_confirmed || !self.claim(next, &metadata, environment)? {
@@ -238,7 +252,10 @@ impl Reconciler {
     /// Blocks after [`Progress::Idle`] until there may be more to do. Returns `false` if the broker stops instead.
     pub fn wait(&self) -> bool {
         let time = if self.founding.has_peers { WATCH_INTERVAL } else { Duration::MAX };
-        self.view.catalog().wait_for_change((&self.topics, &self.placement, self.is_confirmed), time)
+        self.view.catalog().wait_for_change(
+            (&self.topics, &self.placement, (self.is_confirmed, self.metadata_revision)),
+            time,
+        )
     }
 
     fn elapsed_ns(&mut self, environment: &impl Environment) -> u64 {
@@ -263,6 +280,7 @@ impl Reconciler {
         if level > self.placement.level() {
             environment.save_level(level)?;
             view.level().raise(level);
+            self.publish_lineage();
             tracing::info!(
                 release = %level,
                 "switched to the formats of this release; earlier releases can no longer open the data"

@@ -120,6 +120,7 @@ impl Backups {
             began_ms: world.wall_ms(0),
             covered_ms: Some(covered_ms),
             cluster_id: world.cluster_id,
+            lineage: None,
             cluster_name: String::new(),
             partition_count: world.swarm.partition_count,
             replication_factor: world.swarm.replication_factor,

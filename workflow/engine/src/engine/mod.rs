@@ -30,6 +30,7 @@ use thiserror::Error;
 use tidemill_core::level::Level;
 use tidemill_dmn::DecisionEvaluator;
 use tidemill_feel::Evaluator;
+use tidemill_feel::Zone;
 use tidemill_feel::budget::Reading;
 use tidemill_record::frame::{FrameKind, StreamOpenFrame};
 use tidemill_record::print::check_value;
@@ -101,6 +102,9 @@ pub enum ApplyError {
 /// The engine of one partition.
 pub struct Engine {
     config: EngineConfig,
+    /// The time zone and the uniqueness of business IDs without overrides.
+    configured: (Zone, bool),
+    overrides_version: u64,
     /// Boxed, because the table headers take more than 100 KB.
     state: Box<State>,
     definitions: Definitions,
@@ -155,6 +159,18 @@ pub struct Engine {
 }
 
 impl Engine {
+    /// Overrides the time zone and the uniqueness of business IDs for later commands. `None` restores the configured value.
+    pub fn set_overrides(&mut self, version: u64, zone: Option<&str>, has_unique_business_ids: Option<bool>) {
+        self.overrides_version = version;
+        self.config.zone = zone.and_then(Zone::from_setting).unwrap_or(self.configured.0);
+        self.config.has_unique_business_ids = has_unique_business_ids.unwrap_or(self.configured.1);
+    }
+
+    /// The version in the last call of [`Engine::set_overrides`]; 0 for a new engine.
+    pub fn overrides_version(&self) -> u64 {
+        self.overrides_version
+    }
+
     /// Creates an engine with an empty state.
     pub fn new(config: EngineConfig) -> Self {
         assert!(config.first_partition >= 1, "partitions are numbered from 1");
@@ -164,6 +180,8 @@ impl Engine {
         let definitions = Definitions::new(config.compiled_bytes_max);
         Self {
             level: config.level.get(),
+            configured: (config.zone, config.has_unique_business_ids),
+            overrides_version: 0,
             config,
             state: Box::new(State::new()),
             definitions,

@@ -15,6 +15,11 @@ const RULES_FROM_SECOND: i64 = 1_893_456_000;
 const UNTIL_SECOND: i64 = 2_524_608_000;
 
 impl Zone {
+    /// The zone of a setting: a region, POSIX rules, or an offset with its usual sign rather than that of `TZ`.
+    pub fn from_setting(text: &str) -> Option<Zone> {
+        Zone::parse(text).filter(|zone| matches!(zone, Zone::Offset(_))).or_else(|| Zone::from_posix(text))
+    }
+
     /// The time zone of the POSIX variable `TZ`: a region, or rules like `CET-1CEST,M3.5.0,M10.5.0/3`.
     pub fn from_posix(text: &str) -> Option<Zone> {
         if let Some(region) = Region::named(text) {

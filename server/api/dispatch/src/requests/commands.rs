@@ -3,6 +3,7 @@
 use std::task::{Context, Poll};
 
 use tidemill_auth::Principal;
+use tidemill_cluster::OnlineSetting;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
 use tidemill_record::frame::{CommandFrame, FrameKind, QueryFrame, encoded};
@@ -42,7 +43,10 @@ impl PendingRequests {
             context.options.trace.filter(|_| self.config.topics.level() >= Level::RELEASE_0_3);
         let mut header = command.encode(&mut self.scratch)?;
         if let Route::BusinessId(hash) = header.route
-            && self.config.placement.has_unique_business_ids
+            && self
+                .settings()
+                .switch_override(OnlineSetting::UniqueBusinessIds)
+                .unwrap_or(self.config.placement.has_unique_business_ids)
         {
             header.route = Route::Partition(self.topic(topic).topic.business_id_partition(hash));
         }

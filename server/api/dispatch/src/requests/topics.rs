@@ -85,6 +85,15 @@ impl KnownTopics {
 }
 
 impl PendingRequests {
+    /// Fails with UNAVAILABLE until the broker knows the catalog.
+    pub(crate) fn require_catalog(&self) -> Result<(), ApiError> {
+        if self.topics.topic_directory.is_complete() { Ok(()) } else { Err(unknown_catalog()) }
+    }
+
+    pub(crate) fn settings(&self) -> &tidemill_cluster::SharedSettings {
+        self.config.topics.settings()
+    }
+
     /// Applies changes of the topic directory.
     #[inline]
     pub(crate) fn refresh_topics(&mut self) {

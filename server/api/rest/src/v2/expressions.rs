@@ -12,7 +12,7 @@ use tidemill_auth::declare::*;
 use tidemill_dispatch::tenant::{Tenants, check_tenant};
 use tidemill_dispatch::variables::read_document;
 use tidemill_dispatch::{RequestContext, query, query_key, thread_local, topics};
-use tidemill_feel::{Environment, Evaluator, MessagePackMap, Property, budget};
+use tidemill_feel::{Environment, Evaluator, MessagePackMap, Property, Zone, budget};
 use tidemill_record::frame::QueryFrame;
 use tidemill_record::{ListBuffer, json_to_message_pack, message_pack_to_json};
 use utoipa::ToSchema;
@@ -90,7 +90,9 @@ async fn evaluate(
         false => None,
     };
     let now_ms = thread_local::wall_ms();
-    let environment = Environment { now_ms, zone: state.config.zone, seed: now_ms as u64 };
+    let zone =
+        topics::time_zone_override().and_then(|it| Zone::from_setting(&it)).unwrap_or(state.config.zone);
+    let environment = Environment { now_ms, zone, seed: now_ms as u64 };
     state
         .helpers
         .run(Work::Expression, move || {

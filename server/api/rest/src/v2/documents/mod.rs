@@ -55,6 +55,7 @@ impl From<DocumentError> for Problem {
                 tracing::error!("{error}");
                 (500, "INTERNAL")
             }
+            DocumentError::Foreign { .. } => (409, "FAILED_PRECONDITION"),
             DocumentError::Unavailable(_) => (503, "UNAVAILABLE"),
             // Clients would treat RESOURCE_EXHAUSTED as backpressure, and retry.
             DocumentError::Full(_) => (507, "Insufficient Storage"),

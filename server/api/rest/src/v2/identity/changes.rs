@@ -89,7 +89,12 @@ impl Users {
         &self,
         edit: impl Fn(&mut AccessFile) -> Result<(), AccessError> + Send + Sync + 'static,
     ) -> ApiResult<()> {
+        let catalog = tidemill_dispatch::topics::require_catalog();
         let is_standalone = self.state.config.topology.topology().cluster_size <= 1;
+        if is_standalone {
+            // The first broker of a cluster that has grown from it also looks standalone after a disk loss.
+            catalog?;
+        }
         Ok(self.identity()?.change(is_standalone, edit).await?)
     }
 

@@ -1,0 +1,314 @@
+//! `/cluster`: the state of the cluster, leader transfers, membership changes and upgrades.
+
+use std::sync::mpsc::SyncSender;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use tidemill_core::time::Clock;
+use tidemill_shard::ClusterRequest;
+
+use serde_json::{Value, json};
+use tidemill_auth::declare::*;
+use tidemill_cluster::topology::TopologySource;
+use tidemill_core::wake::Waker;
+use tidemill_net::gossip::MemberState;
+use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
+
+use super::members::CATALOG_PARTITION;
+
+use tidemill_cluster::{ChangeRequest, ClusterView, ViewTopology};
+
+/// Timeout of a leader transfer.
+const TRANSFER_TIME: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// Retry interval of a transfer. The target may have been missing entries.
+const RESEND_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Channels for admin commands to one shard.
+pub struct ShardControl {
+    /// Partition and broker, from 1.
+    pub transfers: SyncSender<(u32, u32)>,
+    /// Changes of the cluster, for the catalog.
+    pub changes: SyncSender<ClusterRequest>,
+    /// Wakes the shard.
+    pub waker: Waker,
+}
+
+pub(super) fn respond(result: Result<Value, String>) -> HttpResult {
+    result.map(|value| HttpResponse::json(&value)).map_err(|text| HttpResponse::error(409, text))
+}
+
+/// The routes.
+pub struct ClusterRoutes {
+    view: Arc<ClusterView>,
+    shards: Mutex<Vec<ShardControl>>,
+}
+
+impl ClusterRoutes {
+    /// `shards` is empty for a standalone broker.
+    pub fn new(view: Arc<ClusterView>, shards: Vec<ShardControl>) -> Self {
+        Self { view, shards: Mutex::new(shards) }
+    }
+
+    pub(super) fn view(&self) -> &ClusterView {
+        &self.view
+    }
+
+    /// Whether the broker is standalone.
+    pub(super) fn is_alone(&self) -> bool {
+        self.shards.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
+    }
+
+    /// Sends a cluster change to the local shard responsible for the catalog.
+    pub(super) fn send_request(&self, request: ClusterRequest) -> Result<(), String> {
+        let shards = self.shards.lock().unwrap_or_else(PoisonError::into_inner);
+        let shard = shards
+            .get(self.view.map().shard_of(CATALOG_PARTITION))
+            .ok_or("this broker is not part of a cluster")?;
+        let sent = shard.changes.try_send(request);
+        shard.waker.wake();
+        sent.map_err(|_| "too many cluster changes are in progress; try again".to_owned())
+    }
+
+    fn describe(&self) -> Value {
+        let topology = ViewTopology(self.view.clone()).topology();
+        let peers = self.view.peers();
+        let own = self.view.node() - 1;
+        let (map, leaders) = (self.view.map(), self.view.live_leaders());
+        let (placement, decided) = (map.placement().clone(), self.view.catalog().placement());
+        // Members, brokers that still have replicas, and brokers that could be added.
+        let mut node_ids = placement.brokers_in_use(map.factors());
+        let there = peers.iter().filter(|peer| peer.member.state == MemberState::Alive);
+        node_ids.extend(there.map(|peer| peer.member.node - 1).chain([own]));
+        node_ids.sort_unstable();
+        node_ids.dedup();
+        let brokers = node_ids.into_iter().map(|node_id| {
+            let peer = peers.iter().find(|peer| peer.member.node == node_id + 1);
+            let state = match peer.map(|peer| peer.member.state) {
+                _ if node_id == own => "ALIVE",
+                None => "UNKNOWN",
+                Some(MemberState::Alive) => "ALIVE",
+                Some(MemberState::Suspect) => "SUSPECT",
+                Some(MemberState::Dead) => "DEAD",
+                Some(MemberState::Left) => "LEFT",
+            };
+            let told = topology.brokers.iter().find(|broker| broker.node_id == node_id);
+            let led = leaders.values().filter(|(node, _)| *node == node_id + 1);
+            let release = self.release(node_id);
+            json!({
+                "nodeId": node_id, "state": state, "member": decided.brokers().contains(&node_id),
+                "grpcAddress": told.map(|broker| format!("{}:{}", broker.host, broker.port)),
+                "peerAddress": peer.map(|peer| peer.member.peer_address.clone()),
+                "incarnation": peer.map(|peer| peer.member.incarnation),
+                "holds": map.hosted_by(node_id).len(), "leads": led.count(),
+                "version": release.as_ref().map(|release| release.version.clone()),
+                "zone": self.view.announced_zone(node_id).or_else(|| decided.zone_of(node_id).map(str::to_owned)),
+                "formats": release.map(|release| release.agreed.release()),
+            })
+        });
+        let topics = self.view.topic_directory().topics();
+        let not_following = self.view.replicas_not_following();
+        let not_following_in = |partition: u32| -> Vec<u32> {
+            let of_partition = not_following.iter().filter(|replica| replica.partition == partition);
+            of_partition.map(|replica| replica.broker).collect()
+        };
+        let partitions = map.partitions().map(|partition| {
+            let leader = leaders.get(&partition);
+            let members = map.members(partition);
+            let topic = topics.iter().find(|topic| topic.contains(partition));
+            let leaving: Vec<_> =
+                placement.former(partition).iter().filter(|it| !members.contains(it)).collect();
+            json!({
+                "partition": partition, "topic": topic.map(|topic| topic.name.as_str()),
+                "leader": leader.map(|(node, _)| node - 1),
+                "term": leader.map(|(_, term)| term), "preferredLeader": members[0], "replicas": members,
+                "leaving": leaving, "survives": placement.tolerance(&members),
+                "notFollowing": not_following_in(partition),
+            })
+        });
+        json!({
+            "nodeId": own, "clusterSize": topology.cluster_size, "partitionsCount": topology.partition_count,
+            "replicationFactor": topology.replication_factor,
+            "brokers": brokers.collect::<Vec<_>>(), "partitions": partitions.collect::<Vec<_>>(),
+            "preferredZones": decided.layout().preferred_zones,
+            "formats": self.formats(), "change": decided.change(), "moves": self.moves_left(&decided),
+            "growing": self.growing(),
+        })
+    }
+
+    fn ask(&self, partition: u32, node: u32) -> Result<(), String> {
+        let shards = self.shards.lock().unwrap_or_else(PoisonError::into_inner);
+        let shard = self.view.map().shard_of(partition);
+        let shard =
+            shards.get(shard).ok_or("cannot transfer leadership: this broker is not part of a cluster")?;
+        let sent = shard.transfers.try_send((partition, node));
+        shard.waker.wake();
+        sent.map_err(|_| "too many leadership transfers are in progress; try again".to_owned())
+    }
+
+    /// Transfers leadership to broker `node_id` (from 0).
+    fn transfer(&self, partition: u32, node_id: u32) -> Result<(), String> {
+        let map = self.view.map();
+        if !map.contains(partition) {
+            return Err(format!("partition {partition} does not exist"));
+        }
+        if !map.members(partition).contains(&node_id) {
+            return Err(format!("broker {node_id} has no replica of partition {partition}"));
+        }
+        if self.view.brokers_with_full_disk().contains(&node_id) {
+            return Err(format!("broker {node_id} cannot become the leader: its disk is nearly full"));
+        }
+        let node = node_id + 1;
+        let leads = || self.view.live_leaders().get(&partition).is_some_and(|(leader, _)| *leader == node);
+        let clock = Clock::system();
+        let began_ns = clock.monotonic_ns();
+        let passed = |since_ns: u64| Duration::from_nanos(clock.monotonic_ns() - since_ns);
+        let mut sent_ns: Option<u64> = None;
+        while !leads() {
+            if passed(began_ns) >= TRANSFER_TIME {
+                let seconds = TRANSFER_TIME.as_secs();
+                return Err(format!(
+                    "broker {node_id} did not become the leader of partition {partition} within {seconds} s"
+                ));
+            }
+            if sent_ns.is_none_or(|sent_ns| passed(sent_ns) >= RESEND_INTERVAL) {
+                self.ask(partition, node)?;
+                sent_ns = Some(clock.monotonic_ns());
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        Ok(())
+    }
+
+    /// `/cluster/add-node` and `/cluster/remove-node`.
+    fn change_one(&self, request: &AdminRequest, is_added: bool) -> HttpResult {
+        let node: u32 = request.query.required("node")?;
+        let (add, remove) = if is_added { (vec![node], Vec::new()) } else { (Vec::new(), vec![node]) };
+        let change = ChangeRequest { add, remove, ..ChangeRequest::default() };
+        respond(self.change(&change).map(|mut response| {
+            response["node"] = node.into();
+            response
+        }))
+    }
+
+    /// Transfers one partition at a time, so that few are leaderless at once.
+    fn rebalance(&self) -> Value {
+        let map = self.view.map();
+        let reachable =
+            |node_id: u32| {
+                node_id + 1 == self.view.node()
+                    || self.view.peers().iter().any(|peer| {
+                        peer.member.node == node_id + 1 && peer.member.state == MemberState::Alive
+                    })
+            };
+        let (mut moved, mut failed) = (Vec::new(), Vec::new());
+        let full = self.view.brokers_with_full_disk();
+        let can_lead = |node_id: &u32| reachable(*node_id) && !full.contains(node_id);
+        for partition in map.partitions() {
+            let Some(best) = map.members(partition).into_iter().find(can_lead) else {
+                continue;
+            };
+            let leader = self.view.live_leaders().get(&partition).map(|(node, _)| node - 1);
+            if leader == Some(best) {
+                continue;
+            }
+            match self.transfer(partition, best) {
+                Ok(()) => moved.push(json!({"partition": partition, "from": leader, "to": best})),
+                Err(error) => failed.push(json!({"partition": partition, "to": best, "error": error})),
+            }
+        }
+        json!({"moved": moved, "failed": failed})
+    }
+}
+
+impl ClusterRoutes {
+    /// Declares the routes.
+    pub fn declare(self, routes: &mut Routes) {
+        type Handler = fn(&ClusterRoutes, &AdminRequest) -> HttpResult;
+        let cluster = Arc::new(self);
+        cluster.declare_failover(routes);
+        let mut add = |route, requirement, audit: Option<_>, handler: Handler, summary| {
+            let cluster = cluster.clone();
+            let route =
+                routes.add_blocking(route, requirement, move |request| handler(&cluster, request), summary);
+            audit.map(|operation| route.audit(AuditKind::admin(operation)));
+        };
+        add(
+            "GET /cluster",
+            Full(SystemRead),
+            None,
+            |cluster, _| respond(Ok(cluster.describe())),
+            "List brokers, partitions and leaders",
+        );
+        let transfer: Handler = |cluster, request| {
+            let (partition, to) = (request.query.required("partition")?, request.query.required("to")?);
+            respond(cluster.transfer(partition, to).map(|()| json!({"partition": partition, "leader": to})))
+        };
+        add(
+            "POST /cluster/transfer",
+            Full(SystemChange),
+            Some(Update),
+            transfer,
+            "Transfer the leadership of a partition to a broker",
+        );
+        let rebalance: Handler = |cluster, _| respond(Ok(cluster.rebalance()));
+        add(
+            "POST /cluster/rebalance",
+            Full(SystemChange),
+            Some(Update),
+            rebalance,
+            "Transfer leadership to each partition's preferred leader",
+        );
+        let upgrade: Handler = |cluster, _| respond(cluster.finish_upgrade());
+        add(
+            "POST /cluster/upgrade",
+            Full(SystemChange),
+            Some(Update),
+            upgrade,
+            "Finish an upgrade by switching all brokers to the newest formats",
+        );
+        let change: Handler = |cluster, request| {
+            let change =
+                serde_json::from_slice(&request.body).map_err(|error| HttpResponse::error(400, error))?;
+            respond(cluster.change(&change))
+        };
+        add(
+            "POST /cluster/change",
+            Full(SystemChange),
+            Some(Update),
+            change,
+            "Change the brokers, partitions, replication factors or preferred zones",
+        );
+        let topology: Handler = |cluster, _| respond(Ok(cluster.scaling_topology()));
+        add(
+            "GET /actuator/cluster",
+            Full(SystemRead),
+            None,
+            topology,
+            "Show the placement and the progress of a change",
+        );
+        add(
+            "PATCH /actuator/cluster",
+            Full(SystemChange),
+            Some(Update),
+            Self::scale,
+            "Change the brokers, the partition count or the replication factor",
+        );
+        let add_node: Handler = |cluster, request| cluster.change_one(request, true);
+        add(
+            "POST /cluster/add-node",
+            Full(SystemChange),
+            Some(Create),
+            add_node,
+            "Add a broker and move partitions to it",
+        );
+        let remove_node: Handler = |cluster, request| cluster.change_one(request, false);
+        add(
+            "POST /cluster/remove-node",
+            Full(SystemChange),
+            Some(Delete),
+            remove_node,
+            "Remove a broker and move its partitions",
+        );
+    }
+}

@@ -1,0 +1,61 @@
+//! `/config`: the settings of all brokers, and changes of cluster-wide ones.
+
+use std::sync::Arc;
+
+use serde_json::Value;
+use tidemill_auth::declare::*;
+use tidemill_cluster::MetadataError;
+use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
+
+use crate::ClusterSettings;
+
+/// The response to a change of the metadata store that has failed.
+pub(super) fn refusal(error: MetadataError) -> HttpResponse {
+    let status = match error {
+        MetadataError::Invalid(_) => 400,
+        MetadataError::UpgradeUnfinished => 409,
+        MetadataError::Unavailable => 503,
+        MetadataError::OutcomeUnknown => 504,
+    };
+    HttpResponse::error(status, error.to_string())
+}
+
+/// Declares the routes.
+pub fn declare(routes: &mut Routes, settings: &Arc<ClusterSettings>) {
+    // Every route responds with the report.
+    let with = |change: fn(&ClusterSettings, &AdminRequest) -> Result<(), MetadataError>| {
+        let settings = Arc::clone(settings);
+        move |request: &AdminRequest| -> HttpResult {
+            change(&settings, request).map_err(refusal)?;
+            Ok(HttpResponse::json(&settings.report()))
+        }
+    };
+    routes.add_blocking(
+        "GET /config",
+        Full(SystemRead),
+        with(|_, _| Ok(())),
+        "List the settings of all brokers",
+    );
+    routes
+        .add_blocking(
+            "PUT /config/{name}",
+            Full(SystemChange),
+            with(set),
+            "Override a setting on all brokers",
+        )
+        .audit(AuditKind::admin(Update));
+    let unset = with(|settings, request| settings.set(&request.parameter, None));
+    routes
+        .add_blocking("DELETE /config/{name}", Full(SystemChange), unset, "Remove the override of a setting")
+        .audit(AuditKind::admin(Delete));
+}
+
+fn set(settings: &ClusterSettings, request: &AdminRequest) -> Result<(), MetadataError> {
+    let body: Value = serde_json::from_slice(&request.body)
+        .map_err(|error| format!("the body is not valid JSON: {error}"))?;
+    match &body["value"] {
+        Value::Null => Err("the body has no value".to_owned().into()),
+        Value::String(text) => settings.set(&request.parameter, Some(text)),
+        other => settings.set(&request.parameter, Some(&other.to_string())),
+    }
+}

@@ -1,0 +1,161 @@
+//! `/health`: serving state, leadership, replica lag, disk access mode and durability.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+use tidemill_cluster::topology::TopologySource;
+use tidemill_cluster::{ClusterView, OnlineSetting, Problem, ViewTopology};
+use tidemill_core::metrics::Registry;
+use tidemill_recovery::coordinator::Maker;
+use tidemill_rest::{HealthStatus, TextSource};
+use tidemill_shard::disk_space::{DiskGauges, journal_lacks_space};
+use tidemill_shard::memory::MemoryGauges;
+
+/// The parts of the health document that do not change while the broker runs.
+pub struct BrokerFacts {
+    /// Fields of the document.
+    pub fields: Value,
+    /// Whether the broker has started with an empty data directory, and so knows no topics.
+    pub needs_catalog: bool,
+}
+
+/// The partitions without a leader, and the number of all partitions. This includes topics that the catalog has
+/// created and this broker has not opened yet.
+fn leaderless(view: &ClusterView) -> (Vec<u32>, usize) {
+    let led = view.live_leaders();
+    let ranges = view.created_topics();
+    let all = || ranges.iter().flat_map(|range| range.range());
+    (all().filter(|partition| !led.contains_key(partition)).collect(), all().count())
+}
+
+/// The local replicas of all topics whose journals cannot create their next segment.
+fn without_disk_space(view: &ClusterView, registry: &Registry) -> Vec<u32> {
+    let held = view.map().partitions().filter(|partition| view.map().is_held(*partition));
+    held.filter(|partition| journal_lacks_space(registry, *partition).get() != 0).collect()
+}
+
+/// A one-word status and the resulting health. A restart fixes neither missing leaders nor a full disk, and could cost other
+/// partitions their quorum, so these affect only readiness.
+fn assess(
+    serves: bool,
+    is_limited: bool,
+    leaderless: usize,
+    partitions: usize,
+) -> (&'static str, HealthStatus) {
+    let status = match (serves, is_limited || leaderless > 0) {
+        (false, _) => "DOWN",
+        (true, true) => "DEGRADED",
+        (true, false) => "UP",
+    };
+    (status, HealthStatus { is_live: serves, is_ready: serves && leaderless < partitions })
+}
+
+/// The source of `/metrics`.
+pub fn metrics(view: Arc<ClusterView>, registry: Registry) -> TextSource<()> {
+    let help = "1 while the broker has a problem of this kind. /health and `tidemill status` describe it.";
+    let gauges =
+        Problem::ALL.map(|kind| (kind, registry.gauge("tidemill_problem", help, &[("kind", kind.name())])));
+    Arc::new(move |out| {
+        let problems = view.problems().list();
+        gauges.iter().for_each(|(kind, gauge)| gauge.set(problems.contains_key(kind).into()));
+        registry.render(out);
+    })
+}
+
+/// The source of `/health` and `/health/ready`. `loading` returns the partitions that are being loaded, with percentages.
+pub fn health(
+    BrokerFacts { fields, needs_catalog }: BrokerFacts,
+    topology: ViewTopology,
+    registry: Registry,
+    loading: impl Fn() -> Vec<(u32, u64)> + Send + Sync + 'static,
+    (history, maker): (Option<tidemill_history::History>, Arc<Maker>),
+) -> TextSource<HealthStatus> {
+    let (disk, memory) = (DiskGauges::register(&registry), MemoryGauges::register(&registry));
+    Arc::new(move |out| {
+        let lacking = without_disk_space(&topology.0, &registry);
+        let refuses = disk.is_full.get() != 0;
+        let full_brokers = topology.0.brokers_with_full_disk();
+        let (leaderless, partition_count) = leaderless(&topology.0);
+        let not_following = topology.0.replicas_not_following();
+        let lacks_memory = memory.is_full.get() != 0;
+        let lacks_disk = refuses || !lacking.is_empty() || !full_brokers.is_empty();
+        let copying = history.as_ref().map(|history| history.copying()).unwrap_or_default();
+        let problems = topology.0.problems().list();
+        // Scripts wait for `UP` before they send requests, which a failing backup store does not affect.
+        let has_problem = problems.keys().any(|kind| !matches!(kind, Problem::Backups | Problem::LogArchive));
+        let problems: Vec<_> = problems
+            .into_iter()
+            .map(|(kind, message)| json!({"kind": kind.name(), "message": message}))
+            .collect();
+        let is_limited =
+            lacks_disk || lacks_memory || !not_following.is_empty() || !copying.is_empty() || has_problem;
+        let (status, mut health) =
+            assess(topology.is_healthy(), is_limited, leaderless.len(), partition_count);
+        health.is_ready &= !needs_catalog || topology.0.topic_directory().is_complete();
+        let loading = loading().into_iter();
+        let loading: Vec<_> =
+            loading.map(|(partition, percent)| json!({"partition": partition, "percent": percent})).collect();
+        let lineage = topology.0.lineage();
+        let ancestors =
+            Vec::from_iter(lineage.iter().flat_map(|it| &it.ancestors).map(|id| format!("{id:016x}")));
+        let mut json = json!({
+            "status": status, "ready": health.is_ready, "version": env!("CARGO_PKG_VERSION"),
+            "time_zone": topology.0.settings().get(OnlineSetting::TimeZone),
+            "partitions_loading": loading, "partitions_without_leader": leaderless, "partitions_without_disk_space": lacking,
+            "replicas_not_following": not_following, "partitions_copying_history": copying,
+            "brokers_with_full_disk": full_brokers,
+            "disk_nearly_full": refuses, "disk_free_bytes": disk.free_bytes.get(),
+            "memory_nearly_full": lacks_memory, "memory_taken_bytes": memory.taken.get(),
+            "memory_budget_bytes": memory.budget.get(), "memory_use_bytes": memory.uses().collect::<BTreeMap<_, _>>(),
+            "rows_on_disk_bytes": memory.cold().collect::<BTreeMap<_, _>>(),
+            "cluster_id": lineage.map(|it| format!("{:016x}", it.id)), "cluster_ancestors": ancestors,
+            "problems": problems, "backups": maker.recoverability(),
+        });
+        for (name, value) in fields.as_object().into_iter().flatten() {
+            json[name] = value.clone();
+        }
+        out.push_str(&json.to_string());
+        health
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_net::gossip::RoleKind;
+
+    use super::*;
+    use tidemill_cluster::{Condition, Distribution, PartitionMap, Topic};
+
+    /// A broker that has lost all its peers must not report `UP`.
+    #[test]
+    fn a_broker_without_leaders_is_live_but_not_ready() {
+        let fit = |is_live, is_ready| HealthStatus { is_live, is_ready };
+        assert_eq!(assess(true, false, 0, 3), ("UP", fit(true, true)));
+        assert_eq!(assess(true, false, 1, 3), ("DEGRADED", fit(true, true)), "others can be served");
+        assert_eq!(assess(true, false, 3, 3), ("DEGRADED", fit(true, false)));
+        assert_eq!(assess(true, true, 0, 3), ("DEGRADED", fit(true, true)));
+        assert_eq!(assess(false, false, 0, 3), ("DOWN", fit(false, false)));
+    }
+
+    #[test]
+    fn journals_of_later_topics_report_a_lack_of_space() {
+        let map = PartitionMap::new(Distribution::new(1, 1, 1).unwrap(), 0, 1);
+        let (view, registry) = (ClusterView::new(1, "h0:26500".into(), map), Registry::new());
+        let topic =
+            Topic { first_partition: 2, partition_count: 2, replication_factor: 1, ..Topic::default() };
+        view.map().add(&topic);
+        journal_lacks_space(&registry, 3).set(1);
+        assert_eq!(without_disk_space(&view, &registry), [3]);
+    }
+
+    #[test]
+    fn leaderless_partitions_are_named() {
+        let map = PartitionMap::new(Distribution::new(3, 3, 3).unwrap(), 0, 1);
+        let view = ClusterView::new(1, "h0:26500".into(), map);
+        view.leaders().note(2, 1, 3);
+        assert_eq!(leaderless(&view), (vec![1, 2, 3], 3));
+        view.set_role(2, RoleKind::Leader, Condition::Healthy);
+        assert_eq!(leaderless(&view), (vec![1, 3], 3));
+    }
+}

@@ -1,0 +1,23 @@
+//! The routes for operators, such as `/cluster`, and the backends of health checks, metrics and record searches.
+
+pub mod backups;
+mod cluster;
+pub mod config;
+mod failover;
+pub mod health;
+mod members;
+mod records;
+mod scaling_api;
+mod search;
+mod settings;
+pub mod sinks;
+pub mod stages;
+pub mod standby;
+mod tail;
+mod trail;
+mod upgrade;
+
+pub use cluster::{ClusterRoutes, ShardControl};
+pub use records::Records;
+pub use search::BrokerHistory;
+pub use settings::ClusterSettings;

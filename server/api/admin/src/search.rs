@@ -1,0 +1,95 @@
+//! Serves searches from this broker's history, after it has caught up with the log.
+
+use tidemill_core::ids::{Key, PartitionId};
+use tidemill_core::time::Clock;
+use tidemill_directory::HISTORY;
+use tidemill_history::History;
+use tidemill_search::entity::PROCESS_INSTANCES;
+use tidemill_search::limits::SEARCH_WAIT_MAX;
+use tidemill_search::scatter::LocalHistory;
+use tidemill_search::{
+    Completeness, Lookup, Part, Query, RecordsQuery, Response, Scope, SearchError, Statistic, Visibility,
+};
+use tidemill_sinks::Sinks;
+
+use crate::Records;
+use crate::trail::{self, Instance};
+
+/// The history, and the log for records that the history does not store.
+pub struct BrokerHistory {
+    /// The sinks, of which the history is one.
+    pub sinks: Sinks,
+    /// The history.
+    pub history: History,
+    /// The logs.
+    pub records: Records,
+    /// The broker's clock.
+    pub clock: Clock,
+}
+
+impl BrokerHistory {
+    /// Returns the scope's view of the history, and the partitions that did not catch up in time.
+    fn catch_up(&self, scope: &Scope) -> (History, Vec<u32>) {
+        let partitions: Vec<u32> = scope.partitions.iter().map(|partition| partition.get()).collect();
+        let lagging = self.sinks.catch_up(HISTORY, &partitions, SEARCH_WAIT_MAX);
+        if !lagging.is_empty() {
+            tracing::debug!(partitions = ?lagging, "searching before the history has caught up");
+        }
+        (self.history.only(&partitions).limited_to(scope.visibility.clone()), lagging)
+    }
+
+    fn records(
+        &self,
+        history: &History,
+        query: &RecordsQuery,
+        scope: &Scope,
+    ) -> Result<Response, SearchError> {
+        let partition = Key::from_raw(query.instance).partition().map_or(0, PartitionId::get);
+        let (Some(span), Some(journal)) = (history.span_of(query.instance)?, self.records.journal(partition))
+        else {
+            return Err(SearchError::not_found(&PROCESS_INSTANCES, query.instance));
+        };
+        let processes = scope.visibility.as_ref().map(Visibility::patterns);
+        let instance = Instance { partition, span, masks: history.masks(), processes, clock: &self.clock };
+        Ok(Response::json(&trail::read(&journal, query, &instance).map_err(SearchError::storage)?))
+    }
+}
+
+impl LocalHistory for BrokerHistory {
+    fn partitions(&self) -> Vec<PartitionId> {
+        self.history.partitions().into_iter().filter_map(PartitionId::new).collect()
+    }
+
+    fn is_exported(&self, partition: u32) -> bool {
+        self.history.is_exported(partition)
+    }
+
+    fn copying(&self) -> Vec<PartitionId> {
+        self.history.copying().into_iter().filter_map(PartitionId::new).collect()
+    }
+
+    fn part(
+        &self,
+        query: &Query,
+        statistic: Option<&Statistic>,
+        scope: &Scope,
+    ) -> Result<(Part, Vec<PartitionId>, Completeness), SearchError> {
+        let (history, mut incomplete) = self.catch_up(scope);
+        // Both before and after the search, because the files can be closed in between.
+        incomplete.extend(history.incomplete());
+        let (part, unavailable, completeness) = history.search(query, statistic)?;
+        incomplete.extend(unavailable);
+        incomplete.extend(history.incomplete());
+        let incomplete =
+            scope.partitions.iter().copied().filter(|partition| incomplete.contains(&partition.get()));
+        Ok((part, incomplete.collect(), completeness))
+    }
+
+    fn lookup(&self, lookup: &Lookup, scope: &Scope) -> Result<Response, SearchError> {
+        let (history, _) = self.catch_up(scope);
+        match lookup {
+            Lookup::Records(query) => self.records(&history, query, scope),
+            _ => history.lookup(lookup),
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! `/stages`: command latency by stage, in finer buckets than `/metrics`.
+//!
+//! ```text
+//!   GET /stages     {"partitions":[{"partition":1,"stages":{"durable":[[upToNs,count],...],...}}]}
+//! ```
+//!
+//! Counts are per bucket, not cumulative, since startup. Empty buckets are omitted.
+
+use std::sync::Arc;
+
+use serde_json::{Map, Value, json};
+use tidemill_auth::declare::*;
+use tidemill_core::histogram::HistogramSnapshot;
+use tidemill_core::metrics::Registry;
+use tidemill_core::stages::{Stage, StageHistograms};
+use tidemill_rest::{HttpResponse, Routes};
+
+use tidemill_cluster::ClusterView;
+
+/// Upper bound of the first bucket.
+const FIRST_NS: u64 = 1_000;
+/// Growth factor between buckets.
+const GROWTH: f64 = 1.02;
+/// The last bucket ends above this.
+const LAST_NS: u64 = 60_000_000_000;
+
+/// Declares the routes.
+pub fn declare(routes: &mut Routes, view: Arc<ClusterView>, registry: Registry) {
+    let handler = move |_: &_| Ok(HttpResponse::json(&describe(&view, &registry)));
+    routes.add_blocking(
+        "GET /stages",
+        Full(SystemRead),
+        handler,
+        "Get latency histograms for each stage of command processing",
+    );
+}
+
+fn describe(view: &ClusterView, registry: &Registry) -> Value {
+    let map = view.map();
+    let held = map.partitions().filter(|partition| map.is_held(*partition));
+    let partitions = held.map(|partition| {
+        let labels = view.metric_labels(partition);
+        let labels: Vec<(&str, &str)> = labels.iter().map(|(name, value)| (*name, value.as_str())).collect();
+        // Registering a name again returns the partition's existing histograms.
+        let stages = StageHistograms::register(registry, &labels);
+        let one = |(name, snapshot): (&str, HistogramSnapshot)| (name.to_owned(), buckets(&snapshot));
+        let all = Stage::ALL.into_iter().map(|stage| (stage.name(), stages.of(stage).snapshot()));
+        let all: Map<String, Value> = all.chain([("whole", stages.whole().snapshot())]).map(one).collect();
+        json!({"partition": partition, "stages": all})
+    });
+    json!({ "partitions": partitions.collect::<Vec<_>>() })
+}
+
+fn buckets(snapshot: &HistogramSnapshot) -> Value {
+    let (mut bound, mut below, mut found) = (FIRST_NS, 0, Vec::new());
+    while bound < LAST_NS {
+        let count = snapshot.count_up_to(bound);
+        if count > below {
+            found.push(json!([bound, count - below]));
+        }
+        below = count;
+        bound = (bound as f64 * GROWTH) as u64 + 1;
+    }
+    Value::from(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tidemill_core::histogram::Histogram;
+
+    #[test]
+    fn buckets_count_each_sample_once_near_its_value() {
+        let histogram = Histogram::new();
+        for ns in [10, 250_000, 250_000, 71_000_000] {
+            histogram.record(ns);
+        }
+        let told = buckets(&histogram.snapshot());
+        let told: Vec<(u64, u64)> = serde_json::from_value(told).unwrap();
+        assert_eq!(told.iter().map(|(_, count)| count).sum::<u64>(), 4);
+        assert_eq!(told[0], (FIRST_NS, 1));
+        let near = |bound: u64, ns: f64| (ns * 0.94..ns * 1.06).contains(&(bound as f64));
+        assert!(
+            near(told[1].0, 250_000.0) && told.last().is_some_and(|(bound, _)| near(*bound, 71e6)),
+            "{told:?}"
+        );
+    }
+}

@@ -1,0 +1,75 @@
+//! Opens a broker's document store.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use tidemill_backup::Location;
+use tidemill_cluster::ClusterView;
+use tidemill_core::exit::{ExitCode, Fatal};
+use tidemill_core::metrics::Registry;
+use tidemill_core::time::Clock;
+use tidemill_directory::DataDirectory;
+use tidemill_documents::{Documents, Settings};
+use tidemill_recovery::documents::{LOCAL_STORE, MaybeDocuments, default_location};
+use tidemill_shard::disk_space::disk_bytes;
+
+use crate::config::Config;
+
+/// The default quota of a directory is its disk's size divided by this.
+const DISK_DIVISOR: u64 = 10;
+/// The default quota of a bucket.
+const BUCKET_BYTES_DEFAULT: u64 = 100 << 30;
+const DAY_MS: i64 = 86_400_000;
+
+fn has_local_documents(data_dir: &Path) -> bool {
+    let entries = |path: &Path| std::fs::read_dir(path).into_iter().flatten().flatten();
+    entries(&data_dir.join(LOCAL_STORE)).any(|entry| entries(&entry.path()).next().is_some())
+}
+
+/// Opens the store. Only a store that was configured explicitly can keep the broker from starting.
+pub(crate) fn start(
+    config: &Config,
+    directory: &DataDirectory,
+    view: &Arc<ClusterView>,
+    (clock, registry): (&Clock, &Registry),
+) -> Result<MaybeDocuments, Fatal> {
+    let (identity, wanted) = (directory.identity(), &config.documents);
+    let start = |location: Location| {
+        let default_quota = match &location {
+            Location::Folder(path) => {
+                disk_bytes(path.ancestors().find(|it| it.exists()).unwrap_or(path)) / DISK_DIVISOR
+            }
+            Location::S3 { .. } => BUCKET_BYTES_DEFAULT,
+        };
+        let settings = Settings {
+            location,
+            is_in_data_directory: wanted.store.is_none(),
+            document_bytes: wanted.document_bytes,
+            quota_bytes: wanted.store_bytes.unwrap_or(default_quota),
+            lifetime_ms: wanted.days.map(|days| i64::from(days) * DAY_MS),
+        };
+        Documents::start(settings, view.clone(), clock.clone(), registry).map_err(|error| error.to_string())
+    };
+    match &wanted.store {
+        Some(location) => start(location.clone())
+            .map(Ok)
+            .map_err(|error| Fatal::new(ExitCode::Configuration, format!("cannot use --document-store {location}: {error}"))),
+        None if identity.cluster_size == 1 && directory.has_peers() && has_local_documents(directory.path()) => {
+            let reason = format!(
+                "{} contains documents that other brokers could not reach; move its contents to a shared directory or an \
+                 S3 bucket, and set --document-store",
+                directory.path().join(LOCAL_STORE).display()
+            );
+            Err(Fatal::new(ExitCode::Configuration, reason))
+        }
+        None if directory.has_peers() => {
+            Ok(Err("Documents need a store that all brokers can reach. Start each broker with the same --document-store: a \
+                    shared directory or an S3 bucket"
+                .to_owned()))
+        }
+        None => Ok(default_location(directory.path()).and_then(start).map_err(|error| {
+            tracing::warn!("cannot store documents in the data directory; set --document-store: {error}");
+            error
+        })),
+    }
+}

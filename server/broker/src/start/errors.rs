@@ -1,0 +1,16 @@
+//! Errors that several steps of the start share.
+
+use tidemill_core::exit::{ExitCode, Fatal};
+
+/// A thread cannot be started.
+pub(super) fn no_thread(name: &str, error: &std::io::Error) -> Fatal {
+    let reason = format!(
+        "cannot start a thread ({name}): {error}; raise `ulimit -u`, or LimitNPROC and TasksMax in the systemd unit"
+    );
+    Fatal::new(ExitCode::Machine, reason)
+}
+
+/// The data directory cannot be used.
+pub(super) fn unusable(reason: impl ToString) -> Fatal {
+    Fatal::new(ExitCode::DataDirectory, reason.to_string())
+}

@@ -1,0 +1,149 @@
+//! Requests the cluster's settings and a node ID from the contact points, before a new data directory is created.
+
+use std::net::ToSocketAddrs;
+use std::time::Duration;
+
+use tidemill_cluster::admission::{Admission, AdmissionResponse, inquiry};
+use tidemill_cluster::founding::FOUNDING_GRACE_NS;
+use tidemill_core::background::Backoff;
+use tidemill_core::exit::{ExitCode, Fatal};
+use tidemill_core::signal::StopSignals;
+use tidemill_core::time::Clock;
+use tidemill_directory::Wanted;
+use tidemill_net::PeerTls;
+use tidemill_net::inquiry::inquire;
+
+use super::advertised_address::settle_peer;
+use super::supervisor::Supervisor;
+use crate::config::{ClusterConfig, Config, PeerTlsFiles};
+
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(50);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// The settings of a new data directory in a cluster that has admitted this broker.
+pub(super) struct Joined(pub(super) Wanted);
+
+/// Why no contact point has admitted this broker.
+pub(super) struct NotAdmitted {
+    reason: String,
+    /// Whether a broker has responded.
+    has_cluster: bool,
+}
+
+/// Sends one inquiry to each contact point, until one admits this broker.
+pub(super) fn request_admission(
+    cluster: &ClusterConfig,
+    tls: Option<&PeerTls>,
+    needs_node_id: bool,
+) -> Result<Admission, NotAdmitted> {
+    let (mut cluster, mut has_cluster) = (cluster.clone(), false);
+    if needs_node_id {
+        settle_peer(&mut cluster, std::iter::empty())
+            .map_err(|it| NotAdmitted { reason: it.reason, has_cluster })?;
+    }
+    let (inquiry, mut reasons) =
+        (inquiry(needs_node_id.then_some(&cluster.advertised_peer_addr)), Vec::new());
+    for contact in cluster.other_contact_points() {
+        let mut reason = "the name cannot be resolved".to_owned();
+        for address in contact.to_socket_addrs().into_iter().flatten() {
+            let response = inquire(address, tls, &inquiry);
+            match response.and_then(|body| Ok(serde_json::from_slice::<AdmissionResponse>(&body)?)) {
+                Ok(Ok(admission)) => return Ok(admission),
+                Ok(Err(later)) => (reason, has_cluster) = (later, true),
+                Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => {
+                    reason = "it has closed the connection; check that both use TLS or neither does, and that it runs \
+                              release 0.4 or later"
+                        .to_owned();
+                }
+                Err(error) => reason = error.to_string(),
+            }
+        }
+        reasons.push(format!("{contact}: {reason}"));
+    }
+    Err(NotAdmitted { reason: reasons.join("; "), has_cluster })
+}
+
+/// Checks the given settings against those of the cluster.
+pub(super) fn accept(config: &Config, admission: Admission) -> Result<Wanted, Fatal> {
+    let given = config.directory_settings();
+    let differs = |flag: &str, given: Option<String>, actual: String| match given.filter(|it| *it != actual) {
+        Some(given) => Err(Fatal::new(
+            ExitCode::Configuration,
+            format!("--{flag} is '{given}', but the cluster at --contact-points was created with '{actual}'"),
+        )),
+        None => Ok(()),
+    };
+    let Admission { node_id, cluster_name, cluster_size, partitions, replication_factor, lineage, .. } =
+        admission;
+    differs("cluster-name", given.cluster_name.clone(), cluster_name.clone())?;
+    for (flag, given, actual) in [
+        ("cluster-size", given.cluster_size, cluster_size),
+        ("partitions", given.partitions, partitions),
+        ("replication-factor", given.replication_factor, replication_factor),
+    ] {
+        differs(flag, given.map(|it| it.to_string()), actual.to_string())?;
+    }
+    let node_id = given.node_id.or(node_id).unwrap_or(0);
+    config.cluster.peer_tls.iter().try_for_each(|files| files.check(node_id + 1))?;
+    tracing::info!(
+        broker = node_id,
+        cluster_id = format_args!("{:016x}", lineage.id),
+        "joining a running cluster"
+    );
+    Ok(Wanted {
+        partitions: Some(partitions),
+        node_id: Some(node_id),
+        cluster_size: Some(cluster_size),
+        replication_factor: Some(replication_factor),
+        cluster_name: Some(cluster_name),
+        joins: true,
+        ..given
+    })
+}
+
+/// Waits for admission if the data directory is new and the flags do not describe the cluster. Returns `None` if the flags
+/// apply as they are.
+pub(super) fn join_if_new(
+    config: &Config,
+    signals: &StopSignals,
+    supervisor: &Supervisor,
+) -> Result<Option<Joined>, Fatal> {
+    let cluster = &config.cluster;
+    let is_described = match cluster.joins {
+        true => cluster.cluster_size.and(config.partitions).is_some(),
+        false => cluster.cluster_size.is_some() || cluster.accepts_peers,
+    };
+    if is_described
+        || cluster.other_contact_points().next().is_none()
+        || config.data_dir.join("tidemill.toml").exists()
+    {
+        return Ok(None);
+    }
+    let (tls, clock) = (cluster.peer_tls.as_ref().map(PeerTlsFiles::read).transpose()?, Clock::system());
+    let (start_ns, mut backoff) = (clock.monotonic_ns(), Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX));
+    // Releases up to 0.3 started a standalone broker with the other command lines.
+    let (mut must_join, mut logged) = (cluster.joins || cluster.node_id > Some(0), String::new());
+    supervisor.status("waiting for a broker at --contact-points");
+    loop {
+        let NotAdmitted { reason, has_cluster } =
+            match request_admission(cluster, tls.as_ref(), cluster.node_id.is_none()) {
+                Ok(admission) => return accept(config, admission).map(|it| Some(Joined(it))),
+                Err(refusal) => refusal,
+            };
+        must_join |= has_cluster;
+        let elapsed_ns = clock.monotonic_ns() - start_ns;
+        if !must_join && elapsed_ns >= FOUNDING_GRACE_NS {
+            tracing::warn!(
+                "no contact point has responded, so this broker starts alone; --join makes it wait ({reason})"
+            );
+            return Ok(None);
+        }
+        if reason != logged && elapsed_ns >= RETRY_PAUSE_MAX.as_nanos() as u64 {
+            tracing::warn!("waiting to join a cluster: {reason}");
+            logged = reason;
+        }
+        if signals.wait_for(backoff.next_delay()).is_some() {
+            return Err(Fatal::new(ExitCode::Success, "stopped before startup completed"));
+        }
+    }
+}

@@ -1,0 +1,222 @@
+//! The life of a broker that was started with `--standby-of`, until its promotion has made its data directory.
+//!
+//! No partition, sink or connector exists during that time. The files in the data directory determine where a start
+//! continues:
+//!
+//! ```text
+//! standby/                                         follow the store
+//! standby/promotion.json                           restore from the beginning
+//! the same, and a completely restored directory    start as a normal broker
+//! ```
+//!
+//! A promoted broker that has lost its disk starts as a standby again, until it finds its cluster at its contact points.
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, sync_channel};
+use std::time::Duration;
+
+use tidemill_backup::Key;
+use tidemill_backup::standby::Mirror;
+use tidemill_cluster::admission::Admission;
+use tidemill_core::exit::{ExitCode, Fatal};
+use tidemill_core::metrics::Registry;
+use tidemill_core::signal::StopSignals;
+use tidemill_core::task::{Next, Task};
+use tidemill_core::time::Clock;
+use tidemill_core::wake::waker;
+use tidemill_directory::{DataDirectory, RESTORING, STANDBY, Wanted, make_durable, stored_identity};
+use tidemill_gateway::{Gateway, GatewayConfig, GatewayHandle, GatewayThread, HttpParts};
+use tidemill_recovery::{Standby, StandbySettings, StoreSettings, require_empty};
+
+use super::errors::{no_thread, unusable};
+use super::joining::{self, Joined};
+use super::supervisor::Supervisor;
+use super::{loggers, open_doors};
+use crate::config::{Config, PeerTlsFiles};
+
+/// How often a standby checks whether the brokers at its contact points have been promoted.
+const INQUIRY_INTERVAL: Duration = Duration::from_secs(2);
+/// How often the main thread checks for a promotion.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Resets the service manager's watchdog until it is dropped. The watchdog has been armed since the standby was ready, and
+/// would otherwise kill the promoted broker while it loads its partitions.
+pub(super) type Watchdog = Option<Task>;
+
+fn start_watchdog() -> Result<Watchdog, Fatal> {
+    let supervisor = Supervisor::from_environment();
+    let task = Task::start("standby-watchdog", move || {
+        supervisor.keep_alive();
+        Next::After(POLL_INTERVAL)
+    });
+    task.map(Some).map_err(|error| no_thread("standby-watchdog", &error))
+}
+
+/// A restore creates its marker before `tidemill.toml` and removes it last.
+fn is_restored(data_dir: &Path) -> bool {
+    data_dir.join("tidemill.toml").exists() && !data_dir.join(RESTORING).exists()
+}
+
+fn is_accepted(data_dir: &Path) -> Result<bool, Fatal> {
+    let directory = data_dir.join(STANDBY);
+    Ok(directory.exists() && Mirror::promotion_in(&directory).map_err(unusable)?.is_some())
+}
+
+/// Whether a data directory is the result of a promotion, or has replaced one.
+pub(super) fn is_promoted(data_dir: &Path) -> Result<bool, Fatal> {
+    Ok(is_accepted(data_dir)? && is_restored(data_dir)
+        || stored_identity(data_dir).is_some_and(|it| it.promoted))
+}
+
+/// Runs the standby, if this broker is one. Returns `None` if a signal stopped it before it was promoted.
+///
+/// # Errors
+/// The flags do not match the data directory, or the standby cannot start.
+pub(super) fn run_until_promoted(
+    config: &Config,
+    signals: &StopSignals,
+    supervisor: &Supervisor,
+) -> Result<Option<(Watchdog, Option<Joined>)>, Fatal> {
+    let (data_dir, directory) = (&config.data_dir, config.data_dir.join(STANDBY));
+    let (is_accepted, is_promoted) = (is_accepted(data_dir)?, is_promoted(data_dir)?);
+    let source = match &config.standby_of {
+        Some(_) if is_promoted => {
+            tracing::info!("ignoring --standby-of, because this broker was promoted");
+            return Ok(Some((None, None)));
+        }
+        Some(source) => source,
+        None if is_promoted || !directory.exists() => return Ok(Some((None, None))),
+        None => {
+            return Err(unusable(format!(
+                "{} belongs to a standby; start it with --standby-of, and use `tidemill standby promote` to make it \
+                 serve clients",
+                data_dir.display()
+            )));
+        }
+    };
+    let key = source.key_file.as_deref().map(Key::read).transpose();
+    let key = key.map_err(|error| Fatal::new(ExitCode::Configuration, error))?;
+    let create = |path: &Path| {
+        make_durable(path).map_err(|error| unusable(format!("cannot create {}: {error}", path.display())))
+    };
+    create(data_dir)?;
+    if !is_accepted {
+        require_empty(data_dir)
+            .map_err(|reason| unusable(format!("{reason}; a standby needs an empty one")))?;
+    }
+    create(&directory)?;
+    crate::config::restrict_access(&directory);
+    // The log of partition 1 contains password hashes.
+    if let Err(error) = std::fs::set_permissions(&directory, PermissionsExt::from_mode(0o750)) {
+        tracing::warn!("cannot hide {} from other users: {error}", directory.display());
+    }
+    let _lock = DataDirectory::lock(&directory).map_err(unusable)?;
+    let mirror = Arc::new(Mirror::open(&directory, key.as_ref()).map_err(unusable)?);
+    let standby = Arc::new(Standby::new(settings(config, source), Arc::clone(&mirror), Clock::system()));
+    open_doors::warn(config, false);
+    let endpoints = open_endpoints(config, &standby)?;
+    // These tasks are not awaited after a signal: they may be waiting for the store, and they tolerate a crash.
+    let following =
+        Arc::clone(&standby).start_following().map_err(|error| no_thread("standby-follow", &error))?;
+    let (inquiries, admissions) = watch_contact_points(config, source)?;
+    tracing::info!(store = %source.location, http = %config.http_addr, "running as a standby");
+    supervisor.ready(&format!("standby of {}", source.location));
+
+    let wait_until = |is_done: &dyn Fn() -> bool| {
+        while !is_done() && signals.wait_for(POLL_INTERVAL).is_none() {
+            supervisor.keep_alive();
+        }
+        signals.received().is_none()
+    };
+    let is_running =
+        wait_until(&|| mirror.promotion().is_some() || inquiries.is_done() && admissions.is_some());
+    let admission =
+        admissions.and_then(|it| it.try_recv().ok()).filter(|_| is_running && mirror.promotion().is_none());
+    drop(inquiries);
+    let is_promoted = is_running && admission.is_none() && {
+        supervisor.status("promoting the standby");
+        let restore =
+            Arc::clone(&standby).start_restore().map_err(|error| no_thread("standby-restore", &error))?;
+        wait_until(&|| restore.is_done())
+    };
+    mirror.stop_after(0);
+    if let Err(error) = endpoints.shutdown() {
+        tracing::warn!("the endpoints of the standby did not shut down cleanly: {error}");
+    }
+    let Some(admission) = admission else {
+        assert!(!is_promoted || is_restored(data_dir), "the restore is retried until it succeeds");
+        return is_promoted.then(|| Ok((start_watchdog()?, None))).transpose();
+    };
+    tracing::info!("the other brokers have been promoted, so this broker joins them");
+    let (watchdog, wanted) = (start_watchdog()?, joining::accept(config, admission)?);
+    drop(following);
+    if let Err(error) = std::fs::remove_dir_all(&directory) {
+        tracing::warn!("cannot remove the mirror in {}: {error}", directory.display());
+    }
+    Ok(Some((watchdog, Some(Joined(Wanted { promoted: true, ..wanted })))))
+}
+
+fn settings(config: &Config, source: &StoreSettings) -> StandbySettings {
+    let cluster = &config.cluster;
+    StandbySettings {
+        source: source.clone(),
+        cluster_refusal: config.may_lose.check(true).err().map(|error| error.to_string()),
+        data_dir: config.data_dir.clone(),
+        node_id: cluster.node_id.unwrap_or(0),
+        cluster_size: cluster.cluster_size,
+        partitions: config.partitions,
+        replication_factor: cluster.replication_factor,
+        cluster_name: cluster.cluster_name.clone(),
+        document_store: config.documents.store.clone(),
+    }
+}
+
+/// Starts a task that ends when a contact point belongs to a running cluster that was promoted from the same store. The
+/// receiver then has its response. There is none without contact points.
+fn watch_contact_points(
+    config: &Config,
+    source: &StoreSettings,
+) -> Result<(Task, Option<Receiver<Admission>>), Fatal> {
+    let (cluster, store) = (config.cluster.clone(), source.location.to_string());
+    let (tls, (sender, receiver)) =
+        (cluster.peer_tls.as_ref().map(PeerTlsFiles::read).transpose()?, sync_channel(1));
+    let has_contacts = cluster.other_contact_points().next().is_some();
+    let task = Task::start("standby-peers", move || {
+        match joining::request_admission(&cluster, tls.as_ref(), false) {
+            Ok(admission)
+                if admission.has_started && admission.lineage.standby_of.as_ref() == Some(&store) =>
+            {
+                let _ = sender.send(admission);
+                Next::Done
+            }
+            _ if has_contacts => Next::After(INQUIRY_INTERVAL),
+            _ => Next::Done,
+        }
+    });
+    Ok((task.map_err(|error| no_thread("standby-peers", &error))?, has_contacts.then_some(receiver)))
+}
+
+/// Opens the HTTP addresses, with the broker's usual authentication and TLS.
+fn open_endpoints(config: &Config, standby: &Arc<Standby>) -> Result<GatewayHandle, Fatal> {
+    let (clock, registry) = (Clock::system(), Registry::new());
+    let setup = GatewayConfig {
+        http_address: Some(config.http_addr),
+        rest_address: config.rest_addr,
+        metrics_address: config.metrics_addr,
+        handed_sockets: config.handed_sockets.clone(),
+        memory_bytes: config.memory_bytes,
+        security: config.security.open(&clock)?,
+        trusted_proxies: config.security.trusted_proxies.clone(),
+        console_hosts: config.console_hosts.clone(),
+        ..GatewayConfig::new(config.grpc_addr, 1, clock.clone())
+    };
+    let (topology, backends, mut routes) = tidemill_admin::standby::endpoints(standby, &registry);
+    loggers::declare(&mut routes);
+    let (sleeper, _) = waker().map_err(|error| Fatal::new(ExitCode::Machine, error))?;
+    let threads = vec![GatewayThread { sleeper, links: Vec::new() }];
+    let parts = HttpParts { backends, routes };
+    Gateway::start(setup, threads, topology, Some(parts), &registry)
+        .map_err(|error| Fatal::new(ExitCode::Port, format!("cannot open the HTTP endpoints: {error}")))
+}

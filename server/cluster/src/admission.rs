@@ -1,0 +1,144 @@
+//! Gives a broker with an empty data directory the cluster's initial settings and a node ID, so that it needs only contact
+//! points. The requests are [inquiries](tidemill_net::inquiry) on the peer port.
+//!
+//! Node IDs are assigned through the metadata store, by peer address. Brokers that join at the same time therefore get
+//! different IDs, and a broker that has lost its disk gets its own again.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use tidemill_net::gossip::MemberState;
+use tidemill_net::inquiry::Inquiry;
+
+use crate::{BROKER_COUNT_MAX, ClusterView, Lineage};
+
+/// The metadata entry with the hash of the address to which each node ID was assigned.
+const NODE_IDS_ENTRY: &str = "node-ids";
+
+/// Everything that a broker needs to create its data directory.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Admission {
+    /// The assigned node ID, if one was requested.
+    pub node_id: Option<u32>,
+    /// The cluster's name; empty if it has none.
+    pub cluster_name: String,
+    /// The initial number of brokers.
+    pub cluster_size: u32,
+    /// The initial number of partitions.
+    pub partitions: u32,
+    /// The initial replication factor.
+    pub replication_factor: u32,
+    /// The cluster's identity.
+    pub lineage: Lineage,
+    /// Whether every partition has had a leader. Until then, a restored cluster may need the data of the new broker's restore.
+    pub has_started: bool,
+}
+
+/// The response to an inquiry. An error is the reason to repeat it later.
+pub type AdmissionResponse = Result<Admission, String>;
+
+fn hash_of(peer_address: &str) -> u64 {
+    twox_hash::XxHash3_64::oneshot(peer_address.as_bytes()).max(1)
+}
+
+/// The inquiry of a broker. It requests a node ID if it has a `peer_address`.
+pub fn inquiry(peer_address: Option<&str>) -> Inquiry {
+    let mut inquiry = Inquiry::default();
+    inquiry[..8].copy_from_slice(&peer_address.map_or(0, hash_of).to_le_bytes());
+    inquiry
+}
+
+impl ClusterView {
+    /// Responds to an inquiry without blocking. It may pass a METADATA PUT command to `submit`.
+    ///
+    /// # Errors
+    /// The inquiry must be repeated.
+    pub fn admit(
+        &self,
+        inquiry: &Inquiry,
+        cluster_name: &str,
+        submit: impl FnOnce(Vec<u8>),
+    ) -> AdmissionResponse {
+        let lineage = self.lineage().ok_or("it belongs to no cluster yet")?;
+        let address = u64::from_le_bytes(*inquiry.first_chunk().expect("an inquiry has 32 bytes"));
+        let (map, initial) = (self.map(), self.map().distribution());
+        Ok(Admission {
+            node_id: (address != 0).then(|| self.assign_node_id(address, submit)).transpose()?,
+            cluster_name: cluster_name.to_owned(),
+            cluster_size: initial.broker_count(),
+            partitions: initial.partition_count(),
+            replication_factor: initial.replication_factor(),
+            lineage,
+            has_started: map.partitions().all(|partition| self.leaders().leader(partition).is_some()),
+        })
+    }
+
+    fn assign_node_id(&self, address: u64, submit: impl FnOnce(Vec<u8>)) -> Result<u32, String> {
+        let (catalog, peers) = (self.catalog(), self.peers());
+        if let Some(peer) = peers.iter().find(|peer| hash_of(&peer.member.peer_address) == address) {
+            return Ok(peer.member.node - 1);
+        }
+        if !catalog.has_metadata() {
+            return Err("it assigns node IDs only while partition 1 has a leader, and after `tidemill cluster upgrade \
+                        --finish`; or set --node-id"
+                .to_owned());
+        }
+        let (metadata, placement) = (catalog.metadata(), catalog.placement());
+        let mut assigned: BTreeMap<u32, u64> =
+            serde_json::from_str(metadata.get(NODE_IDS_ENTRY).unwrap_or("{}"))
+                .map_err(|error| format!("the assigned node IDs are malformed: {error}"))?;
+        let peer = |id: u32| peers.iter().find(|peer| peer.member.node == id + 1);
+        // A broker may have moved, and left its address to a new one.
+        let is_running = |id: u32| {
+            id + 1 == self.node() || peer(id).is_some_and(|it| it.member.state == MemberState::Alive)
+        };
+        if let Some((id, _)) = assigned.iter().find(|(id, other)| **other == address && !is_running(**id)) {
+            return Ok(*id);
+        }
+        let is_free = |id: &u32| {
+            !placement.has_had(*id) && !is_running(*id) && peer(*id).is_none() && !assigned.contains_key(id)
+        };
+        let id = (0..BROKER_COUNT_MAX).find(is_free).ok_or("all node IDs have been used; set --node-id")?;
+        assigned.values_mut().filter(|other| **other == address).for_each(|other| *other = 0);
+        assigned.insert(id, address);
+        submit(
+            metadata
+                .put_command(NODE_IDS_ENTRY, &serde_json::to_string(&assigned).expect("numbers are JSON")),
+        );
+        Err("partition 1 has not committed this broker's node ID yet".to_owned())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_record::value::{MetadataValue, Value};
+
+    use super::*;
+    use crate::{CatalogContents, Distribution, Metadata, PartitionMap, test_peer};
+
+    #[test]
+    fn each_address_gets_its_own_node_id() {
+        let view =
+            ClusterView::new(1, String::new(), PartitionMap::new(Distribution::new(3, 1, 3).unwrap(), 0, 1));
+        let peer = |node, state, address: &str| {
+            let mut peer = test_peer(node, state, Vec::new());
+            peer.member.peer_address = address.to_owned();
+            peer
+        };
+        view.set_peers(vec![peer(2, MemberState::Dead, "wiped:1"), peer(4, MemberState::Alive, "joined:1")]);
+        let commit = |command: Vec<u8>| {
+            let value = MetadataValue::take(&command).unwrap();
+            let revision = value.revision + 1;
+            let metadata = Some(Metadata::new(revision, [MetadataValue { revision, ..value }]));
+            view.catalog().learn_contents(CatalogContents { metadata, ..CatalogContents::default() });
+        };
+        let request =
+            |address| view.admit(&inquiry(Some(address)), "", commit).ok().and_then(|it| it.node_id);
+        assert_eq!([request("wiped:1"), request("a:1"), request("a:1")], [Some(1), None, None]);
+        view.catalog().confirm(true);
+        assert_eq!(["a:1", "b:1", "b:1", "a:1"].map(request), [None, None, Some(5), Some(4)]);
+        view.set_peers(vec![peer(4, MemberState::Alive, "joined:1"), peer(5, MemberState::Alive, "moved:1")]);
+        assert_eq!(["a:1", "a:1"].map(request), [None, Some(6)]);
+    }
+}

@@ -1,0 +1,198 @@
+//! Settings that must be the same on all brokers.
+//!
+//! Each broker registers its own values in the metadata store, so every broker can compare them, even with those of a broker
+//! that is down. An [`OnlineSetting`] can also have an *override* there, which takes precedence on all brokers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use crate::{ClusterView, Metadata};
+
+/// Values by the names of their flags.
+pub type SettingValues = BTreeMap<String, String>;
+
+/// A setting that can be changed while the cluster runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "each variant is the flag with its name")]
+pub enum OnlineSetting {
+    BackupIntervalSeconds,
+    BackupLog,
+    BackupRetentionSeconds,
+    TimeZone,
+    UniqueBusinessIds,
+}
+
+impl OnlineSetting {
+    /// All of them.
+    pub const ALL: [Self; 5] = [
+        Self::BackupIntervalSeconds,
+        Self::BackupLog,
+        Self::BackupRetentionSeconds,
+        Self::TimeZone,
+        Self::UniqueBusinessIds,
+    ];
+
+    /// The name of its flag.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::BackupIntervalSeconds => "backup-interval-seconds",
+            Self::BackupLog => "backup-log",
+            Self::BackupRetentionSeconds => "backup-retention-seconds",
+            Self::TimeZone => "time-zone",
+            Self::UniqueBusinessIds => "unique-business-ids",
+        }
+    }
+
+    /// The metadata entry with its override.
+    pub fn entry(self) -> String {
+        format!("settings/{}", self.name())
+    }
+}
+
+/// One broker's values and the cluster's overrides. All threads of the broker share them.
+#[derive(Debug, Default)]
+pub struct SharedSettings {
+    own: Mutex<SettingValues>,
+    overrides: Mutex<SettingValues>,
+    version: AtomicU64,
+}
+
+fn lock(values: &Mutex<SettingValues>) -> MutexGuard<'_, SettingValues> {
+    values.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl SharedSettings {
+    /// The values from this broker's configuration.
+    pub fn own(&self) -> SettingValues {
+        lock(&self.own).clone()
+    }
+
+    /// Sets this broker's values, at its start.
+    pub fn set_own(&self, values: SettingValues) {
+        *lock(&self.own) = values;
+    }
+
+    /// The overrides. Until the catalog is confirmed, they are those that the data directory has stored.
+    pub fn overrides(&self) -> SettingValues {
+        lock(&self.overrides).clone()
+    }
+
+    /// Replaces the overrides.
+    pub fn set_overrides(&self, values: SettingValues) {
+        let mut overrides = lock(&self.overrides);
+        if *overrides != values {
+            *overrides = values;
+            self.version.fetch_add(1, Ordering::Release);
+        }
+    }
+
+    pub(crate) fn learn(&self, metadata: &Metadata) {
+        let value = |it: OnlineSetting| Some((it.name().to_owned(), metadata.get(&it.entry())?.to_owned()));
+        self.set_overrides(OnlineSetting::ALL.into_iter().filter_map(value).collect());
+    }
+
+    /// A number that grows with each change of the overrides; 0 while there were none.
+    pub fn version(&self) -> u64 {
+        self.version.load(Ordering::Acquire)
+    }
+
+    /// The override of a setting.
+    pub fn override_of(&self, setting: OnlineSetting) -> Option<String> {
+        lock(&self.overrides).get(setting.name()).cloned()
+    }
+
+    /// The override of a setting that is `true` or `false`.
+    pub fn switch_override(&self, setting: OnlineSetting) -> Option<bool> {
+        self.override_of(setting).map(|value| value == "true")
+    }
+
+    /// The effective value of a setting.
+    pub fn get(&self, setting: OnlineSetting) -> Option<String> {
+        self.override_of(setting).or_else(|| lock(&self.own).get(setting.name()).cloned())
+    }
+
+    /// The effective value of a number of seconds; `None` for 0, which turns its feature off.
+    pub fn seconds(&self, setting: OnlineSetting) -> Option<u32> {
+        self.get(setting)?.parse().ok().filter(|seconds| *seconds > 0)
+    }
+
+    /// Whether the log is archived.
+    pub fn archives_log(&self) -> bool {
+        self.get(OnlineSetting::BackupLog).is_some_and(|value| value == "true")
+    }
+}
+
+fn registration_entry(broker: u32) -> String {
+    format!("brokers/{broker}")
+}
+
+impl ClusterView {
+    /// The values that a broker (from 0) was last started with; `None` if it has registered none.
+    pub fn settings_of(&self, broker: u32) -> Option<SettingValues> {
+        if broker + 1 == self.node() {
+            return Some(self.settings().own());
+        }
+        serde_json::from_str(self.catalog().metadata().get(&registration_entry(broker))?).ok()
+    }
+
+    /// The METADATA PUT command that registers this broker's values; `None` if the store has them.
+    pub fn register_settings(&self, metadata: &Metadata) -> Option<Vec<u8>> {
+        let (name, own) = (registration_entry(self.node() - 1), self.settings().own());
+        let content = serde_json::to_string(&own).expect("texts are JSON");
+        (!own.is_empty() && metadata.get(&name) != Some(&content))
+            .then(|| metadata.put_command(&name, &content))
+    }
+
+    fn settings_of_members(&self) -> Vec<Option<SettingValues>> {
+        self.catalog().placement().brokers().iter().map(|broker| self.settings_of(*broker)).collect()
+    }
+
+    /// The settings without an override in which a member differs from this broker.
+    pub fn differing_settings(&self) -> BTreeSet<String> {
+        let (members, overrides) = (self.settings_of_members(), self.settings().overrides());
+        let differs = |(name, value): &(String, String)| {
+            !overrides.contains_key(name)
+                && members.iter().flatten().any(|other| other.get(name).is_some_and(|other| other != value))
+        };
+        self.settings().own().into_iter().filter(differs).map(|(name, _)| name).collect()
+    }
+
+    /// Whether all members are known to use the same value.
+    pub fn is_agreed(&self, setting: OnlineSetting) -> bool {
+        self.settings().override_of(setting).is_some()
+            || self.settings_of_members().iter().all(Option::is_some)
+                && !self.differing_settings().contains(setting.name())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_record::value::MetadataValue;
+
+    use super::*;
+    use crate::{CatalogContents, Distribution, PartitionMap};
+
+    #[test]
+    fn values_are_compared_until_they_have_an_override() {
+        let setting = OnlineSetting::BackupRetentionSeconds;
+        let view =
+            ClusterView::new(1, String::new(), PartitionMap::new(Distribution::new(2, 1, 2).unwrap(), 0, 1));
+        view.settings().set_own([(setting.name().to_owned(), "5".to_owned())].into());
+        let commit = |revision, entries: &[(&str, &str)]| {
+            let values = entries.iter().map(|(name, content)| MetadataValue { name, revision, content });
+            let metadata = Some(Metadata::new(revision, values));
+            view.catalog().learn_contents(CatalogContents { metadata, ..CatalogContents::default() });
+            (view.is_agreed(setting), view.differing_settings().len(), view.settings().seconds(setting))
+        };
+        let [same, other] = [5, 7].map(|it| format!(r#"{{"backup-retention-seconds":"{it}"}}"#));
+        assert_eq!(commit(1, &[]), (false, 0, Some(5)));
+        assert!(view.register_settings(&view.catalog().metadata()).is_some());
+        assert_eq!(commit(2, &[("brokers/0", &same), ("brokers/1", &same)]), (true, 0, Some(5)));
+        assert_eq!(view.register_settings(&view.catalog().metadata()), None);
+        let entries = [("brokers/1", other.as_str()), (&setting.entry(), "9")];
+        assert_eq!(commit(3, &entries), (false, 1, Some(5)), "an unconfirmed override may be outdated");
+        view.catalog().confirm(true);
+        assert_eq!(commit(4, &entries), (true, 0, Some(9)));
+    }
+}

@@ -1,0 +1,61 @@
+//! Reading the journal of a stopped broker.
+
+use std::path::Path;
+
+use tidemill_core::io::{BackendChoice, Token, open_io};
+use tidemill_journal::{Identity, Journal, Options, RecoveryReport};
+use tidemill_record::compact;
+use tidemill_record::print::print_record;
+
+use crate::{DataDirectory, Wanted};
+
+/// What was found in a journal.
+pub struct Inspected {
+    /// What recovery says of it.
+    pub report: RecoveryReport,
+    /// Whole entries.
+    pub entry_count: u64,
+    /// Records in them.
+    pub record_count: u64,
+    /// Their bytes.
+    pub record_bytes: u64,
+}
+
+/// Recovers a partition's journal without changing it and hands each record to `each` as exporter JSON.
+///
+/// # Errors
+/// The directory is in use or no data directory, or the journal cannot be read.
+pub fn inspect_journal(path: &Path, partition: u32, mut each: impl FnMut(&str)) -> Result<Inspected, String> {
+    if crate::stored_identity(path).is_none() {
+        return Err(format!("{} is not a Tidemill data directory", path.display()));
+    }
+    let directory = DataDirectory::open(path, &Wanted::default(), 1, 0).map_err(|error| error.to_string())?;
+    let identity = directory.identity();
+    let last = directory.topics().last().map_or(identity.partitions, |topic| topic.end() - 1);
+    if !(1..=last).contains(&partition) {
+        return Err(format!("partition {partition} does not exist; the partitions are numbered 1 to {last}"));
+    }
+    if !directory.hosted().contains(&partition) {
+        return Err(format!("broker {} has no replica of partition {partition}", identity.node_id));
+    }
+    let (io, _) = open_io(BackendChoice::Portable, 1).map_err(|error| error.to_string())?;
+    let place = directory.partition_path(partition).join("journal");
+    let owner = Identity { cluster: identity.cluster_id, partition };
+    let opened = Journal::inspect(io.files(), &place, &Options::new(owner, Token::new(0, 0)));
+    let (journal, report) = opened.map_err(|error| error.to_string())?;
+    let mut found = Inspected { report, entry_count: 0, record_count: 0, record_bytes: 0 };
+    let mut reader = journal.reader();
+    let mut line = String::new();
+    while let Some(entry) = reader.next().map_err(|error| error.to_string())? {
+        found.entry_count += 1;
+        found.record_bytes += entry.records().len() as u64;
+        for record in tidemill_record::records(&compact::expand(entry.records())) {
+            let record = record.map_err(|error| format!("entry {}: {error}", entry.header.index))?;
+            line.clear();
+            print_record(partition, &record, &mut line).map_err(|error| error.to_string())?;
+            each(&line);
+            found.record_count += 1;
+        }
+    }
+    Ok(found)
+}

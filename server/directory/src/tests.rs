@@ -1,0 +1,201 @@
+//! What the first start fixes, and which later starts are refused.
+
+use super::*;
+use tidemill_cluster::ClusterRow;
+
+fn open(
+    path: &Path,
+    partitions: Option<u32>,
+    fallback: u32,
+    cluster_id: u64,
+) -> Result<DataDirectory, DataDirectoryError> {
+    DataDirectory::open(path, &Wanted { partitions, ..Wanted::default() }, fallback, cluster_id)
+}
+
+fn identity(cluster_id: u64, partitions: u32) -> Identity {
+    Identity {
+        level: Level::LATEST,
+        cluster_id: storable(cluster_id),
+        partitions,
+        node_id: 0,
+        cluster_size: 1,
+        replication_factor: 1,
+        cluster_name: String::new(),
+        joined: false,
+        restored: false,
+        promoted: false,
+        founding: Some(FoundingRecord::of_founder()),
+    }
+}
+
+fn folder(name: &str) -> PathBuf {
+    let path = std::env::temp_dir().join(format!("tidemill-data-{name}-{}", std::process::id()));
+    let _ = fs::remove_dir_all(&path);
+    path
+}
+
+#[test]
+fn the_partition_count_of_the_first_start_stays() {
+    let path = folder("count");
+    let first = open(&path, None, 2, 7).unwrap();
+    assert_eq!(first.identity(), &identity(7, 2));
+    drop(first);
+    let error = open(&path, Some(3), 1, 8).unwrap_err();
+    assert!(error.to_string().contains("created with --partitions 2"), "{error}");
+    let again = open(&path, Some(2), 1, 8).unwrap();
+    assert_eq!(again.identity().cluster_id, storable(7));
+    fs::remove_dir_all(&path).unwrap();
+}
+
+#[test]
+fn a_directory_has_one_owner() {
+    let path = folder("owner");
+    let first = open(&path, None, 1, 7).unwrap();
+    let error = open(&path, None, 1, 7).unwrap_err();
+    assert!(matches!(error, DataDirectoryError::InUse(_)), "{error}");
+    drop(first);
+    assert!(open(&path, None, 1, 7).is_ok());
+    fs::remove_dir_all(&path).unwrap();
+}
+
+#[test]
+fn damaged_notes_are_refused() {
+    let path = folder("damaged");
+    fs::create_dir_all(&path).unwrap();
+    for text in
+        ["", "format = 9\ncluster-id = 1\npartitions = 1\n", "format = 1\ncluster-id = 1\npartitions = 0\n"]
+    {
+        fs::write(path.join("tidemill.toml"), text).unwrap();
+        let error = open(&path, None, 1, 7).unwrap_err();
+        assert!(matches!(error, DataDirectoryError::Damaged { .. }), "{text}: {error}");
+    }
+    fs::remove_dir_all(&path).unwrap();
+}
+
+fn of_cluster(node_id: u32, cluster_size: u32, factor: u32, name: &str) -> Wanted {
+    Wanted {
+        partitions: Some(5),
+        node_id: Some(node_id),
+        cluster_size: Some(cluster_size),
+        replication_factor: Some(factor),
+        cluster_name: Some(name.to_owned()),
+        ..Wanted::default()
+    }
+}
+
+#[test]
+fn a_broker_joins_with_a_number_that_the_founders_do_not_have() {
+    let path = folder("joins");
+    let joining = |size| Wanted { joins: true, ..of_cluster(3, size, 1, "a") };
+    let text = |wanted: Wanted| DataDirectory::open(&path, &wanted, 1, 7).unwrap_err().to_string();
+    assert!(text(of_cluster(3, 3, 1, "a")).contains("start it with --join"));
+    assert!(text(Wanted { cluster_size: None, ..joining(1) }).contains("requires the --contact-points"));
+    let joined = DataDirectory::open(&path, &joining(3), 1, 7).unwrap();
+    assert!(joined.identity().joined && joined.hosted().is_empty());
+    let roster =
+        ClusterRow { change: 1, brokers: vec![0, 1, 2, 3], first_partition: 6, ..ClusterRow::default() };
+    let moved = |change, brokers: &[u32], former: &[u32]| {
+        let (brokers, former) = (brokers.to_vec(), former.to_vec());
+        ClusterRow { change, partition: 4, brokers, former, ..ClusterRow::default() }
+    };
+    let mut placement = joined.placement().clone();
+    placement.learn([roster, moved(2, &[3], &[0])]);
+    cluster_file::save(&path, &placement).unwrap();
+    drop(joined);
+    // The flags of the first start, or those of today: the stored figures count.
+    for size in [3, 4] {
+        let again = DataDirectory::open(&path, &of_cluster(3, size, 1, "a"), 1, 7).unwrap();
+        assert_eq!((again.hosted(), again.identity().cluster_size), (vec![4], 3));
+        assert!(again.partition_path(4).join("journal").is_dir());
+    }
+    placement.learn([moved(3, &[0], &[3]), moved(4, &[0], &[])]);
+    cluster_file::save(&path, &placement).unwrap();
+    let left = DataDirectory::open(&path, &of_cluster(3, 3, 1, "a"), 1, 7).unwrap();
+    assert!(left.hosted().is_empty() && !left.partition_path(4).exists(), "what has moved away is removed");
+    fs::remove_dir_all(&path).unwrap();
+}
+
+#[test]
+fn a_brokers_place_in_the_cluster_stays() {
+    let path = folder("place");
+    let first = DataDirectory::open(&path, &of_cluster(2, 3, 2, "blue"), 1, 7).unwrap();
+    let fixed = first.identity().clone();
+    assert_eq!((fixed.node_id, fixed.cluster_size, fixed.replication_factor), (2, 3, 2));
+    assert_eq!(fixed.cluster_id, cluster_id_of("blue"), "all brokers work out the same");
+    let hosted = |id: u32| first.partition_path(id).exists();
+    assert_eq!([1, 2, 3, 4, 5].map(hosted), [false, true, true, false, true], "only its own partitions");
+    drop(first);
+    let check = |wanted: Wanted, flag: &str| {
+        let error = DataDirectory::open(&path, &wanted, 1, 7).unwrap_err().to_string();
+        assert!(error.contains(flag), "{error}");
+    };
+    check(of_cluster(1, 3, 2, "blue"), "created with --node-id 2, but --node-id is now 1");
+    check(of_cluster(2, 4, 2, "blue"), "created with --cluster-size 3");
+    check(of_cluster(2, 3, 3, "blue"), "created with --replication-factor 2");
+    check(of_cluster(2, 3, 2, "green"), "created with --cluster-name blue");
+    // What is not said is what it was.
+    let again = DataDirectory::open(&path, &Wanted::default(), 1, 9).unwrap();
+    assert_eq!(again.identity(), &fixed);
+    fs::remove_dir_all(&path).unwrap();
+}
+
+#[test]
+fn places_that_cannot_be_are_refused_before_anything_is_written() {
+    let check = |wanted: Wanted, expected: &str| {
+        let path = folder("impossible");
+        let error = DataDirectory::open(&path, &wanted, 1, 7).unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+        assert!(!path.join("tidemill.toml").exists());
+        fs::remove_dir_all(&path).unwrap();
+    };
+    check(of_cluster(3, 3, 1, "a"), "--node-id is 3, but it must be less than the cluster size of 3");
+    check(of_cluster(0, 3, 4, "a"), "the replication factor must be between 1 and 3");
+    check(Wanted { partitions: None, ..of_cluster(0, 3, 1, "a") }, "--partitions");
+}
+
+#[test]
+fn directories_of_before_are_clusters_of_one() {
+    let path = folder("before");
+    fs::create_dir_all(&path).unwrap();
+    fs::write(path.join("tidemill.toml"), "format = 1\ncluster-id = 7\npartitions = 2\n").unwrap();
+    let of_before = Identity { level: Level::RELEASE_0_1, cluster_id: 7, founding: None, ..identity(7, 2) };
+    assert_eq!(open(&path, None, 1, 8).unwrap().identity(), &of_before);
+    fs::remove_dir_all(&path).unwrap();
+}
+
+/// Release 0.1 expects a number, and puts the text into its error.
+#[test]
+fn a_directory_names_the_release_that_it_needs() {
+    let path = folder("level");
+    fs::create_dir_all(&path).unwrap();
+    let notes = path.join("tidemill.toml");
+    fs::write(&notes, "format = 1\ncluster-id = 7\npartitions = 2\n").unwrap();
+    open(&path, None, 1, 8).unwrap().update(|it| it.level = Level::LATEST).unwrap();
+    let text = fs::read_to_string(&notes).unwrap();
+    assert!(text.contains("format = \"needs Tidemill 0.4.0 or later\"\n"), "{text}");
+    let again = open(&path, None, 1, 8).unwrap();
+    assert_eq!((again.identity().level, again.placement().level()), (Level::LATEST, Level::LATEST));
+    drop(again);
+    fs::write(&notes, text.replace("0.4.0", "9.0.0")).unwrap();
+    let error = open(&path, None, 1, 8).unwrap_err().to_string();
+    assert!(error.contains("it needs Tidemill 9.0.0 or later, but this is version"), "{error}");
+    fs::remove_dir_all(&path).unwrap();
+}
+
+#[test]
+fn topics_of_earlier_lives_come_up_with_the_directory() {
+    let path = folder("topics");
+    assert_eq!(open(&path, None, 2, 7).unwrap().hosted(), [1, 2]);
+    let topic = Topic {
+        name: "orders".to_owned(),
+        first_partition: 3,
+        partition_count: 2,
+        replication_factor: 1,
+        ..Topic::default()
+    };
+    topics_file::save(&path, std::slice::from_ref(&topic)).unwrap();
+    let again = open(&path, None, 2, 7).unwrap();
+    assert_eq!((again.hosted(), again.topics()), (vec![1, 2, 3, 4], &[topic][..]));
+    assert!(partition_path(&path, 4).join("journal").is_dir());
+    fs::remove_dir_all(&path).unwrap();
+}

@@ -1,0 +1,163 @@
+//! Adds the history and the audit log to a backup, and restores them.
+//!
+//! A restored history must not be ahead of the restored log. So its copy starts before the log is cut, and the backup
+//! includes the log from there on.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tidemill_backup::{BackupError, Moment, PartitionManifest, Progress, Source, Store};
+use tidemill_core::background;
+use tidemill_core::level::{AgreedLevel, Level};
+use tidemill_directory::{AUDIT, HISTORY};
+use tidemill_history::audit::{self, AuditLog};
+use tidemill_history::{Export, History, HistoryFile, Import};
+use tidemill_search::scatter::AuditReplication;
+
+/// The partition whose manifest also has the audit log.
+const AUDIT_PARTITION: u32 = 1;
+/// A cut takes less time. Afterwards an unused copy is dropped, because it makes a write-ahead log grow.
+const PREPARED_TIME_MAX: Duration = Duration::from_secs(30);
+
+/// The copies that were started for a cut, by partition.
+type Prepared = (u64, BTreeMap<u32, io::Result<Export>>);
+
+/// This broker's histories, as far as backups need them.
+pub struct HistoryBackup {
+    history: Option<History>,
+    audit: Option<Arc<AuditReplication<AuditLog>>>,
+    level: AgreedLevel,
+    prepared: Arc<Mutex<Prepared>>,
+}
+
+/// The copy of one partition's history.
+pub(super) struct HistoryCopy {
+    export: Export,
+    /// The files that have no fingerprint are read at once, to end their transactions.
+    files: Vec<(HistoryFile, Option<File>)>,
+}
+
+fn lock(prepared: &Mutex<Prepared>) -> MutexGuard<'_, Prepared> {
+    prepared.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn failed(error: io::Error) -> BackupError {
+    BackupError::Local(format!("cannot copy the history: {error}"))
+}
+
+impl HistoryBackup {
+    /// A broker may have neither a history nor an audit log.
+    pub fn new(
+        history: Option<History>,
+        audit: Option<Arc<AuditReplication<AuditLog>>>,
+        level: AgreedLevel,
+    ) -> Self {
+        Self { history, audit, level, prepared: Arc::default() }
+    }
+
+    /// Release 0.2 would delete the chunks of these files, because it does not know that they are used.
+    fn is_enabled(&self) -> bool {
+        self.level.get() >= Level::RELEASE_0_3
+    }
+
+    /// Starts copies of these partitions, before the cut with this number.
+    pub(super) fn prepare(&self, cut: u64, partitions: impl Iterator<Item = u32>) {
+        let Some(history) = self.history.as_ref().filter(|_| self.is_enabled()) else { return };
+        let copying = history.copying();
+        let export = |partition| match copying.contains(&partition) {
+            true => Err(io::Error::other("it is being copied from another replica; try again")),
+            false => history.export(partition),
+        };
+        *lock(&self.prepared) =
+            (cut, partitions.filter_map(|it| Some((it, export(it).transpose()?))).collect());
+        let prepared = Arc::clone(&self.prepared);
+        let expire = move || {
+            std::thread::sleep(PREPARED_TIME_MAX);
+            let mut prepared = lock(&prepared);
+            if prepared.0 == cut {
+                prepared.1.values_mut().for_each(|export| {
+                    *export =
+                        Err(io::Error::other("timed out waiting for a consistent cut of the partitions"))
+                });
+            }
+        };
+        if let Err(error) = background::spawn("backup-expiry", expire) {
+            lock(&self.prepared)
+                .1
+                .values_mut()
+                .for_each(|export| *export = Err(io::Error::other(error.to_string())));
+        }
+    }
+
+    /// Takes the prepared copy of a partition, and makes the backup include the log that it needs.
+    pub(super) fn take(&self, source: &mut Source) -> Result<Option<HistoryCopy>, BackupError> {
+        let Some(export) = lock(&self.prepared).1.remove(&source.partition()) else { return Ok(None) };
+        let mut export = export.map_err(failed)?;
+        source.include_log_after(export.status.place.index);
+        let mut files = Vec::new();
+        for file in export.files().map_err(failed)? {
+            let content =
+                file.fingerprint.is_none().then(|| export.read(&file.name)).transpose().map_err(failed)?;
+            files.push((file, content));
+        }
+        Ok(Some(HistoryCopy { export, files }))
+    }
+
+    /// Uploads the files that belong to a partition.
+    pub(super) fn upload(
+        &self,
+        manifest: &mut PartitionManifest,
+        copy: Option<HistoryCopy>,
+        store: (&Store, Option<&PartitionManifest>),
+        progress: &Progress,
+    ) -> Result<(), BackupError> {
+        if let Some(HistoryCopy { mut export, files }) = copy {
+            for (HistoryFile { name, fingerprint }, content) in files {
+                let open = || content.map_or_else(|| export.read(&name), Ok);
+                let added =
+                    manifest.add_file(store, (format!("{HISTORY}/{name}"), fingerprint), open, progress);
+                // A restored history reports a segment that has expired meanwhile as missing.
+                if export.has(&name) || fingerprint.is_none() {
+                    added?;
+                }
+            }
+        }
+        let has_audit = manifest.cut.partition == AUDIT_PARTITION && self.is_enabled();
+        if let Some(replication) = self.audit.as_ref().filter(|_| has_audit) {
+            replication.catch_up();
+            manifest.add_file(
+                store,
+                (format!("{AUDIT}/{}", audit::FILE), None),
+                || replication.local.export(),
+                progress,
+            )?;
+        }
+        Ok(())
+    }
+}
+
+/// Writes the files that a backup has for a partition into a data directory.
+pub(crate) fn restore_history(
+    (store, moment): (&Store, &Moment),
+    partition: u32,
+    data_dir: &Path,
+    progress: &Progress,
+) -> Result<(), String> {
+    let (import, audit_dir) = (Import::new(&data_dir.join(HISTORY), partition), data_dir.join(AUDIT));
+    let create = |name: &str| match name.split_once('/') {
+        Some((HISTORY, name)) => import.create(name).map(Some),
+        Some((AUDIT, audit::FILE)) => {
+            fs::create_dir_all(&audit_dir).and_then(|()| File::create(audit_dir.join(audit::FILE))).map(Some)
+        }
+        _ => Err(io::Error::other("the backup contains a file that this release does not support")),
+    };
+    moment.restore_files(store, partition, &create, progress).map_err(|error| error.to_string())?;
+    let sync = |path: &Path| if path.exists() { File::open(path)?.sync_all() } else { Ok(()) };
+    let finished =
+        import.finish().and_then(|()| sync(&data_dir.join(HISTORY))).and_then(|()| sync(&audit_dir));
+    finished.map_err(|error| format!("cannot restore the history of partition {partition}: {error}"))
+}

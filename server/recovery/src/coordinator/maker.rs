@@ -1,0 +1,381 @@
+//! Makes backups: the broker that an operator asks leads the others.
+
+use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use tidemill_backup::cut::{Brokers, ClusterCut, Cuts, cut};
+use tidemill_backup::{BackupError, BackupId, Begun, Creation, Cut, Overview, Store};
+use tidemill_cluster::cut::{CLOCK_DIFFERENCE_MS_MAX, CutStep, LeaderStatus};
+use tidemill_cluster::peer_rpc::PeerRpc;
+use tidemill_cluster::{BrokerId, ClusterView, Lineage};
+use tidemill_core::background;
+use tidemill_core::metrics::Registry;
+use tidemill_shard::reconciler::is_recovered;
+
+use super::BrokerPart;
+use super::messages::{BackupRequest, BackupResponse};
+use super::monitor::Monitor;
+use crate::restore::kept_topic;
+
+/// The timeout of requests to other brokers.
+const PEER_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time between two looks at how far the others are.
+const LOOK_AGAIN: Duration = Duration::from_millis(100);
+/// A broker that is silent for so long is gone.
+const SILENT_NS_MAX: u64 = 60_000_000_000;
+/// How long a client waits until the backup is begun.
+const BEGIN_TIME_MAX: Duration = Duration::from_secs(120);
+/// How long a requested backup waits for the one that a restored cluster makes by itself.
+const BUSY_NS_MAX: u64 = 10_000_000_000;
+
+/// Why a backup is not made.
+#[derive(Debug, thiserror::Error)]
+pub enum Refused {
+    /// The request cannot be granted as things are.
+    #[error("{0}")]
+    Conflict(String),
+    /// Another backup is being made or removed.
+    #[error("{0}")]
+    Busy(String),
+    /// There is no store.
+    #[error("{0}")]
+    NoStore(String),
+    /// The store, or a broker, does not do its part.
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl From<BackupError> for Refused {
+    fn from(error: BackupError) -> Self {
+        let text = error.to_string();
+        match error {
+            BackupError::Setting(_) => Self::NoStore(text),
+            BackupError::Unusable(_) => Self::Conflict(text),
+            BackupError::Locked(_) => Self::Busy(text),
+            _ => Self::Failed(text),
+        }
+    }
+}
+
+/// Makes backups, one at a time.
+pub struct Maker {
+    pub(super) part: Arc<BrokerPart>,
+    pub(super) view: Arc<ClusterView>,
+    /// `None` for a standalone broker.
+    rpc: Option<Arc<PeerRpc>>,
+    /// What this broker does to the store. A lock that names this broker is left over from an earlier life then.
+    busy: Mutex<Option<String>>,
+    pub(super) monitor: Monitor,
+}
+
+/// Until it is dropped, this broker does nothing else to the store.
+struct Turn(Arc<Maker>);
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        *self.0.busy.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    }
+}
+
+impl Brokers for &Maker {
+    fn view(&self) -> &ClusterView {
+        &self.view
+    }
+
+    fn step(&mut self, step: CutStep) -> Vec<(u32, LeaderStatus)> {
+        let mut all = Vec::new();
+        for (node, reply) in self.call_all(&self.nodes(), &BackupRequest::Step(step)) {
+            let Some(BackupResponse::Statuses(statuses)) = reply else { continue };
+            all.extend(statuses.into_iter().map(|status| (node, status)));
+        }
+        all
+    }
+
+    fn now_ns(&self) -> u64 {
+        self.part.clock.monotonic_ns()
+    }
+
+    fn sleep(&mut self, time: Duration) {
+        std::thread::sleep(time);
+    }
+}
+
+impl Maker {
+    /// `rpc` is `None` for a standalone broker.
+    pub fn new(
+        part: Arc<BrokerPart>,
+        view: Arc<ClusterView>,
+        rpc: Option<Arc<PeerRpc>>,
+        registry: &Registry,
+    ) -> Arc<Self> {
+        let monitor = Monitor::new(part.settings.as_ref().map(|_| registry));
+        Arc::new(Self { part, view, rpc, busy: Mutex::default(), monitor })
+    }
+
+    /// Whether this broker is creating or deleting a backup.
+    pub(super) fn is_busy(&self) -> bool {
+        self.busy.lock().unwrap_or_else(PoisonError::into_inner).is_some()
+    }
+
+    fn turn(self: &Arc<Self>, purpose: String) -> Result<Turn, Refused> {
+        let mut busy = self.busy.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(other) = &*busy {
+            return Err(Refused::Busy(format!("this broker is busy {other}")));
+        }
+        *busy = Some(purpose);
+        Ok(Turn(Arc::clone(self)))
+    }
+
+    /// This broker, as the store's lock names it.
+    fn who(&self) -> String {
+        format!("broker {} of cluster {:016x}", self.view.broker_id(), self.view.cluster_id())
+    }
+
+    /// Standalone brokers of release 0.2 did not record a restore, but their terms show it.
+    pub(super) fn lineage(&self) -> Lineage {
+        let mut lineage = self.view.lineage().unwrap_or_default();
+        lineage.has_unknown_ancestors |=
+            lineage.ancestors.is_empty() && is_recovered(&self.view) != Some(false);
+        lineage
+    }
+
+    /// Fails if the store belongs to an unrelated cluster.
+    pub(super) fn check_owner(&self, store: &Store) -> Result<(), BackupError> {
+        let users = tidemill_backup::clusters(store)?.into_iter().map(|(user, _)| user);
+        // The earliest releases recorded no ID.
+        let (users, lineage) = (Vec::from_iter(users.filter(|user| user.id != 0)), self.lineage());
+        let own = lineage.id;
+        match lineage.foreign_owner(&users) {
+            Some(other) => Err(BackupError::Unusable(format!(
+                "the backup store {store} belongs to cluster {other:016x}, but this is cluster {own:016x}; choose another \
+                 --backup-store, or delete the backups there"
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// The leader of partition 1 uploads the documents, so it needs the store that the other brokers use.
+    fn check_documents(&self) -> Result<(), BackupError> {
+        let has_store = |broker: &u32| Some(self.view.settings_of(*broker)?.get("document-store")? == "set");
+        let is_used = self.view.catalog().placement().brokers().iter().any(|it| has_store(it) == Some(true));
+        let leader = self.view.leaders().leader(1).map(|(node, _)| node - 1);
+        match leader.filter(|leader| is_used && has_store(leader) == Some(false)) {
+            Some(leader) => Err(BackupError::Local(format!(
+                "broker {leader} leads partition 1 and has no --document-store, so the backup would lack the documents"
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// The brokers that can be reached, from 1.
+    pub(super) fn nodes(&self) -> Vec<u32> {
+        let own = self.view.node();
+        let others = self.view.peers().into_iter().map(|peer| peer.member.node);
+        let others = others.filter(|node| *node != own && self.view.is_reachable_broker(*node));
+        std::iter::once(own).chain(others).collect()
+    }
+
+    /// Sends a request to several brokers at the same time.
+    pub(super) fn call_all(
+        &self,
+        nodes: &[u32],
+        request: &BackupRequest,
+    ) -> Vec<(u32, Option<BackupResponse>)> {
+        let own = self.view.node();
+        let others = nodes.iter().copied().filter(|node| *node != own);
+        let calls: Vec<_> = others
+            .map(|node| (node, self.rpc.as_ref().map(|rpc| rpc.call(BrokerId::of_node(node), request))))
+            .collect();
+        let mut replies = Vec::new();
+        if nodes.contains(&own) {
+            replies.push((own, Some(self.part.reply(request.clone()))));
+        }
+        for (node, call) in calls {
+            replies.push((node, call.and_then(|call| call.wait(PEER_TIMEOUT).ok())));
+        }
+        replies
+    }
+
+    /// Begins a backup, and goes on with it on a thread of its own.
+    pub fn start(self: &Arc<Self>, id: BackupId) -> Result<(), Refused> {
+        let clock = &self.part.clock;
+        let until_ns = clock.monotonic_ns() + BUSY_NS_MAX;
+        loop {
+            match self.try_start(id) {
+                // An operator cannot foresee when the cluster makes its own first backup.
+                Err(Refused::Busy(_))
+                    if is_recovered(&self.view) == Some(true) && clock.monotonic_ns() < until_ns =>
+                {
+                    std::thread::sleep(LOOK_AGAIN);
+                }
+                started => return started,
+            }
+        }
+    }
+
+    /// Starts a backup without waiting for one that is in progress.
+    pub(super) fn try_start(self: &Arc<Self>, id: BackupId) -> Result<(), Refused> {
+        let turn = self.turn(format!("creating backup {id}"))?;
+        let (begun, told) = sync_channel(1);
+        let maker = Arc::clone(self);
+        let thread = background::spawn("backup-maker", move || {
+            let made = maker.make(id, &begun);
+            drop(turn);
+            if let Err(error) = made {
+                if !matches!(error, BackupError::Locked(_) | BackupError::Unusable(_)) {
+                    maker.monitor.note_failure(maker.part.clock.wall().ms(), error.to_string());
+                }
+                if matches!(error, BackupError::Locked(_)) {
+                    tracing::info!(backup = id.get(), "the backup was not started: {error}");
+                } else {
+                    tracing::error!(backup = id.get(), "the backup failed: {error}");
+                }
+                // Who asked hears of it, unless it was begun before.
+                let _ = begun.try_send(Err(error.into()));
+            }
+            maker.monitor.request_refresh();
+        });
+        thread.map_err(|error| Refused::Failed(format!("cannot start the backup thread: {error}")))?;
+        match told.recv_timeout(BEGIN_TIME_MAX) {
+            Ok(begun) => begun,
+            Err(RecvTimeoutError::Timeout) => Err(Refused::Failed(
+                "timed out waiting for the backup store; check the result later with `tidemill backup list`"
+                    .to_owned(),
+            )),
+            Err(RecvTimeoutError::Disconnected) => Err(Refused::Failed(
+                "the backup failed with an internal error; see the broker's log".to_owned(),
+            )),
+        }
+    }
+
+    fn make(&self, id: BackupId, told: &SyncSender<Result<(), Refused>>) -> Result<(), BackupError> {
+        let store = self.part.open_store()?;
+        self.check_owner(&store)?;
+        self.check_documents()?;
+        let creation = Creation::begin(&store, id, &self.who())?;
+        let covered_ms = self.part.clock.wall().ms() - CLOCK_DIFFERENCE_MS_MAX;
+        let cut = cut(&mut &*self).map_err(|reason| {
+            BackupError::Local(format!("cannot take a consistent cut of the partitions: {reason}"))
+        })?;
+        let nodes: Vec<u32> = self
+            .nodes()
+            .into_iter()
+            .filter(|node| cut.cuts.iter().any(|(leader, _)| leader == node))
+            .collect();
+        let made = self.take_all(id, &creation, &cut.cuts, &nodes).and_then(|()| {
+            let begun = self.describe(id, creation.nonce, &cut, covered_ms);
+            creation.describe(&begun)?;
+            // Who asked may be gone.
+            let _ = told.try_send(Ok(()));
+            self.wait_for_all(creation.nonce, &nodes)?;
+            creation.complete(&begun, self.part.clock.wall().ms())
+        });
+        match made {
+            Ok(done) => {
+                tracing::info!(
+                    backup = id.get(),
+                    bytes = done.bytes,
+                    sent_bytes = done.sent_bytes,
+                    "backup complete"
+                );
+                Ok(())
+            }
+            Err(error) => {
+                self.call_all(&nodes, &BackupRequest::Cancel { nonce: creation.nonce });
+                creation.fail(&error.to_string());
+                Err(error)
+            }
+        }
+    }
+
+    /// Has each leader take hold of its partitions, and begin to send them.
+    fn take_all(
+        &self,
+        id: BackupId,
+        creation: &Creation,
+        cuts: &Cuts,
+        nodes: &[u32],
+    ) -> Result<(), BackupError> {
+        for node in nodes {
+            let own: Vec<Cut> =
+                cuts.iter().filter(|(leader, _)| leader == node).map(|(_, cut)| *cut).collect();
+            let request = BackupRequest::Take { id, nonce: creation.nonce, cuts: own };
+            match self.call_all(&[*node], &request).pop() {
+                Some((_, Some(BackupResponse::Working))) => {}
+                Some((_, Some(BackupResponse::Failed(reason)))) => return Err(of_broker(*node, &reason)),
+                _ => return Err(of_broker(*node, "it is not responding")),
+            }
+        }
+        Ok(())
+    }
+
+    fn wait_for_all(&self, nonce: u64, nodes: &[u32]) -> Result<(), BackupError> {
+        let clock = &self.part.clock;
+        let mut left: Vec<(u32, u64)> = nodes.iter().map(|node| (*node, clock.monotonic_ns())).collect();
+        while !left.is_empty() {
+            std::thread::sleep(LOOK_AGAIN);
+            let asked: Vec<u32> = left.iter().map(|(node, _)| *node).collect();
+            for (node, reply) in self.call_all(&asked, &BackupRequest::Look { nonce }) {
+                let now_ns = clock.monotonic_ns();
+                let at = left.iter().position(|(other, _)| *other == node).expect("only these were asked");
+                match reply {
+                    Some(BackupResponse::Done) => drop(left.swap_remove(at)),
+                    Some(BackupResponse::Failed(reason)) => return Err(of_broker(node, &reason)),
+                    Some(_) => left[at].1 = now_ns,
+                    None if now_ns - left[at].1 >= SILENT_NS_MAX => {
+                        return Err(of_broker(node, "it stopped responding"));
+                    }
+                    None => {}
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn describe(&self, id: BackupId, nonce: u64, cut: &ClusterCut, covered_ms: i64) -> Begun {
+        let identity = self.part.directory.identity();
+        let ClusterCut { cuts, topics, placement } = cut;
+        let row = |row| serde_json::to_value(row).expect("plain data");
+        Begun {
+            format: tidemill_backup::FORMAT,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            id,
+            nonce,
+            began_ms: self.part.clock.wall().ms(),
+            covered_ms: Some(covered_ms),
+            cluster_id: self.view.cluster_id(),
+            lineage: Some(self.lineage()),
+            cluster_name: identity.cluster_name.clone(),
+            partition_count: identity.partitions,
+            replication_factor: identity.replication_factor,
+            founder_count: identity.cluster_size,
+            brokers: placement.brokers().to_vec(),
+            changes: placement.rows().map(row).collect(),
+            topics: topics.iter().map(kept_topic).collect(),
+            cuts: cuts.iter().map(|(_, cut)| *cut).collect(),
+        }
+    }
+
+    /// All backups of the store.
+    pub fn list(&self) -> Result<Vec<Overview>, Refused> {
+        Ok(tidemill_backup::list(&*self.part.open_store()?)?)
+    }
+
+    /// One of them.
+    pub fn find(&self, id: BackupId) -> Result<Option<Overview>, Refused> {
+        Ok(tidemill_backup::find(&*self.part.open_store()?, id)?)
+    }
+
+    /// Removes one; `false` when there is none.
+    pub fn delete(self: &Arc<Self>, id: BackupId) -> Result<bool, Refused> {
+        let _turn = self.turn(format!("deleting backup {id}"))?;
+        let existed = tidemill_backup::delete(&self.part.open_store()?, id, &self.who())?;
+        self.monitor.request_refresh();
+        Ok(existed)
+    }
+}
+
+fn of_broker(node: u32, what: &str) -> BackupError {
+    BackupError::Local(format!("broker {}: {what}", node - 1))
+}

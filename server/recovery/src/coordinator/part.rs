@@ -1,0 +1,213 @@
+//! What each broker does for a backup: it passes the steps of the cut to its shards, and sends partitions that it leads
+//! to the store.
+
+use std::sync::atomic::Ordering;
+use std::sync::mpsc::channel;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use tidemill_backup::{
+    BackupError, BackupId, Cut, Progress, Source, Store, begun, earlier_manifest, keep_partition,
+};
+use tidemill_cluster::ClusterView;
+use tidemill_cluster::cut::{CutStep, LeaderStatus};
+use tidemill_cluster::peer_rpc::PeerRpc;
+use tidemill_core::background;
+use tidemill_core::exit::{ExitCode, Fatal};
+use tidemill_core::io::{BackendChoice, Files, open_io};
+use tidemill_core::level::Level;
+use tidemill_core::time::Clock;
+use tidemill_directory::DataDirectory;
+use tidemill_journal::JournalHandle;
+use tidemill_shard::{OrderSender, ShardOrder};
+
+use super::HistoryBackup;
+use super::messages::{BackupRequest, BackupResponse};
+use crate::StoreSettings;
+use crate::documents::{MaybeDocuments, back_up};
+
+/// A shard that takes longer for a step has no part in the cut.
+const STEP_TIME_MAX: Duration = Duration::from_secs(1);
+/// The store shows a backup that was begun within this time.
+const BEGUN_NS_MAX: u64 = 60_000_000_000;
+const LOOK_AGAIN: Duration = Duration::from_millis(50);
+
+/// Returns the log of a local replica.
+pub type Journals = Box<dyn Fn(u32) -> Option<JournalHandle> + Send + Sync>;
+
+/// Partitions on their way to the store.
+struct Upload {
+    nonce: u64,
+    progress: Progress,
+    outcome: Mutex<Option<Result<(), String>>>,
+}
+
+/// This broker's part in backups.
+pub struct BrokerPart {
+    /// `None`: this broker has no store.
+    pub(super) settings: Option<StoreSettings>,
+    shards: Vec<OrderSender>,
+    files: Arc<dyn Files>,
+    pub(super) directory: Arc<DataDirectory>,
+    view: Arc<ClusterView>,
+    pub(super) journals: Journals,
+    pub(super) clock: Clock,
+    history: HistoryBackup,
+    documents: MaybeDocuments,
+    /// The latest one.
+    upload: Mutex<Option<Arc<Upload>>>,
+}
+
+impl BrokerPart {
+    /// # Errors
+    /// File I/O cannot be initialized.
+    pub fn new(
+        settings: Option<StoreSettings>,
+        shards: Vec<OrderSender>,
+        (directory, view): (Arc<DataDirectory>, Arc<ClusterView>),
+        journals: Journals,
+        history: HistoryBackup,
+        documents: MaybeDocuments,
+        clock: Clock,
+    ) -> Result<Self, Fatal> {
+        let (io, _) = open_io(BackendChoice::Portable, 1)
+            .map_err(|error| Fatal::new(ExitCode::Machine, format!("cannot initialize file I/O: {error}")))?;
+        let files = io.files();
+        Ok(Self {
+            settings,
+            shards,
+            files,
+            directory,
+            view,
+            journals,
+            clock,
+            history,
+            documents,
+            upload: Mutex::default(),
+        })
+    }
+
+    /// Opens the store.
+    pub(super) fn open_store(&self) -> Result<Arc<Store>, BackupError> {
+        let settings = self.settings.as_ref();
+        let settings = settings.ok_or_else(|| {
+            BackupError::Setting(
+                "no backup store is configured; start the broker with --backup-store".to_owned(),
+            )
+        });
+        settings?.open()
+    }
+
+    /// Starts to serve the requests of other brokers.
+    pub fn serve_peers(self: &Arc<Self>, rpc: &Arc<PeerRpc>) -> std::io::Result<()> {
+        let part = Arc::clone(self);
+        rpc.serve(1, move |request| Some(part.reply(request)))
+    }
+
+    pub(super) fn reply(self: &Arc<Self>, request: BackupRequest) -> BackupResponse {
+        match request {
+            BackupRequest::Step(step) => BackupResponse::Statuses(self.step(step)),
+            BackupRequest::Take { id, nonce, cuts } => match self.take(id, nonce, &cuts) {
+                Ok(()) => BackupResponse::Working,
+                Err(error) => BackupResponse::Failed(error.to_string()),
+            },
+            BackupRequest::Look { nonce } => self.look(nonce),
+            BackupRequest::Cancel { nonce } => {
+                if let Some(upload) = self.upload(nonce) {
+                    upload.progress.is_cancelled.store(true, Ordering::Relaxed);
+                }
+                BackupResponse::Done
+            }
+        }
+    }
+
+    fn step(&self, step: CutStep) -> Vec<LeaderStatus> {
+        let asked: Vec<_> = self
+            .shards
+            .iter()
+            .map(|shard| {
+                let (sender, receiver) = channel();
+                shard.send(ShardOrder::Cut(step, sender)).map(|()| receiver)
+            })
+            .collect();
+        let answered =
+            asked.into_iter().flatten().filter_map(|receiver| receiver.recv_timeout(STEP_TIME_MAX).ok());
+        let statuses: Vec<LeaderStatus> = answered.flatten().collect();
+        if let CutStep::Hold(number) = step {
+            self.history.prepare(number, statuses.iter().map(|status| status.partition));
+        }
+        statuses
+    }
+
+    fn upload(&self, nonce: u64) -> Option<Arc<Upload>> {
+        let upload = self.upload.lock().unwrap_or_else(PoisonError::into_inner);
+        upload.clone().filter(|upload| upload.nonce == nonce)
+    }
+
+    fn look(&self, nonce: u64) -> BackupResponse {
+        let Some(upload) = self.upload(nonce) else {
+            return BackupResponse::Failed("the broker restarted during the backup".to_owned());
+        };
+        let outcome = upload.outcome.lock().unwrap_or_else(PoisonError::into_inner);
+        match &*outcome {
+            None => BackupResponse::Working,
+            Some(Ok(())) => BackupResponse::Done,
+            Some(Err(reason)) => BackupResponse::Failed(reason.clone()),
+        }
+    }
+
+    /// Takes hold of what is needed, then sends it on a thread.
+    fn take(self: &Arc<Self>, id: BackupId, nonce: u64, cuts: &[Cut]) -> Result<(), BackupError> {
+        let sources: Vec<Source> = cuts.iter().map(|cut| self.source(*cut)).collect::<Result<_, _>>()?;
+        let upload = Arc::new(Upload { nonce, progress: Progress::default(), outcome: Mutex::default() });
+        let before = self.upload.lock().unwrap_or_else(PoisonError::into_inner).replace(Arc::clone(&upload));
+        if let Some(before) = before {
+            before.progress.is_cancelled.store(true, Ordering::Relaxed);
+        }
+        let part = Arc::clone(self);
+        let thread = background::spawn("backup", move || {
+            let sent = part.send(id, &upload, sources).map_err(|error| error.to_string());
+            *upload.outcome.lock().unwrap_or_else(PoisonError::into_inner) = Some(sent);
+        });
+        thread
+            .map(drop)
+            .map_err(|error| BackupError::Local(format!("cannot start the backup thread: {error}")))
+    }
+
+    fn source(&self, cut: Cut) -> Result<Source, BackupError> {
+        let partition = cut.partition;
+        let journal = (self.journals)(partition);
+        let journal = journal.ok_or_else(|| {
+            BackupError::Local(format!("partition {partition} has moved to another broker"))
+        })?;
+        let snapshots = self.directory.partition_path(partition).join("snapshots");
+        Source::open(Arc::clone(&self.files), &snapshots, journal, self.view.cluster_id(), cut)
+    }
+
+    fn send(&self, id: BackupId, upload: &Upload, mut sources: Vec<Source>) -> Result<(), BackupError> {
+        let copies =
+            sources.iter_mut().map(|source| self.history.take(source)).collect::<Result<Vec<_>, _>>()?;
+        let store = self.open_store()?;
+        let until_ns = self.clock.monotonic_ns() + BEGUN_NS_MAX;
+        // It is written down while the partitions are held here already.
+        while let Err(error) = begun(&store, id, upload.nonce) {
+            if self.clock.monotonic_ns() >= until_ns || upload.progress.is_cancelled.load(Ordering::Relaxed) {
+                return Err(error);
+            }
+            std::thread::sleep(LOOK_AGAIN);
+        }
+        for (source, copy) in sources.into_iter().zip(copies) {
+            let earlier = earlier_manifest(&store, source.partition());
+            let mut manifest = tidemill_backup::upload(&store, &source, earlier.as_ref(), &upload.progress)?;
+            drop(source);
+            self.history.upload(&mut manifest, copy, (&store, earlier.as_ref()), &upload.progress)?;
+            // Release 0.2 would delete their chunks, but no document is accepted until the upgrade is finished.
+            if manifest.holds_documents() && self.view.level().get() >= Level::RELEASE_0_3 {
+                let (store, now_ms) = ((&*store, earlier.as_ref()), self.clock.wall().ms());
+                back_up(&self.documents, &mut manifest, store, now_ms, &upload.progress)?;
+            }
+            keep_partition(&store, id, &manifest)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,60 @@
+//! Adds documents to backups, and restores them.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use tidemill_backup::{BackupError, Location, Moment, PartitionManifest, Progress, Store};
+use tidemill_cluster::Lineage;
+use tidemill_documents::{DocumentError, DocumentStore, Documents, Import};
+
+/// The directory of the default store, within the data directory.
+pub const LOCAL_STORE: &str = "documents";
+
+/// A broker's documents, or the reason why it has none.
+pub type MaybeDocuments = Result<Arc<Documents>, String>;
+
+/// The store of a standalone broker that has no `--document-store`. The data directory must exist.
+pub fn default_location(data_dir: &Path) -> Result<Location, String> {
+    let path = data_dir.canonicalize().map_err(|error| format!("{}: {error}", data_dir.display()))?;
+    Ok(Location::Folder(path.join(LOCAL_STORE)))
+}
+
+fn failed(error: DocumentError) -> BackupError {
+    BackupError::Local(error.to_string())
+}
+
+/// Adds all documents to a manifest. It runs after the cut, so it includes every document that the backed-up state refers
+/// to, unless that was deleted meanwhile.
+pub(crate) fn back_up(
+    documents: &MaybeDocuments,
+    manifest: &mut PartitionManifest,
+    store: (&Store, Option<&PartitionManifest>),
+    now_ms: i64,
+    progress: &Progress,
+) -> Result<(), BackupError> {
+    let Ok(documents) = documents else { return Ok(()) };
+    let documents = documents.store().map_err(failed)?;
+    for groups in documents.groups(now_ms) {
+        for group in groups.map_err(failed)? {
+            let records = documents.records(&group).map(|record| record.map_err(failed));
+            manifest.add_documents(store, (&group.name, group.fingerprint), records, progress)?;
+        }
+    }
+    Ok(())
+}
+
+/// Writes the documents of a backup to `target`, and returns their number.
+pub(crate) fn restore(
+    (store, moment): (&Store, &Moment),
+    target: &Location,
+    progress: &Progress,
+) -> Result<u64, BackupError> {
+    let mut import = Import::new(DocumentStore::open(target).map_err(failed)?);
+    moment.read_documents(store, &mut |bytes| import.push(bytes).map_err(failed), progress)?;
+    import.finish().map_err(failed)
+}
+
+/// Fails if a shared store belongs to a cluster that is unrelated to the restored one.
+pub(crate) fn claim(target: &Location, lineage: &Lineage) -> Result<(), String> {
+    DocumentStore::open(target).and_then(|store| store.claim(lineage)).map_err(|error| error.to_string())
+}

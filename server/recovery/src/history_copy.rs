@@ -1,0 +1,281 @@
+//! Copies the history of a partition from another broker, over the peer RPC.
+
+use std::collections::HashMap;
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde::{Deserialize, Serialize};
+use tidemill_cluster::peer_rpc::{CallError, PeerRequest, PeerRpc, ServiceId};
+use tidemill_cluster::{BrokerId, ClusterView};
+use tidemill_core::level::Level;
+use tidemill_core::task::{Next, Task};
+use tidemill_core::time::Clock;
+use tidemill_directory::HISTORY;
+use tidemill_history::{Cluster, Export, History, HistoryFile, Replica, Status};
+use tidemill_search::limits::SEARCH_WAIT_MAX;
+use tidemill_sinks::{OpenSink, Sinks};
+
+/// The size of one response's data. Raft's messages share the connection.
+const CHUNK_BYTES: u64 = 256 << 10;
+const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
+/// The first chunk of a file waits until the whole file has been copied.
+const READ_TIMEOUT: Duration = Duration::from_secs(120);
+/// Copies that a broker serves at a time, and the time after which it drops an abandoned one.
+const SESSIONS_MAX: usize = 4;
+const SESSION_IDLE_NS: u64 = 30_000_000_000;
+/// A copy blocks a thread while a file is prepared, and status requests must not wait for that.
+const THREAD_COUNT: usize = SESSIONS_MAX + 1;
+const CLEANUP_INTERVAL: Duration = Duration::from_secs(10);
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum Request {
+    Status { partition: u32 },
+    Open { partition: u32 },
+    Read { session: u64, name: String, offset: u64 },
+    Close { session: u64 },
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum Response {
+    Status(Option<Status>),
+    Opened {
+        session: u64,
+        files: Vec<HistoryFile>,
+    },
+    /// Base64; empty at the end of the file.
+    Chunk(String),
+    Closed,
+    Failed(String),
+}
+
+impl PeerRequest for Request {
+    const SERVICE: ServiceId = ServiceId::HistoryCopy;
+    type Response = Response;
+}
+
+/// The cluster, as the history sees it.
+#[derive(Clone)]
+pub struct HistoryPeers {
+    /// The brokers and their replicas.
+    pub view: Arc<ClusterView>,
+    /// `None` for a standalone broker.
+    pub rpc: Option<Arc<PeerRpc>>,
+}
+
+impl HistoryPeers {
+    fn replica(&self, broker: BrokerId, partition: u32) -> Option<PeerReplica> {
+        let is_available = broker != self.view.broker_id() && self.view.is_reachable_broker(broker.node());
+        Some(PeerReplica {
+            rpc: self.rpc.clone().filter(|_| is_available)?,
+            broker,
+            partition,
+            session: None,
+        })
+    }
+}
+
+impl Cluster for HistoryPeers {
+    fn tenant(&self, partition: u32) -> Option<String> {
+        let topics = self.view.topic_directory().topics();
+        topics
+            .iter()
+            .find(|topic| topic.contains(partition) && !topic.tenant.is_empty())
+            .map(|topic| topic.tenant.clone())
+    }
+
+    /// A broker from which the partition has moved may have the only copy, so all peers count, also removed ones.
+    fn replicas(&self, partition: u32) -> Vec<Box<dyn Replica>> {
+        let brokers = self.view.peers().into_iter().map(|peer| BrokerId::of_node(peer.member.node));
+        let replicas = brokers.filter_map(|broker| self.replica(broker, partition));
+        replicas.map(|replica| Box::new(replica) as _).collect()
+    }
+
+    fn is_upgrade_finished(&self) -> bool {
+        self.view.level().get() >= Level::RELEASE_0_3
+    }
+}
+
+struct PeerReplica {
+    rpc: Arc<PeerRpc>,
+    broker: BrokerId,
+    partition: u32,
+    session: Option<u64>,
+}
+
+impl PeerReplica {
+    fn call(&self, request: &Request, timeout: Duration) -> io::Result<Response> {
+        match self.rpc.call(self.broker, request).wait(timeout).map_err(io::Error::other)? {
+            Response::Failed(reason) => Err(io::Error::other(reason)),
+            response => Ok(response),
+        }
+    }
+}
+
+fn unexpected() -> io::Error {
+    io::Error::other("the response does not match the request")
+}
+
+impl std::fmt::Display for PeerReplica {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(formatter, "broker {}", self.broker)
+    }
+}
+
+impl Replica for PeerReplica {
+    fn status(&self) -> io::Result<Option<Status>> {
+        let request = Request::Status { partition: self.partition };
+        match self.rpc.call(self.broker, &request).wait(STATUS_TIMEOUT) {
+            Ok(Response::Status(status)) => Ok(status),
+            Ok(Response::Failed(reason)) => Err(io::Error::other(reason)),
+            Ok(_) => Err(unexpected()),
+            // It runs without a history.
+            Err(CallError::Refused) => Ok(None),
+            Err(error) => Err(io::Error::other(error)),
+        }
+    }
+
+    fn open(&mut self) -> io::Result<Vec<HistoryFile>> {
+        let response = self.call(&Request::Open { partition: self.partition }, READ_TIMEOUT)?;
+        let Response::Opened { session, files } = response else { return Err(unexpected()) };
+        self.session = Some(session);
+        Ok(files)
+    }
+
+    fn read(&mut self, name: &str, out: &mut dyn Write) -> io::Result<()> {
+        let (session, mut offset) = (self.session.expect("the copy is open"), 0);
+        loop {
+            let timeout = if offset == 0 { READ_TIMEOUT } else { 4 * STATUS_TIMEOUT };
+            let response = self.call(&Request::Read { session, name: name.to_owned(), offset }, timeout)?;
+            let Response::Chunk(chunk) = response else { return Err(unexpected()) };
+            let bytes = STANDARD.decode(chunk).map_err(io::Error::other)?;
+            if bytes.is_empty() {
+                return Ok(());
+            }
+            out.write_all(&bytes)?;
+            offset += bytes.len() as u64;
+        }
+    }
+}
+
+impl Drop for PeerReplica {
+    fn drop(&mut self) {
+        if let Some(session) = self.session {
+            drop(self.rpc.call(self.broker, &Request::Close { session }));
+        }
+    }
+}
+
+/// A copy that a peer reads.
+struct Session {
+    export: Export,
+    file: Option<File>,
+    used_ns: u64,
+}
+
+struct Server {
+    history: History,
+    sinks: Sinks,
+    peers: HistoryPeers,
+    clock: Clock,
+    /// A session is taken out while it is read.
+    sessions: Mutex<HashMap<u64, Session>>,
+}
+
+/// Serves copies to peers, and removes the history of partitions that have moved away.
+pub fn serve_copies(history: History, sinks: Sinks, peers: HistoryPeers, clock: Clock) -> io::Result<()> {
+    let Some(rpc) = peers.rpc.clone() else { return Ok(()) };
+    let server = Arc::new(Server { history, sinks, peers, clock, sessions: Mutex::default() });
+    Task::start_for("history-cleanup", &server, |server| {
+        server.clean_up();
+        Next::After(CLEANUP_INTERVAL)
+    })?;
+    rpc.serve(THREAD_COUNT, move |request| {
+        Some(server.respond(request).unwrap_or_else(|error| Response::Failed(error.to_string())))
+    })
+}
+
+impl Server {
+    fn sessions(&self) -> MutexGuard<'_, HashMap<u64, Session>> {
+        self.sessions.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn status(&self, partition: u32) -> io::Result<Option<Status>> {
+        Ok(self.history.export(partition)?.map(|export| export.status))
+    }
+
+    fn respond(&self, request: Request) -> io::Result<Response> {
+        match request {
+            Request::Status { partition } => {
+                self.sinks.catch_up(HISTORY, &[partition], SEARCH_WAIT_MAX);
+                self.status(partition).map(Response::Status)
+            }
+            Request::Open { .. } if self.sessions().len() >= SESSIONS_MAX => {
+                Err(io::Error::other("the broker is already sending the maximum number of history copies"))
+            }
+            Request::Open { partition } => {
+                let export = self
+                    .history
+                    .export(partition)?
+                    .ok_or_else(|| io::Error::other("the broker has no history for this partition"))?;
+                let (files, now_ns) = (export.files()?, self.clock.monotonic_ns());
+                let session = now_ns ^ u64::from(partition).reverse_bits();
+                self.sessions().insert(session, Session { export, file: None, used_ns: now_ns });
+                Ok(Response::Opened { session, files })
+            }
+            Request::Read { session: id, name, offset } => {
+                let mut session =
+                    self.sessions().remove(&id).ok_or_else(|| io::Error::other("the copy has expired"))?;
+                let mut file = session
+                    .file
+                    .take()
+                    .filter(|_| offset > 0)
+                    .map_or_else(|| session.export.read(&name), Ok)?;
+                let mut bytes = Vec::new();
+                file.seek(SeekFrom::Start(offset))?;
+                (&file).take(CHUNK_BYTES).read_to_end(&mut bytes)?;
+                self.sessions()
+                    .insert(id, Session { file: Some(file), used_ns: self.clock.monotonic_ns(), ..session });
+                Ok(Response::Chunk(STANDARD.encode(bytes)))
+            }
+            Request::Close { session } => {
+                self.sessions().remove(&session);
+                Ok(Response::Closed)
+            }
+        }
+    }
+
+    fn clean_up(&self) {
+        let now_ns = self.clock.monotonic_ns();
+        self.sessions().retain(|_, session| now_ns.saturating_sub(session.used_ns) < SESSION_IDLE_NS);
+        let map = self.peers.view.map();
+        let has_moved = |partition: &u32| {
+            map.contains(*partition) && !map.is_held(*partition) && !self.sinks.follows(*partition)
+        };
+        for partition in self.history.stored_partitions().into_iter().filter(has_moved) {
+            let Ok(Some(own)) = self.status(partition) else { continue };
+            let has_all = |broker: &u32| {
+                let other = self
+                    .peers
+                    .replica(BrokerId(*broker), partition)
+                    .and_then(|replica| replica.status().ok()?);
+                other
+                    .is_some_and(|other| other.place.index >= own.place.index && other.gap_end <= own.gap_end)
+            };
+            if map.members(partition).iter().all(has_all) && has_moved(&partition) {
+                match self.history.remove(partition) {
+                    Ok(()) => tracing::info!(partition, "removed the history of a partition that has moved"),
+                    Err(error) => tracing::warn!(
+                        partition,
+                        "cannot remove the history of a partition that has moved: {error}"
+                    ),
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,479 @@
+//! Makes the data directory of a broker from a backup, for a new cluster.
+//!
+//! One broker gets the data of each partition: its first member, the *seed*. It starts the group when all other members
+//! have confirmed that they are unused, in a new generation of terms and after a gap in the keys
+//! (`server/partition/src/membership/seed.rs`). The others know that they have to join it, so they never bootstrap the
+//! partition.
+//!
+//! `tidemill-restore-unfinished` is in the directory until all is there. No broker starts with it, and the next try begins
+//! anew.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use tidemill_backup::standby::Layout;
+use tidemill_backup::{
+    BackupId, Begun, KeptTopic, Location, Moment, Progress, Store, Verified, Wanted, join_copy, restore_token,
+};
+use tidemill_cluster::founding::FoundingRecord;
+use tidemill_cluster::{
+    ClusterRow, Lineage, PartitionMap, Policy, ReplicaPlacement, Topic, cluster_file, topics_file,
+};
+use tidemill_core::level::Level;
+use tidemill_directory::{
+    DataDirectory, HistoryChoice, Identity, RESTORING, STANDBY, Survivor, make_durable, store_mode,
+};
+use tidemill_journal::checksum;
+use tidemill_record::value::{ClusterValue, TopicValue, Value};
+use tidemill_record::{RecordView, ValueType};
+
+use crate::coordinator::restore_history;
+use crate::{StoreSettings, documents};
+
+/// The maximum number of partitions that are restored at the same time.
+const THREAD_COUNT_MAX: usize = 8;
+
+/// What is to be restored, and for whom.
+#[derive(Clone, Debug)]
+pub struct Restore {
+    /// Where the backup is.
+    pub store: StoreSettings,
+    /// Which state.
+    pub wanted: Wanted,
+    /// Which of several clusters that get this state; as the store has noted it unless said otherwise.
+    pub copy: Option<u32>,
+    /// The directory to be made.
+    pub data_dir: PathBuf,
+    /// The broker's number in the new cluster.
+    pub node_id: u32,
+    /// Brokers of the new cluster; as many as founded the old one unless said otherwise.
+    pub cluster_size: Option<u32>,
+    /// Copies of each partition of the default topic; as many as before, or as there are brokers.
+    pub replication_factor: Option<u32>,
+    /// The new cluster's name; the old one's unless said otherwise.
+    pub cluster_name: Option<String>,
+    /// The new cluster's document store; `None` for the data directory of a standalone broker.
+    pub document_store: Option<Location>,
+}
+
+/// What was restored.
+#[derive(Clone, Debug)]
+pub struct Restored {
+    /// The new cluster, as its brokers are to be started.
+    pub identity: Identity,
+    /// The backup that it comes from.
+    pub backup: BackupId,
+    /// The moment whose state it is, epoch ms; `None` for that of the backup.
+    pub time_ms: Option<i64>,
+    /// Which of several clusters with this state it is; 0 for a broker alone.
+    pub copy: u32,
+    /// The number of brokers of the new cluster.
+    pub broker_count: usize,
+    /// Partitions whose data this broker has.
+    pub with_data: Vec<u32>,
+    /// Partitions that it gets from the others.
+    pub without_data: Vec<u32>,
+    /// The topics besides the default one, and added ranges. Their replication factors are part of the restored state.
+    pub topics: Vec<Topic>,
+    /// The number of documents that this broker restored, and their store.
+    pub documents: Option<(u64, Location)>,
+    /// Corruption in the store that was worked around.
+    pub warnings: Vec<String>,
+}
+
+fn told<'a>(path: &'a Path) -> impl Fn(io::Error) -> String + 'a {
+    move |error| format!("{}: {error}", path.display())
+}
+
+/// The entries of a data directory, except for a standby's mirror and the `lost+found` of a file system's root.
+fn contents(path: &Path) -> Result<Vec<PathBuf>, String> {
+    let names = fs::read_dir(path)
+        .and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>());
+    let is_data = |name: &PathBuf| !name.ends_with("lost+found") && !name.ends_with(STANDBY);
+    Ok(names.map_err(told(path))?.into_iter().filter(is_data).collect())
+}
+
+/// Fails if a directory has data that a restore would overwrite.
+pub fn require_empty(path: &Path) -> Result<(), String> {
+    let Some(name) = contents(path)?.into_iter().next() else { return Ok(()) };
+    let name = name.file_name().unwrap_or_default().to_string_lossy();
+    Err(format!("the data directory {} is not empty (it contains {name})", path.display()))
+}
+
+/// Makes sure that nothing is lost: the directory is new, empty, or was left by a restore that did not finish. Gives the
+/// number by which the store knows this restore, also after an interruption.
+fn take_empty(path: &Path) -> Result<u64, String> {
+    make_durable(path).map_err(told(path))?;
+    let marker = path.join(RESTORING);
+    let names = contents(path)?;
+    if !marker.exists() {
+        require_empty(path).map_err(|reason| format!("{reason}; restore into an empty directory"))?;
+    }
+    // A kill may have left it without its number. Then nothing else is there.
+    let known = fs::read_to_string(&marker).ok().and_then(|text| text.trim().parse().ok());
+    let token = match known {
+        Some(token) => token,
+        None => {
+            let token = restore_token().map_err(|error| error.to_string())?;
+            let written = File::create(&marker).and_then(|mut file| {
+                file.write_all(token.to_string().as_bytes())?;
+                file.sync_all()
+            });
+            written.map_err(told(&marker))?;
+            File::open(path).and_then(|directory| directory.sync_all()).map_err(told(path))?;
+            token
+        }
+    };
+    for name in names.iter().filter(|name| **name != marker) {
+        let removed = if name.is_dir() { fs::remove_dir_all(name) } else { fs::remove_file(name) };
+        removed.map_err(told(name))?;
+    }
+    Ok(token)
+}
+
+impl Restore {
+    /// The new cluster, but for its id.
+    fn identity(&self, begun: &Begun) -> Result<Identity, String> {
+        let cluster_size = self.cluster_size.unwrap_or(begun.founder_count);
+        let kept = begun.replication_factor.min(cluster_size);
+        let cluster_name = self.cluster_name.clone().unwrap_or_else(|| begun.cluster_name.clone());
+        if !begun.changes.is_empty() && cluster_size != begun.founder_count {
+            return Err(format!(
+                "brokers were added or removed after the cluster was created; restore it with --cluster-size {} and \
+                 brokers {:?}, then resize it once it is running",
+                begun.founder_count, begun.brokers
+            ));
+        }
+        let identity = Identity {
+            // This release restores all brokers of the new cluster.
+            level: Level::LATEST,
+            cluster_id: 0,
+            partitions: begun.partition_count,
+            node_id: self.node_id,
+            cluster_size,
+            replication_factor: self.replication_factor.unwrap_or(kept),
+            cluster_name: if cluster_size > 1 && cluster_name.is_empty() {
+                "tidemill".to_owned()
+            } else {
+                cluster_name
+            },
+            joined: !begun.changes.is_empty() && self.node_id >= cluster_size,
+            restored: true,
+            promoted: false,
+            founding: None,
+        };
+        identity.check().map_err(|error| error.to_string())?;
+        // After a change, the backup's own placement applies.
+        match begun.topics.iter().find(|topic| {
+            begun.changes.is_empty() && !topic.is_deleted() && topic.replication_factor > cluster_size
+        }) {
+            Some(range) if range.extends.is_some() => Err(format!(
+                "partitions with replication factor {} were added to topic {}; the new cluster needs at least that many \
+                 brokers",
+                range.replication_factor, range.name
+            )),
+            Some(topic) => Err(format!(
+                "topic {} has replication factor {}; the new cluster needs at least that many brokers",
+                topic.name, topic.replication_factor
+            )),
+            None => Ok(identity),
+        }
+    }
+
+    /// Gives the new cluster its id: the same for all brokers that are restored for it, and for nobody else. Gives the
+    /// number of the copy.
+    fn name(
+        &self,
+        identity: &mut Identity,
+        (store, moment): (&Store, &Moment),
+        token: u64,
+    ) -> Result<u32, String> {
+        if identity.cluster_size == 1 && moment.begun.changes.is_empty() {
+            identity.cluster_id = token;
+            return Ok(0);
+        }
+        let (name, size, begun) = (&identity.cluster_name, identity.cluster_size, &moment.begun);
+        let time_ms = moment.time_ms().unwrap_or_default();
+        let named = format!("{name}\n{}\n{size}\n{time_ms}", begun.nonce);
+        let cluster = checksum(named.as_bytes());
+        let copy = match self.copy {
+            Some(copy) => copy,
+            None => join_copy(store, begun.id, cluster, identity.node_id, token).map_err(|error| {
+                format!(
+                    "{error}; if the store is read-only, pass --copy N, using the same number for all brokers and a \
+                     different number for each restored cluster"
+                )
+            })?,
+        };
+        identity.cluster_id = checksum(format!("{named}\n{copy}").as_bytes());
+        Ok(copy)
+    }
+
+    /// Restores the data directory.
+    ///
+    /// # Errors
+    /// The directory has data, the backup cannot be used, or the disk fails.
+    pub fn run(&self, progress: &Progress) -> Result<Restored, String> {
+        if self.data_dir.join(STANDBY).exists() {
+            let path = self.data_dir.display();
+            return Err(format!(
+                "{path} is not empty (it belongs to a standby); restore into an empty directory"
+            ));
+        }
+        let store = self.store.open().map_err(|error| error.to_string())?;
+        let mut moment = Moment::find(&store, self.wanted).map_err(|error| error.to_string())?;
+        self.prepare(&store, &mut moment, progress)?;
+        self.write_directory(&store, moment, None, progress)
+    }
+
+    /// Adds the catalog's changes since the backup to a moment, and checks that this broker can be restored to it.
+    pub(super) fn prepare(
+        &self,
+        store: &Store,
+        moment: &mut Moment,
+        progress: &Progress,
+    ) -> Result<Layout, String> {
+        learn_changes(store, moment, progress)?;
+        let begun = &moment.begun;
+        let identity = self.identity(begun)?;
+        let has_documents = moment.has_documents(store).map_err(|error| error.to_string())?;
+        let has_peers = identity.cluster_size > 1 || !begun.changes.is_empty();
+        if has_documents && has_peers && self.document_store.is_none() {
+            return Err(
+                "the backup contains documents; specify the new cluster's store with --document-store"
+                    .to_owned(),
+            );
+        }
+        layout(&identity, begun)
+    }
+
+    /// Writes the data directory for a moment that was prepared. A standby passes the store that it has followed.
+    pub(super) fn write_directory(
+        &self,
+        store: &Store,
+        moment: Moment,
+        standby_of: Option<String>,
+        progress: &Progress,
+    ) -> Result<Restored, String> {
+        let (path, begun) = (&self.data_dir, &moment.begun);
+        let mut identity = self.identity(begun)?;
+        let has_documents = moment.has_documents(store).map_err(|error| error.to_string())?;
+        let token = take_empty(path)?;
+        let copy = self.name(&mut identity, (store, &moment), token)?;
+        let lineage = begun.lineage().child(identity.cluster_id, begun.id.get(), standby_of);
+        identity.founding =
+            Some(FoundingRecord { lineage: Some(lineage.clone()), ..FoundingRecord::default() });
+        if !begun.changes.is_empty() {
+            cluster_file::save(path, &placement(begun)?).map_err(told(path))?;
+        }
+        let topics: Vec<Topic> = begun.topics.iter().map(topic).collect();
+        topics_file::save(path, &topics).map_err(told(path))?;
+        let directory = DataDirectory::create(path, &identity).map_err(|error| error.to_string())?;
+        if directory.topics() != topics {
+            return Err(format!("the topics of backup {} are inconsistent", begun.id));
+        }
+        let (with_data, without_data) = self.write(directory, store, &moment, progress)?;
+        // One broker restores them for the whole cluster.
+        let restores_documents = has_documents && with_data.contains(&1);
+        let documents = restores_documents
+            .then(|| self.write_documents((store, &moment), &lineage, progress))
+            .transpose()?;
+        store_mode(path, HistoryChoice::Full).map_err(told(path))?;
+        let marker = path.join(RESTORING);
+        fs::remove_file(&marker).map_err(told(&marker))?;
+        File::open(path).and_then(|directory| directory.sync_all()).map_err(told(path))?;
+        let (backup, time_ms) = (begun.id, moment.time_ms());
+        let broker_count = layout(&identity, begun)?.brokers.len();
+        let warnings = moment.warnings;
+        Ok(Restored {
+            identity,
+            backup,
+            time_ms,
+            copy,
+            broker_count,
+            with_data,
+            without_data,
+            topics: topics.into_iter().filter(|range| !range.is_deleted()).collect(),
+            documents,
+            warnings,
+        })
+    }
+
+    fn write_documents(
+        &self,
+        (store, moment): (&Store, &Moment),
+        lineage: &Lineage,
+        progress: &Progress,
+    ) -> Result<(u64, Location), String> {
+        self.document_store.iter().try_for_each(|target| documents::claim(target, lineage))?;
+        let target =
+            self.document_store.clone().map_or_else(|| documents::default_location(&self.data_dir), Ok)?;
+        let count = documents::restore((store, moment), &target, progress);
+        Ok((count.map_err(|error| format!("cannot restore the documents to {target}: {error}"))?, target))
+    }
+
+    fn write(
+        &self,
+        directory: DataDirectory,
+        store: &Store,
+        moment: &Moment,
+        progress: &Progress,
+    ) -> Result<(Vec<u32>, Vec<u32>), String> {
+        let held = directory.hosted();
+        let survivor = Survivor::of(Arc::new(directory))?;
+        let (mut with_data, mut without_data) = (Vec::new(), Vec::new());
+        for (partition, members) in survivor.partitions() {
+            if !held.contains(&partition) {
+                continue;
+            }
+            if members.first() != Some(&self.node_id) {
+                survivor.order_rejoin(partition)?;
+                without_data.push(partition);
+                continue;
+            }
+            with_data.push(partition);
+        }
+        in_parallel(&with_data, |partition| {
+            let directory = survivor.directory();
+            let (place, cluster_id) = (directory.partition_path(partition), directory.identity().cluster_id);
+            moment
+                .restore_partition(store, partition, &place, cluster_id, progress)
+                .map_err(|error| error.to_string())?;
+            restore_history((store, moment), partition, &self.data_dir, progress)?;
+            survivor.order_restored(partition)
+        })?;
+        Ok((with_data, without_data))
+    }
+}
+
+/// Checks that [`Restore::run`] would succeed for a backup with default options, without writing anything.
+///
+/// # Errors
+/// The reason why the backup or its archived log cannot be restored.
+pub fn verify_backup(settings: StoreSettings, id: BackupId, progress: &Progress) -> Result<Verified, String> {
+    let store = settings.open().map_err(|error| error.to_string())?;
+    let restore = Restore {
+        store: settings,
+        wanted: Wanted::Backup(id),
+        copy: None,
+        data_dir: PathBuf::new(),
+        node_id: 0,
+        cluster_size: None,
+        replication_factor: None,
+        cluster_name: None,
+        document_store: None,
+    };
+    let plan = |moment: &mut Moment| {
+        learn_changes(&store, moment, progress)?;
+        restore.identity(&moment.begun)?;
+        placement(&moment.begun).map(drop)
+    };
+    tidemill_backup::verify(&store, id, plan, progress).map_err(|error| error.to_string())
+}
+
+/// Applies the changes of topics and brokers between the backup and the moment.
+fn learn_changes(store: &Store, moment: &mut Moment, progress: &Progress) -> Result<(), String> {
+    let (mut topics, mut changes) = (Vec::new(), Vec::new());
+    let mut learn = |record: &RecordView<'_>| match record.header.value_type {
+        ValueType::Topic => {
+            let topic = TopicValue::take(record.body).ok();
+            topics.extend(topic.and_then(|topic| Topic::of_record(&topic)).map(|topic| kept_topic(&topic)));
+        }
+        ValueType::Cluster => {
+            let row = ClusterValue::take(record.body).ok().and_then(|row| ClusterRow::of_record(&row));
+            changes.extend(row.map(|row| serde_json::to_value(row).expect("plain data")));
+        }
+        _ => {}
+    };
+    moment.catalog_records(store, &mut learn, progress).map_err(|error| error.to_string())?;
+    for range in topics {
+        match moment.begun.topics.iter_mut().find(|known| known.first_partition == range.first_partition) {
+            Some(known) => known.stage = range.stage,
+            None => moment.begun.topics.push(range),
+        }
+    }
+    moment.begun.changes.extend(changes);
+    Ok(())
+}
+
+/// The brokers and partitions of the restored cluster.
+fn layout(identity: &Identity, begun: &Begun) -> Result<Layout, String> {
+    let is_original = begun.changes.is_empty();
+    let placement =
+        if is_original { ReplicaPlacement::founded_by(identity.cluster_size) } else { placement(begun)? };
+    let map = PartitionMap::with_placement(identity.distribution(), placement.clone(), identity.node_id, 1);
+    begun.topics.iter().for_each(|kept| map.add(&topic(kept)));
+    // A broker that is being removed is still needed for the partitions that have not moved yet.
+    let mut brokers: Vec<u32> = map.partitions().flat_map(|partition| map.members(partition)).collect();
+    brokers.extend(placement.brokers());
+    brokers.sort_unstable();
+    brokers.dedup();
+    Ok(Layout {
+        cluster_name: identity.cluster_name.clone(),
+        brokers,
+        replication_factor: identity.replication_factor,
+        partition_count: map.partitions().count() as u32,
+    })
+}
+
+/// Calls `work` for each partition on several threads. After a failure, no more partitions are started.
+fn in_parallel(partitions: &[u32], work: impl Fn(u32) -> Result<(), String> + Sync) -> Result<(), String> {
+    let (next, core_count) =
+        (AtomicUsize::new(0), std::thread::available_parallelism().map_or(1, usize::from));
+    let run = || {
+        while let Some(partition) = partitions.get(next.fetch_add(1, Ordering::Relaxed)) {
+            work(*partition).inspect_err(|_| next.store(partitions.len(), Ordering::Relaxed))?;
+        }
+        Ok(())
+    };
+    std::thread::scope(|scope| {
+        // This thread does the work of those that cannot be started.
+        let spawn = |_| std::thread::Builder::new().name("restore".to_owned()).spawn_scoped(scope, run).ok();
+        let threads: Vec<_> =
+            (1..partitions.len().min(core_count).min(THREAD_COUNT_MAX)).filter_map(spawn).collect();
+        run()?;
+        threads
+            .into_iter()
+            .try_for_each(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+    })
+}
+
+fn placement(begun: &Begun) -> Result<ReplicaPlacement, String> {
+    let mut placement = ReplicaPlacement::founded_by(begun.founder_count);
+    let rows = begun.changes.iter().map(|row| serde_json::from_value::<ClusterRow>(row.clone()));
+    let rows: Vec<ClusterRow> =
+        rows.collect::<Result<_, _>>().map_err(|error| format!("the backup's brokers: {error}"))?;
+    placement.learn(rows);
+    Ok(placement)
+}
+
+/// A topic as backups keep it.
+pub(crate) fn kept_topic(topic: &Topic) -> KeptTopic {
+    KeptTopic {
+        name: topic.name.clone(),
+        first_partition: topic.first_partition,
+        partition_count: topic.partition_count,
+        replication_factor: topic.replication_factor,
+        tenant: topic.tenant.clone(),
+        placement: topic.placement.map_or("", Policy::name).to_owned(),
+        extends: topic.extends,
+        stage: topic.stage,
+    }
+}
+
+fn topic(kept: &KeptTopic) -> Topic {
+    Topic {
+        name: kept.name.clone(),
+        first_partition: kept.first_partition,
+        partition_count: kept.partition_count,
+        replication_factor: kept.replication_factor,
+        tenant: kept.tenant.clone(),
+        placement: Policy::named(&kept.placement),
+        extends: kept.extends,
+        stage: kept.stage,
+        ..Topic::default()
+    }
+}

@@ -1,0 +1,26 @@
+//! The settings of a backup store.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use tidemill_backup::{BackupError, Key, Location, Store};
+
+/// Where backups go.
+#[derive(Clone, Debug)]
+pub struct StoreSettings {
+    /// The directory or bucket.
+    pub location: Location,
+    /// The file with its key; `None` when it is not encrypted.
+    pub key_file: Option<PathBuf>,
+}
+
+impl StoreSettings {
+    /// Opens the store.
+    ///
+    /// # Errors
+    /// It cannot be reached, or the key is not its own.
+    pub fn open(&self) -> Result<Arc<Store>, BackupError> {
+        let key = self.key_file.as_deref().map(Key::read).transpose()?;
+        Store::open(&self.location, key.as_ref()).map(Arc::new)
+    }
+}

@@ -1,0 +1,114 @@
+//! Writes this broker's facts to the metadata store, and copies those that it needs at its next start from there.
+
+use tidemill_cluster::founding::{FoundingRecord, storable};
+use tidemill_cluster::{LINEAGE_ENTRY, Lineage, METADATA_RESEND_INTERVAL, Metadata, Problem, Release};
+use tidemill_core::level::Level;
+
+use super::{Environment, Reconciler};
+use crate::ShardOrder;
+
+/// The [tag](tidemill_net::discovery) of a directory that has the ID of its cluster's name and the formats of release 0.3 or
+/// earlier. A cluster gets its random ID only when none of its members is in that state.
+pub(super) const NOT_UPGRADED_TAG: u64 = 1;
+
+impl Reconciler {
+    /// Sends a METADATA PUT command, unless one was sent a moment ago.
+    pub(super) fn put_metadata(
+        &mut self,
+        command: Vec<u8>,
+        environment: &mut impl Environment,
+    ) -> Result<(), String> {
+        let now_ns = environment.now_ns();
+        if now_ns >= self.next_put_ns {
+            self.next_put_ns = now_ns + METADATA_RESEND_INTERVAL.as_nanos() as u64;
+            environment.send(self.view.map().shard_of(1), ShardOrder::PutMetadata(command))?;
+        }
+        Ok(())
+    }
+
+    /// The directory's lineage, unless it is merely the cluster ID.
+    fn stored_lineage(&self) -> Option<Lineage> {
+        let unknown = || self.founding.restored.then(|| Lineage::of_log(self.view.cluster_id(), true));
+        self.founding.record.lineage.clone().or_else(unknown)
+    }
+
+    /// The entry of a restored cluster is that of its parent at first.
+    fn committed_lineage(&self, metadata: &Metadata) -> Option<Lineage> {
+        let lineage: Lineage = serde_json::from_str(metadata.get(LINEAGE_ENTRY)?).ok()?;
+        (lineage.log_id == self.view.cluster_id()).then_some(lineage)
+    }
+
+    pub(super) fn publish_lineage(&self) {
+        let (view, lineage) = (&self.view, self.stored_lineage());
+        if view.founded_id() == Some(self.founding.default_id) {
+            let is_upgraded = view.level().get() >= Level::RELEASE_0_4;
+            let id = lineage.as_ref().map(|it| it.id).filter(|id| *id != self.founding.default_id);
+            view.discovery().set_tag(id.unwrap_or(if is_upgraded { 0 } else { NOT_UPGRADED_TAG }));
+        }
+        lineage.into_iter().for_each(|it| view.set_lineage(it));
+    }
+
+    /// Copies the lineage and the overrides to the data directory, and compares the members' settings.
+    pub(super) fn store_metadata(
+        &mut self,
+        metadata: &Metadata,
+        environment: &mut impl Environment,
+    ) -> Result<(), String> {
+        if !self.view.catalog().has_metadata() {
+            return Ok(());
+        }
+        let record = self.founding.record.clone();
+        let (lineage, overrides) =
+            (self.committed_lineage(metadata).or(record.lineage), self.view.settings().overrides());
+        self.store_founding(FoundingRecord { lineage, overrides, ..record }, environment)?;
+        self.publish_lineage();
+        let names = Vec::from_iter(self.view.differing_settings()).join(", ");
+        let message = format!(
+            "these settings must be the same on all brokers, but are not: {names}; see `tidemill config`"
+        );
+        self.view.problems().set(Problem::Settings, (!names.is_empty()).then_some(message));
+        Ok(())
+    }
+
+    /// Sends the next entry that the store lacks. Returns whether it has all of them.
+    pub(super) fn register(
+        &mut self,
+        metadata: &Metadata,
+        environment: &mut impl Environment,
+    ) -> Result<bool, String> {
+        if !self.view.catalog().has_metadata() {
+            return Ok(true);
+        }
+        let lineage = match self.committed_lineage(metadata) {
+            Some(_) => None,
+            None if self.needs_random_id() => {
+                let id = storable(environment.random()).max(NOT_UPGRADED_TAG + 1);
+                Some(Lineage { id, ..Lineage::of_log(self.view.cluster_id(), false) })
+            }
+            None => self.stored_lineage(),
+        };
+        let put = |it: Lineage| {
+            metadata.put_command(LINEAGE_ENTRY, &serde_json::to_string(&it).expect("plain data"))
+        };
+        let settings = || self.view.register_settings(metadata).filter(|_| self.founding.has_peers);
+        match lineage.map(put).or_else(settings) {
+            Some(command) => self.put_metadata(command, environment).map(|()| false),
+            None => Ok(true),
+        }
+    }
+
+    /// Whether the cluster has only the ID of its name, and all members have stored the formats of release 0.4.
+    fn needs_random_id(&self) -> bool {
+        let view = &self.view;
+        if view.cluster_id() != self.founding.default_id || self.founding.record.lineage.is_some() {
+            return false;
+        }
+        let peers = view.peers();
+        let is_upgraded = |broker: u32| {
+            let peer = peers.iter().find(|peer| peer.member.node == broker + 1);
+            let level = peer.map(|peer| Release::of(&peer.member).agreed);
+            level.or((broker + 1 == view.node()).then(|| view.level().get())) >= Some(Level::RELEASE_0_4)
+        };
+        self.placement.brokers_in_use(view.map().factors()).into_iter().all(is_upgraded)
+    }
+}
