@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use tidemill_cluster::ClusterView;
 use tidemill_cluster::cut::CLOCK_DIFFERENCE_MS_MAX;
+use tidemill_core::background::Backoff;
 use tidemill_core::metrics::{Gauge, Registry};
 use tidemill_core::time::Clock;
 use tidemill_journal::JournalHandle;
@@ -103,8 +104,8 @@ struct Partition {
 #[derive(Default)]
 struct Session {
     listing: Option<Listing>,
-    /// The last error, the round of the next attempt, and the length of that pause in rounds.
-    failure: Option<(Failure, u64, u64)>,
+    /// The last error, the round of the next attempt, and the following pauses.
+    failure: Option<(Failure, u64, Backoff)>,
     marked_round: u64,
     /// The marks in the store, once they have been read. A mark outlives this broker's leadership, because after the
     /// deletion of an idle topic nothing else shows up to which time its log is complete.
@@ -162,8 +163,10 @@ impl Archiver {
             tracing::warn!("{failure}; retrying");
             // The runner may be up to two rounds late with its retry.
             let previous = session.failure.take().filter(|(_, retry, _)| round <= retry + 2);
-            let pause = previous.map_or(1, |(.., pause)| (2 * pause).min(refresh_rounds));
-            session.failure = Some((failure.clone(), self.round() + pause, pause));
+            let (first, limit) = (Duration::from_millis(self.round_ms), Duration::from_millis(REFRESH_MS));
+            let mut backoff = previous.map_or(Backoff::new(first.min(limit), limit), |(.., backoff)| backoff);
+            let pause_rounds = backoff.next_delay().as_millis() as u64 / self.round_ms;
+            session.failure = Some((failure.clone(), self.round() + pause_rounds, backoff));
             failure
         })?);
         Ok(())

@@ -1,25 +1,21 @@
 //! Replaces a history that has a gap by that of another replica.
 
 use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tidemill_core::background::Backoff;
 
 use super::Store;
 use crate::replication::{self, Status};
 use crate::settings::Mode;
 
-/// The first and the longest delay between attempts. Other replicas may be down, or have the same gap.
-const DELAY_NS: (u64, u64) = (250_000_000, 60_000_000_000);
-
-/// The time of the next attempt.
-#[derive(Default)]
-pub(super) struct Backoff {
-    next_ns: u64,
-    delay_ns: u64,
-}
+/// The delays between attempts. Other replicas may be down, or have the same gap.
+pub(super) const COPY_BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(60));
 
 impl Store {
     /// Schedules an attempt, if there is a gap.
     pub(super) fn expect_copy(&mut self) {
-        self.copy_backoff = Backoff::default();
+        (self.copy_backoff, self.copy_due_ns) = (COPY_BACKOFF, 0);
         self.gate.is_copying.store(self.wants_copy(), Ordering::Release);
     }
 
@@ -28,7 +24,7 @@ impl Store {
     }
 
     pub(super) fn is_copy_due(&self) -> bool {
-        self.wants_copy() && self.history.clock.monotonic_ns() >= self.copy_backoff.next_ns
+        self.wants_copy() && self.history.clock.monotonic_ns() >= self.copy_due_ns
     }
 
     /// Returns whether a copy has arrived. Then the store must be opened again. The local log starts at `first_index`.
@@ -68,8 +64,8 @@ impl Store {
             }
         }
         self.gate.is_copying.store(is_expected, Ordering::Release);
-        let delay_ns = (2 * self.copy_backoff.delay_ns).clamp(DELAY_NS.0, DELAY_NS.1);
-        self.copy_backoff = Backoff { next_ns: self.history.clock.monotonic_ns() + delay_ns, delay_ns };
+        self.copy_due_ns =
+            self.history.clock.monotonic_ns() + self.copy_backoff.next_delay().as_nanos() as u64;
         false
     }
 }

@@ -24,6 +24,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, LazyLock};
 
 use rusqlite::Connection;
+use tidemill_core::background::Backoff;
 use tidemill_record::{HistoryDeletionIntent, ValueType};
 use tidemill_sinks::{Batch, Failure, Gap, Place, Present, Sink};
 
@@ -38,7 +39,7 @@ use crate::projector::Projector;
 use crate::sampling::Level;
 use crate::tables::{TABLES, Table, create_tables};
 use crate::{History, replication};
-use copying::Backoff;
+use copying::COPY_BACKOFF;
 use marks::{Marks, UNKNOWN, VERSION};
 
 /// For each table, the statements that read and delete the rows of an instance.
@@ -71,6 +72,8 @@ pub struct Store {
     /// The day on which old counters were last summed up.
     folded_day: Option<i64>,
     copy_backoff: Backoff,
+    /// When the next attempt to copy the history is due, monotonic ns.
+    copy_due_ns: u64,
     /// Whether the operator prefers a gap to waiting for a copy.
     accepts_gaps: bool,
     /// When an incomplete erasure is repeated, monotonic ns.
@@ -121,7 +124,8 @@ impl Store {
             marks,
             recount_from_ms: None,
             folded_day: None,
-            copy_backoff: Backoff::default(),
+            copy_backoff: COPY_BACKOFF,
+            copy_due_ns: 0,
             accepts_gaps: false,
             erasure_due_ns: None,
         };
