@@ -6,7 +6,7 @@
 import shutil
 import sys
 
-from tests.harness import PROCESSES, TIMEOUT_SECONDS, Cluster, Suite, add_user, eventually, expect
+from tests.harness import PROCESSES, TIMEOUT_SECONDS, Cluster, Suite, add_user, eventually, expect, same
 from tests.history.lifecycle import files_with
 
 suite = Suite("history durability")
@@ -93,6 +93,8 @@ def replaced():
             broker.run("status", "--wait", TIMEOUT_SECONDS)
             expect(broker.log_lines("copying the history from"), f"the log sufficed for broker {broker.node}")
             check(cluster, expected, f"after disk {broker.node}")
+            same(broker.metric("tidemill_sink_skipped_records_total"), 0)
+            same(broker.log_lines("before the sink read them"), [])
         first.run("backup", "create", 1)
         first.run("backup", "verify", 1, "--backup-store", f"file://{cluster.directory}/store")
         first.post("process-instances", {"processDefinitionId": "one_task"})
@@ -104,6 +106,25 @@ def replaced():
         cluster.start()
         first.run("status", "--wait", TIMEOUT_SECONDS)
         check(cluster, expected, "after the restore")
+
+
+@suite.check("records count as skipped if no replica has their history")
+def skipped():
+    with new_cluster(start=False) as cluster:
+        first = cluster.brokers[0]
+        for broker in cluster.brokers:
+            broker.flags += ["--history", "off"]
+        cluster.start()
+        cluster.wait_until_healthy()
+        first.run("deploy", PROCESSES / "one_task.bpmn")
+        work(cluster.brokers, 4)
+        for broker in cluster.brokers:
+            broker.stop()
+            broker.flags[-1] = "full"
+        cluster.start()
+        for broker in cluster.brokers:
+            eventually("the gap", lambda broker=broker: broker.metric("tidemill_sink_skipped_records_total") > 0)
+            expect(broker.log_lines("before the sink read them"), "the gap is not logged")
 
 
 @suite.check("the only replica of a history moves with its partition")

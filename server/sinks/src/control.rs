@@ -33,6 +33,8 @@ pub struct State {
     pub failure: String,
     /// What it has missed since the start.
     pub skipped_records: u64,
+    /// Skipped records that a repair may still restore: their number, and their first and last position.
+    pub unreported_skip: Option<(u64, i64, i64)>,
     /// The last thing that it has missed.
     pub last_gap: Option<Gap>,
     /// This replica's role in the runner's last iteration.
@@ -55,6 +57,7 @@ impl Control {
             at_end_ns: now_ns,
             failure: String::new(),
             skipped_records: 0,
+            unreported_skip: None,
             last_gap: None,
             duty: Duty::Run { term: 0 },
             error_count: 0,

@@ -206,6 +206,7 @@ impl SinkRunner {
         if !is_paused && feeding.sink.needs_repair() {
             feeding = self.repair(feeding)?;
         }
+        self.report_skip(&feeding);
         if is_paused {
             self.hold.admit_up_to(i64::MAX);
             feeding.lag_max = i64::MAX;
@@ -257,6 +258,10 @@ impl SinkRunner {
     fn open(&self) -> Result<Feeding, Failure> {
         let sink = self.setup.sink.open(self.partition)?;
         let place = sink.acknowledged();
+        // The repair that it expected has restored the records.
+        if !sink.is_recovering() {
+            self.control.lock().unreported_skip = None;
+        }
         let feeding = Feeding {
             sink,
             place,
@@ -437,26 +442,36 @@ impl SinkRunner {
     fn skip(&self, feeding: &mut Feeding, gap: Gap, next: Place) -> Result<(), Failure> {
         self.flush(feeding)?;
         let records = records_in(gap.record_count(), next.index.saturating_sub(feeding.place.index));
-        let (sink, partition) = (&*self.setup.name, self.partition);
-        if records > 0 {
-            let (first, last) = (gap.first_position, gap.last_position);
-            tracing::warn!(
-                sink,
-                partition,
-                first,
-                last,
-                "records were deleted from the log before the sink read them"
-            );
-        }
         feeding.sink.skip(gap, next)?;
         feeding.place = feeding.sink.acknowledged();
         assert_eq!(feeding.place, next, "a sink goes on behind what it misses");
         self.control.update(|state| {
-            state.skipped_records += records;
+            if records > 0 {
+                let (count, first, _) = state.unreported_skip.unwrap_or((0, gap.first_position, 0));
+                state.unreported_skip = Some((count + records, first, gap.last_position));
+            }
             state.last_gap = Some(gap);
         });
+        self.report_skip(feeding);
         self.acknowledge(feeding);
         Ok(())
+    }
+
+    /// Counts and logs skipped records, unless the sink still expects to restore them.
+    fn report_skip(&self, feeding: &Feeding) {
+        if feeding.sink.is_recovering() {
+            return;
+        }
+        let Some((count, first, last)) = self.control.lock().unreported_skip.take() else { return };
+        let (sink, partition) = (&*self.setup.name, self.partition);
+        tracing::warn!(
+            sink,
+            partition,
+            first,
+            last,
+            "records were deleted from the log before the sink read them"
+        );
+        self.control.update(|state| state.skipped_records += count);
     }
 
     /// Gives repair its time, then goes on behind the damage.
