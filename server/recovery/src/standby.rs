@@ -47,12 +47,21 @@ pub struct Standby {
     progress: Progress,
     /// Why the last check or restore failed.
     failure: Mutex<Option<String>>,
+    /// The brokers of the last successful periodic check.
+    required_brokers: Mutex<Vec<u32>>,
 }
 
 impl Standby {
     /// A standby that has no tasks yet.
     pub fn new(settings: StandbySettings, mirror: Arc<Mirror>, clock: Clock) -> Self {
-        Self { settings, mirror, clock, progress: Progress::default(), failure: Mutex::default() }
+        Self {
+            settings,
+            mirror,
+            clock,
+            progress: Progress::default(),
+            failure: Mutex::default(),
+            required_brokers: Mutex::default(),
+        }
     }
 
     /// The broker's node ID.
@@ -65,6 +74,8 @@ impl Standby {
         let mut status = self.mirror.status(self.node_id(), self.clock.wall().ms());
         status.restored_bytes = self.progress.read_bytes.load(Ordering::Relaxed);
         status.problems.extend(self.failure.lock().unwrap_or_else(PoisonError::into_inner).clone());
+        status.required_brokers =
+            self.required_brokers.lock().unwrap_or_else(PoisonError::into_inner).clone();
         status
     }
 
@@ -105,7 +116,10 @@ impl Standby {
             let is_due = self.clock.monotonic_ns() >= check_ns || !status.problems.is_empty();
             if let Some(point) = status.latest().filter(|_| is_due) {
                 check_ns = self.clock.monotonic_ns() + CHECK_INTERVAL_NS;
-                let failure = self.check(point).err();
+                let keep = |layout: Layout| {
+                    *self.required_brokers.lock().unwrap_or_else(PoisonError::into_inner) = layout.brokers;
+                };
+                let failure = self.check(point).map(keep).err();
                 if self.mirror.promotion().is_none() {
                     self.set_failure(failure.map(|reason| format!("a promotion would fail: {reason}")));
                 }

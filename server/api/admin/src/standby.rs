@@ -144,6 +144,11 @@ fn metrics(standby: Arc<Standby>, registry: Registry) -> TextSource<()> {
             "Problems that `tidemill standby status` lists.",
         );
         set(
+            "tidemill_standby_required_brokers",
+            status.required_brokers.len() as i64,
+            "Brokers that a promotion needs; 0 until that is known.",
+        );
+        set(
             "tidemill_standby_restore_bytes",
             status.restore_bytes as i64,
             "Uncompressed size of the backup and log that a promotion restores.",

@@ -196,6 +196,7 @@ impl Mirror {
             restore_bytes: base.map_or(0, |base| base.backup_bytes + base.log_bytes),
             log_bytes: base.map_or(0, |base| base.log_bytes),
             restored_bytes: 0,
+            required_brokers: Vec::new(),
             pending_bytes: report.pending_bytes,
             downloaded_bytes: self.downloaded_bytes.load(Ordering::Relaxed),
             problems: if promotion.is_some() { Vec::new() } else { report.problems },

@@ -88,6 +88,8 @@ pub struct Status {
     pub pending_bytes: u64,
     /// The bytes of chunks and log that were downloaded since the process started.
     pub downloaded_bytes: u64,
+    /// The node IDs of all brokers that a promotion needs; empty until the broker has checked a recovery point.
+    pub required_brokers: Vec<u32>,
     /// Conditions that need an operator.
     pub problems: Vec<String>,
     /// The promotion that the broker has accepted.
