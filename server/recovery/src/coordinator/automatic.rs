@@ -106,6 +106,10 @@ impl Maker {
     fn start_needed(self: &Arc<Self>, schedule: &mut Schedule) -> Result<bool, Refused> {
         let now_ms = self.part.clock.wall().ms();
         schedule.may_lack_base &= is_recovered(&self.view) != Some(false);
+        // The last backup may have been deleted.
+        if self.monitor.newest_ms().is_none() {
+            schedule.newest_ms = 0;
+        }
         let leads = self.view.own_term(CATALOG_PARTITION).is_some();
         let is_responsible = leads || schedule.has_gap();
         if schedule.purpose(now_ms).is_none() || !is_responsible || !self.may_coordinate() {
