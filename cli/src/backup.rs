@@ -3,7 +3,7 @@
 mod moment;
 
 use std::fs::OpenOptions;
-use std::io::Write;
+use std::io::{IsTerminal, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -17,8 +17,8 @@ use crate::connection::Connection;
 use crate::{CliError, json, output};
 use moment::To;
 
-/// Time between two looks at a backup that is being made.
-const LOOK_AGAIN: Duration = Duration::from_millis(500);
+/// The time between two requests for the state of a running backup.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -46,6 +46,8 @@ enum Verb {
     /// If the brokers ran with --backup-log, use --to to restore any point in time that `tidemill backup list` shows.
     Restore(Box<RestoreArguments>),
     /// Delete a backup and the data that no other backup uses
+    ///
+    /// For the only complete backup of a cluster, the command asks for confirmation. Without a terminal, it only warns.
     Delete(Delete),
     /// Generate an encryption key for a backup store
     NewKey {
@@ -98,6 +100,9 @@ struct Verify {
 struct Delete {
     /// ID of the backup
     id: BackupId,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    yes: bool,
     #[command(flatten)]
     place: Place,
     #[command(flatten)]
@@ -170,7 +175,7 @@ fn create(arguments: &Create) -> Result<(), CliError> {
     loop {
         let told = connection.get_json(&format!("/actuator/backups/{id}"))?;
         match told["state"].as_str() {
-            Some("IN_PROGRESS") => std::thread::sleep(LOOK_AGAIN),
+            Some("IN_PROGRESS") => std::thread::sleep(POLL_INTERVAL),
             Some("COMPLETED") => break,
             _ => {
                 let reason =
@@ -194,7 +199,7 @@ fn create(arguments: &Create) -> Result<(), CliError> {
 
 /// The time as a number, or the one above the newest backup where that has been taken within the same second.
 fn next_id(all: &Value) -> Result<BackupId, CliError> {
-    let ids = all["backups"].as_array().into_iter().flatten().filter_map(|backup| backup["id"].as_u64());
+    let ids = json::items(&all["backups"]).iter().filter_map(|backup| backup["id"].as_u64());
     let number = id_of_now()?.get().max(ids.max().unwrap_or(0) + 1);
     BackupId::new(number).ok_or_else(|| other("the newest backup already has the highest possible ID"))
 }
@@ -210,7 +215,7 @@ fn id_of_now() -> Result<BackupId, CliError> {
 /// From when to when one can go back to any moment, epoch ms: backups whose log leads to the next one belong together.
 fn moments(backups: &Value) -> Vec<(i64, i64)> {
     let span = |backup: &Value| Some((backup["beganMs"].as_i64()?, backup["logToMs"].as_i64()?));
-    let mut spans: Vec<(i64, i64)> = backups.as_array().into_iter().flatten().filter_map(span).collect();
+    let mut spans: Vec<(i64, i64)> = json::items(backups).iter().filter_map(span).collect();
     spans.sort_unstable();
     let mut joined: Vec<(i64, i64)> = Vec::new();
     for (from_ms, to_ms) in spans {
@@ -244,11 +249,12 @@ fn show(backups: &Value) {
             partitions.to_string(),
             cell("bytes"),
             cell("sentBytes"),
+            backup["clusterId"].as_str().unwrap_or("-").to_owned(),
         ]
     };
-    let rows: Vec<Vec<String>> = backups.as_array().into_iter().flatten().map(row).collect();
+    let rows: Vec<Vec<String>> = json::items(backups).iter().map(row).collect();
     output::table(
-        &["BACKUP", "STATE", "STARTED", "LOG UP TO", "PARTITIONS", "BYTES", "BYTES UPLOADED"],
+        &["BACKUP", "STATE", "STARTED", "LOG UP TO", "PARTITIONS", "BYTES", "BYTES UPLOADED", "CLUSTER ID"],
         &rows,
     );
     for (from_ms, to_ms) in moments(backups) {
@@ -259,16 +265,17 @@ fn show(backups: &Value) {
     }
 }
 
+fn request_backups(place: &Place, connection: &Connection) -> Result<Value, CliError> {
+    if place.backup_store.is_none() {
+        return Ok(connection.get_json("/backups")?["backups"].take());
+    }
+    let store = place.settings()?.open().map_err(other)?;
+    let backups: Vec<Overview> = list(&store).map_err(other)?;
+    Ok(serde_json::to_value(backups).expect("plain data"))
+}
+
 fn list_all(arguments: &List) -> Result<(), CliError> {
-    let connection = &arguments.connection;
-    let backups = if arguments.place.backup_store.is_some() {
-        let store = arguments.place.settings()?.open().map_err(other)?;
-        let backups: Vec<Overview> = list(&store).map_err(other)?;
-        serde_json::to_value(backups).expect("plain data")
-    } else {
-        connection.get_json("/backups")?["backups"].take()
-    };
-    show(&backups);
+    show(&request_backups(&arguments.place, &arguments.connection)?);
     Ok(())
 }
 
@@ -310,7 +317,14 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
     };
     let restored = restore.run(&Progress::default()).map_err(CliError::Other)?;
     restored.warnings.iter().for_each(|warning| output::note(&format!("warning: {warning}")));
-    let identity = &restored.identity;
+    let (identity, brokers) = (&restored.identity, &restored.brokers);
+    if !brokers.contains(&identity.node_id) {
+        output::note(&format!(
+            "warning: broker {} was not a member of the cluster at the restored time, so it gets no data; restore and \
+             start the brokers {brokers:?}, and then add this one with `tidemill cluster change --add` if you need it",
+            identity.node_id
+        ));
+    }
     for topic in restored.topics.iter().filter(|topic| topic.replication_factor < identity.replication_factor)
     {
         let subject = match topic.extends {
@@ -330,7 +344,7 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
             .collect();
         let told = json!({
             "id": restored.backup, "timeMs": restored.time_ms, "copy": restored.copy,
-            "nodeId": identity.node_id, "clusterSize": identity.cluster_size,
+            "nodeId": identity.node_id, "clusterSize": identity.cluster_size, "brokers": brokers,
             "replicationFactor": identity.replication_factor, "partitions": identity.partitions,
             "withData": restored.with_data, "withoutData": restored.without_data, "topics": topics,
             "documents": restored.documents.as_ref().map_or(0, |(count, _)| *count),
@@ -355,21 +369,38 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
     if let Some((count, store)) = &restored.documents {
         output::line(&format!("restored {count} document(s) of backup {backup} to {store}"));
     }
-    output::note(
-        "sinks that were added with `tidemill sinks add` stay paused until you resume them or add them again",
-    );
-    if restored.broker_count > 1 {
+    if brokers.len() > 1 {
         output::line(&format!(
-            "{without} partition(s) will be replicated from other brokers; restore all {} brokers to the same point in \
-             time, then start them (this is copy {})",
-            restored.broker_count, restored.copy
+            "{without} partition(s) will be replicated from other brokers; restore all {} brokers {brokers:?} to the \
+             same point in time, then start them (this is copy {})",
+            brokers.len(),
+            restored.copy
         ));
     }
     Ok(())
 }
 
+fn is_only_backup(backups: &Value, id: BackupId) -> bool {
+    let complete = json::items(backups).iter().filter(|backup| backup["state"] == "complete");
+    let found = complete.clone().find(|backup| backup["id"] == json!(id));
+    found
+        .is_some_and(|found| complete.filter(|backup| backup["clusterId"] == found["clusterId"]).count() == 1)
+}
+
 fn remove(arguments: &Delete) -> Result<(), CliError> {
     let id = arguments.id;
+    // A caller may be allowed to delete backups, but not to list them.
+    let backups = request_backups(&arguments.place, &arguments.connection).unwrap_or_default();
+    if is_only_backup(&backups, id) {
+        let warning = format!(
+            "warning: backup {id} is the only complete backup of its cluster; without it, nothing can be restored and no \
+             log is archived until the next backup"
+        );
+        output::note(&warning);
+        if !arguments.yes && std::io::stdin().is_terminal() && !crate::bulk::is_agreed("delete it? [y/N] ") {
+            return Err(other("nothing was deleted"));
+        }
+    }
     if arguments.place.backup_store.is_none() {
         arguments.connection.delete(&format!("/actuator/backups/{id}"))?;
     } else {
@@ -422,5 +453,19 @@ mod tests {
         assert!(now > 20_260_000_000_000, "{now}");
         assert_eq!(next(now + 1_000_000_000).unwrap(), now + 1_000_000_001);
         assert!(next(i64::MAX as u64).is_err());
+    }
+
+    #[test]
+    fn only_complete_backups_of_the_same_cluster_replace_a_backup() {
+        let backup =
+            |id: u64, state: &str, cluster: &str| json!({"id": id, "state": state, "clusterId": cluster});
+        let backups = json!([
+            backup(1, "complete", "a"),
+            backup(2, "unfinished", "a"),
+            backup(3, "complete", "b"),
+            backup(4, "complete", "b"),
+        ]);
+        let only = (1..=5).filter(|id| is_only_backup(&backups, BackupId::new(*id).unwrap()));
+        assert_eq!(Vec::from_iter(only), [1]);
     }
 }

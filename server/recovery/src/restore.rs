@@ -70,8 +70,8 @@ pub struct Restored {
     pub time_ms: Option<i64>,
     /// Which of several clusters with this state it is; 0 for a broker alone.
     pub copy: u32,
-    /// The number of brokers of the new cluster.
-    pub broker_count: usize,
+    /// The node IDs of the new cluster.
+    pub brokers: Vec<u32>,
     /// Partitions whose data this broker has.
     pub with_data: Vec<u32>,
     /// Partitions that it gets from the others.
@@ -286,14 +286,14 @@ impl Restore {
         fs::remove_file(&marker).map_err(told(&marker))?;
         File::open(path).and_then(|directory| directory.sync_all()).map_err(told(path))?;
         let (backup, time_ms) = (begun.id, moment.time_ms());
-        let broker_count = layout(&identity, begun)?.brokers.len();
+        let brokers = layout(&identity, begun)?.brokers;
         let warnings = moment.warnings;
         Ok(Restored {
             identity,
             backup,
             time_ms,
             copy,
-            broker_count,
+            brokers,
             with_data,
             without_data,
             topics: topics.into_iter().filter(|range| !range.is_deleted()).collect(),
