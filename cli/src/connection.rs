@@ -133,6 +133,7 @@ fn unreachable_http(address: &BrokerAddress, error: &ureq::Error) -> CliError {
         ureq::Error::Io(error) if error.kind() == ErrorKind::ConnectionRefused => {
             "check that the broker is running, and that this is its HTTP address"
         }
+        ureq::Error::Timeout(_) => "check that the broker is running and not overloaded",
         _ => "check the address, which must start with https:// if and only if the broker uses TLS",
     };
     let cause = if let ureq::Error::Io(error) = error { error.to_string() } else { error.to_string() };
@@ -149,6 +150,10 @@ fn successful(response: Response) -> Result<Response, CliError> {
 
 fn interrupted(error: impl std::fmt::Display) -> CliError {
     CliError::Coded(Code::Aborted, format!("the connection broke while reading the response: {error}"))
+}
+
+fn bytes_of(response: Response) -> Result<Vec<u8>, CliError> {
+    response.into_body().with_config().limit(1 << 30).read_to_vec().map_err(interrupted)
 }
 
 /// Parses the body of a response. An empty body is `null`.
@@ -260,12 +265,13 @@ impl Connection {
 
     /// Sends a GET request to the topic, and returns the body of the response.
     pub fn get_bytes(&self, path: &str) -> Result<Vec<u8>, CliError> {
-        self.send_to_topic(Method::GET, path)?
-            .into_body()
-            .with_config()
-            .limit(1 << 30)
-            .read_to_vec()
-            .map_err(interrupted)
+        bytes_of(self.send_to_topic(Method::GET, path)?)
+    }
+
+    /// Sends a GET request with a timeout, and returns the body of the response.
+    pub fn get_bytes_within(&self, path: &str, timeout: Duration) -> Result<Vec<u8>, CliError> {
+        let address = self.http_address(timeout)?;
+        bytes_of(self.send(&address, request(Method::GET, &address, path), (), Some(timeout))?)
     }
 
     /// Sends a DELETE request to the topic.

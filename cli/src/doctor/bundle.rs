@@ -4,16 +4,20 @@ use std::fmt::Write;
 use std::fs::File;
 use std::io;
 use std::path::Path;
+use std::time::Duration;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde_json::{Value, json};
+use ureq::http::Method;
 use walkdir::WalkDir;
 
 use super::{machine, measuring_place};
 use crate::connection::Connection;
 use crate::{CliError, output};
 
+/// The timeout of each request, because the broker may hang.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The routes whose JSON responses are included.
 const ROUTES: [&str; 7] = ["health", "cluster", "config", "topics", "backups", "sinks", "stages"];
 /// The files of the data directory that are included.
@@ -25,16 +29,13 @@ const LISTED_DIRECTORY: &str = "partitions";
 pub(super) fn write(path: &Path, data_dir: &Path, connection: &Connection) -> Result<(), CliError> {
     let mut parts = vec![("machine.txt".to_owned(), Ok(describe_machine(data_dir).into_bytes()))];
     for route in ROUTES {
-        // `/health` describes a broker that is down with an error status.
-        let response = connection.get_json(&format!("/{route}"));
-        let response =
-            response.or_else(|error| connection.glance("/health").filter(|_| route == "health").ok_or(error));
+        let response = request(connection, route);
         let content = response.map(|it| format!("{:#}\n", without_sink_reasons(it)).into_bytes());
         parts.push((format!("{route}.json"), content.map_err(|error| error.to_string())));
     }
     parts.push((
         "metrics.txt".to_owned(),
-        connection.get_bytes("/metrics").map_err(|error| error.to_string()),
+        connection.get_bytes_within("/metrics", REQUEST_TIMEOUT).map_err(|error| error.to_string()),
     ));
     for name in STATE_FILES.into_iter().filter(|name| data_dir.join(name).exists()) {
         parts.push((
@@ -64,6 +65,17 @@ pub(super) fn write(path: &Path, data_dir: &Path, connection: &Connection) -> Re
         &format!("wrote {}", path.display()),
     );
     Ok(())
+}
+
+fn request(connection: &Connection, route: &str) -> Result<Value, CliError> {
+    let path = format!("/{route}");
+    match connection.request_within(Method::GET, &path, String::new(), REQUEST_TIMEOUT) {
+        // `/health` describes a broker that is down with an error status.
+        Err(error @ CliError::Answered { status: 503, .. }) if route == "health" => {
+            connection.glance(&path).ok_or(error)
+        }
+        response => response,
+    }
 }
 
 /// The error of a sink can quote its URL or a rejected record.
