@@ -58,7 +58,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         return Ok(());
     }
     print(&report);
-    for broker in list(&report["unreachable"]) {
+    for broker in json::items(&report["unreachable"]) {
         output::note(&format!(
             "broker {broker} did not report its settings; it is down, or runs an earlier release"
         ));
@@ -66,20 +66,16 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     Ok(())
 }
 
-fn list(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
-}
-
 /// Prints one row per setting, and one column per broker.
 fn print(report: &Value) {
-    let brokers = list(&report["brokers"]);
+    let brokers = json::items(&report["brokers"]);
     let tables = brokers.iter().flat_map(|broker| [&broker["settings"], &broker["shared"]]);
     let names: BTreeSet<&String> =
         tables.filter_map(Value::as_object).flat_map(|table| table.keys()).collect();
     let row = |name: &String| {
         let is_shared = brokers.iter().any(|broker| !broker["shared"][name].is_null());
         let scope = match () {
-            () if list(&report["differences"]).iter().any(|other| other == name) => "DIFFERS",
+            () if json::items(&report["differences"]).iter().any(|other| other == name) => "DIFFERS",
             () if !report["cluster"][name].is_null() => "override",
             () if is_shared => "cluster",
             () => "broker",

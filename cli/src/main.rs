@@ -179,7 +179,10 @@ enum Verb {
     /// Show the health of the partitions, backups and sinks
     ///
     /// The command exits with status 1 if a partition is unhealthy, has no leader, or is missing a replica. Without --wait,
-    /// it also does if the broker reports a problem, such as failing backups or settings that differ between brokers.
+    /// it also does if the broker reports a problem, such as failing backups or settings that differ between brokers, or
+    /// if a sink is failing.
+    ///
+    /// For a standby broker, it shows the recovery point, and fails if that broker is not ready for a promotion.
     Status(status::Arguments),
     /// Plan, inspect and change a cluster
     Cluster(cluster::Arguments),

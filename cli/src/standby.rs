@@ -193,6 +193,39 @@ fn status(brokers: &Brokers) -> Result<(), CliError> {
         .map_or(Ok(()), Err)
 }
 
+/// Requests the status of one broker, which may not be a standby.
+pub fn request_status(connection: &Connection, timeout: Duration) -> Result<Status, CliError> {
+    let response = connection.request_within(Method::GET, "/standby", String::new(), timeout)?;
+    serde_json::from_value(response).map_err(|error| CliError::Other(format!("unexpected response: {error}")))
+}
+
+/// Shows one standby broker for `tidemill status`. Fails if it has no recovery point, or reports a problem.
+pub fn show_broker(status: &Status) -> Result<(), CliError> {
+    let point = status.latest();
+    let mut problems = status.problems.clone();
+    problems.extend(point.is_none().then(|| "it has not copied a complete backup yet".to_owned()));
+    if json::is_requested() {
+        json::print(json!({"standby": status, "recoveryPoint": point, "promotable": problems.is_empty()}));
+    } else {
+        print_status(std::slice::from_ref(status), None);
+    }
+    if !problems.is_empty() {
+        let text = format!("this standby broker is not ready for a promotion: {}", problems.join("; "));
+        return Err(Remote::refusal(output::escaped(&text).into_owned()));
+    }
+    output::note(&match &status.required_brokers[..] {
+        [_] => "this standby broker can be promoted".to_owned(),
+        [] => {
+            "this standby broker has no problems; check all of them with `tidemill standby status`".to_owned()
+        }
+        all => format!(
+            "this standby broker has no problems, but a promotion needs the brokers {all:?}; check them with \
+             `tidemill standby status --brokers`"
+        ),
+    });
+    Ok(())
+}
+
 fn print_status(statuses: &[Status], point: Option<RecoveryPoint>) {
     let row = |status: &Status| {
         let point = status.promotion.as_ref().map(|promotion| promotion.point).or(status.latest());

@@ -1,4 +1,5 @@
 //! `tidemill status`: shows the brokers, the partitions of all topics with their health, the backups and the sinks.
+//! For a standby broker, it shows whether that broker can be promoted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -10,16 +11,19 @@ use tidemill_grpc::metadata::{NEXT_TOPIC_METADATA, TOPIC_METADATA};
 use tidemill_grpc::proto::gateway::partition::{PartitionBrokerHealth, PartitionBrokerRole};
 use tidemill_grpc::proto::gateway::{TopologyRequest, TopologyResponse};
 use tonic::Code;
+use ureq::http::Method;
 
 use super::connection::{Connection, block_on, with_hints};
-use super::{CliError, json, output};
+use super::{CliError, json, output, standby};
 
 /// Value of the gRPC protocol.
 const HEALTHY: &str = "HEALTHY";
 const LEADER: &str = "LEADER";
 
-/// Time between two looks while it waits.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+/// The time between two requests of `--wait`.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Longer than a broker waits for the sinks of a peer that hangs.
+const HTTP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -41,9 +45,9 @@ fn complaint(rows: &[(i32, &str, &str)], partition_count: i32, replica_count: i3
         partitions.dedup();
         partitions.iter().map(i32::to_string).collect::<Vec<_>>().join(", ")
     };
-    let with = |is_meant: &dyn Fn(&str, &str) -> bool| -> Vec<i32> {
+    let with = |matches: &dyn Fn(&str, &str) -> bool| -> Vec<i32> {
         rows.iter()
-            .filter(|(_, role, health)| is_meant(role, health))
+            .filter(|(_, role, health)| matches(role, health))
             .map(|(partition, ..)| *partition)
             .collect()
     };
@@ -67,32 +71,56 @@ fn complaint(rows: &[(i32, &str, &str)], partition_count: i32, replica_count: i3
         ));
     }
     // A missing broker has no rows for its replicas.
-    let replicas = |wanted: i32| rows.iter().filter(|(partition, ..)| *partition == wanted).count() as i32;
-    let lacking: Vec<i32> =
+    let replicas = |id: i32| rows.iter().filter(|(partition, ..)| *partition == id).count() as i32;
+    let incomplete: Vec<i32> =
         led.into_iter().filter(|partition| replicas(*partition) < replica_count).collect();
-    (!lacking.is_empty()).then(|| {
-        format!("fewer than {replica_count} replicas are available for partitions: {}", named(lacking))
+    (!incomplete.is_empty()).then(|| {
+        format!("fewer than {replica_count} replicas are available for partitions: {}", named(incomplete))
     })
 }
 
-/// Runs the subcommand. It fails if a partition is not healthy.
+/// Runs the subcommand. It fails if a partition is not healthy, or the broker has a problem.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    let (begun, patience) = (Instant::now(), Duration::from_secs(arguments.wait.unwrap_or(0)));
+    let (started, timeout) = (Instant::now(), Duration::from_secs(arguments.wait.unwrap_or(0)));
     loop {
         let topics = request_topics(&arguments.connection);
-        let may_mend = match &topics {
+        let should_retry = match &topics {
             Ok(topics) => complaint_about(topics).is_some(),
-            Err(error) => may_mend(error),
+            Err(error) => is_transient(error),
         };
-        if !may_mend || begun.elapsed() >= patience {
-            return show(arguments, &topics?);
+        if !should_retry || started.elapsed() >= timeout {
+            return match topics {
+                Ok(topics) => show(arguments, &topics),
+                Err(error) if is_transient(&error) => show_standby(arguments, error),
+                Err(error) => Err(error),
+            };
         }
-        std::thread::sleep(LOOK_AGAIN);
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}
+
+/// The gRPC port of a standby is closed. Returns the error of that port if the broker is not a standby.
+fn show_standby(arguments: &Arguments, grpc_error: CliError) -> Result<(), CliError> {
+    let status = match standby::request_status(&arguments.connection, HTTP_TIMEOUT) {
+        Ok(status) if status.promotion.is_none() => status,
+        Err(error) if matches!(error.code(), Code::Unauthenticated | Code::PermissionDenied) => {
+            return Err(error);
+        }
+        _ => return Err(grpc_error),
+    };
+    standby::show_broker(&status)?;
+    match arguments.wait {
+        // Scripts wait until the broker serves clients.
+        Some(_) => Err(CliError::Coded(
+            Code::Unavailable,
+            "the broker is a standby and has not been promoted".to_owned(),
+        )),
+        None => Ok(()),
     }
 }
 
 /// Whether waiting can help. It cannot if the credentials or the TLS settings are wrong.
-fn may_mend(error: &CliError) -> bool {
+fn is_transient(error: &CliError) -> bool {
     let is_tls_error = !matches!(error, CliError::Refused { .. }) && error.to_string().contains("TLS");
     !is_tls_error && !matches!(error.code(), Code::Unauthenticated | Code::PermissionDenied)
 }
@@ -190,7 +218,9 @@ fn summary_json(topics: &[Topic]) -> Value {
 
 fn show(arguments: &Arguments, topics: &[Topic]) -> Result<(), CliError> {
     let health = arguments.connection.glance("/health").unwrap_or_default();
-    let sinks = arguments.connection.glance("/sinks").unwrap_or_default();
+    let request_sinks =
+        || arguments.connection.request_within(Method::GET, "/sinks", String::new(), HTTP_TIMEOUT).ok();
+    let sinks = health.is_object().then(request_sinks).flatten().unwrap_or_default();
     if json::is_requested() {
         let mut summary = summary_json(topics);
         let backups = &health["backups"];
@@ -205,18 +235,22 @@ fn show(arguments: &Arguments, topics: &[Topic]) -> Result<(), CliError> {
     } else {
         print(topics);
         if health.is_null() {
-            output::note("backups and settings were not checked, because the HTTP port did not respond");
+            output::note(
+                "backups, sinks and settings were not checked, because the HTTP port did not respond",
+            );
+        } else if !sinks["sinks"].is_array() {
+            output::note("the sinks were not checked; run `tidemill sinks`");
         }
-        describe_backups(&health["backups"]);
+        describe_backups(&health);
         describe_sinks(&sinks["sinks"]);
     }
-    tell_loading(&health);
+    describe_loading(&health);
     warn_of_full_disks(&health);
-    tell_memory(&health);
-    tell_open_doors(&health);
-    let problems =
-        health["problems"].as_array().into_iter().flatten().filter_map(|it| it["message"].as_str());
-    let problems: Vec<String> = problems.map(|message| output::escaped(message).to_string()).collect();
+    describe_memory(&health);
+    warn_of_exposed_addresses(&health);
+    let problems = json::items(&health["problems"]).iter().map(|it| output::cell(&it["message"]));
+    let problems = problems.chain(check_sinks(&sinks["sinks"]));
+    let problems: Vec<String> = problems.map(|message| output::escaped(&message).to_string()).collect();
     let mut complaints = Vec::from_iter(complaint_about(topics));
     match arguments.wait {
         // A rolling restart waits for the partitions, and may be what resolves a problem.
@@ -232,7 +266,9 @@ fn show(arguments: &Arguments, topics: &[Topic]) -> Result<(), CliError> {
     }
 }
 
-fn describe_backups(backups: &Value) {
+fn describe_backups(health: &Value) {
+    // Earlier releases do not report them.
+    let Some(backups) = health.get("backups") else { return };
     let time = |field: &str| backups[field].as_i64().map(tidemill_backup::time_text);
     match time("last_backup_ms").zip(time("restorable_ms")) {
         Some((taken, restorable)) => output::note(&format!(
@@ -240,7 +276,7 @@ fn describe_backups(backups: &Value) {
             backups["last_backup"]
         )),
         None if backups.is_object() => output::note("backups: none found for this cluster"),
-        None => {}
+        None => output::note("backups: the broker has no --backup-store"),
     }
 }
 
@@ -248,7 +284,7 @@ fn describe_backups(backups: &Value) {
 fn describe_sinks(statuses: &Value) {
     const STATES: [&str; 4] = ["standby", "running", "paused", "failing"];
     let mut sinks = BTreeMap::<String, (usize, f64)>::new();
-    for status in statuses.as_array().into_iter().flatten() {
+    for status in json::items(statuses) {
         let (state, lag) = sinks.entry(output::cell(&status["sink"])).or_default();
         *state = STATES.iter().position(|name| status["state"] == *name).unwrap_or(0).max(*state);
         *lag = status["lagSeconds"].as_f64().unwrap_or(0.0).max(*lag);
@@ -260,24 +296,51 @@ fn describe_sinks(statuses: &Value) {
     }
 }
 
-/// Tells which partitions the broker loads after its start, and how far it is.
-fn tell_loading(health: &Value) {
-    for loading in health["partitions_loading"].as_array().into_iter().flatten() {
+/// Warns of paused sinks, and returns a problem for each failing one.
+fn check_sinks(statuses: &Value) -> Vec<String> {
+    let mut stopped = BTreeMap::<(String, &str), Vec<&Value>>::new();
+    for status in json::items(statuses) {
+        if let Some(state @ ("paused" | "failing")) = status["state"].as_str() {
+            stopped.entry((output::cell(&status["sink"]), state)).or_default().push(status);
+        }
+    }
+    let mut problems = Vec::new();
+    for ((name, state), statuses) in stopped {
+        let partitions = BTreeSet::from_iter(statuses.iter().filter_map(|it| it["partition"].as_u64()));
+        let partitions = Vec::from_iter(partitions.iter().map(u64::to_string)).join(", ");
+        let details = match state {
+            "paused" => format!("`tidemill sinks resume {name}` resumes it"),
+            _ => output::cell(&statuses[0]["reason"]),
+        };
+        let text = format!("sink {name} is {state} on partition(s) {partitions}: {details}");
+        // The archiver fails until the first backup. The broker reports a problem if that lasts.
+        if state == "paused" || name == "backup-log" {
+            output::note(&format!("warning: {}", output::escaped(&text)));
+        } else {
+            problems.push(text);
+        }
+    }
+    problems
+}
+
+/// Shows the progress of the partitions that the broker is loading after its start.
+fn describe_loading(health: &Value) {
+    for loading in json::items(&health["partitions_loading"]) {
         output::note(&format!("partition {} is loading: {}%", loading["partition"], loading["percent"]));
     }
 }
 
 /// A full disk does not fail the command: its broker still replicates, and a rolling upgrade must be able to continue.
 fn warn_of_full_disks(health: &Value) {
-    for broker in health["brokers_with_full_disk"].as_array().into_iter().flatten() {
+    for broker in json::items(&health["brokers_with_full_disk"]) {
         output::note(&format!(
             "the disk of broker {broker} is nearly full, so the broker is refusing new work; free some space"
         ));
     }
 }
 
-/// Tells how much memory the broker takes of what it may take, and what for.
-fn tell_memory(health: &Value) {
+/// Shows the broker's memory use and budget.
+fn describe_memory(health: &Value) {
     let mib = |bytes: &Value| bytes.as_u64().map(|bytes| format!("{} MiB", bytes >> 20));
     let (taken, budget) = (mib(&health["memory_taken_bytes"]), mib(&health["memory_budget_bytes"]));
     let (Some(taken), Some(budget)) = (taken, budget) else { return };
@@ -300,9 +363,10 @@ fn tell_memory(health: &Value) {
 }
 
 /// Warns if the broker accepts unauthenticated clients from the network.
-fn tell_open_doors(health: &Value) {
-    let doors = health["open_to_network"].as_array().map_or(&[][..], Vec::as_slice);
-    doors.iter().filter_map(Value::as_str).for_each(|door| output::note(&output::escaped(door)));
+fn warn_of_exposed_addresses(health: &Value) {
+    for warning in json::items(&health["open_to_network"]).iter().filter_map(Value::as_str) {
+        output::note(&output::escaped(warning));
+    }
 }
 
 /// Prints one row per replica, with its topic if there are several.

@@ -186,6 +186,7 @@ def broker_suites() -> Iterator[Step]:
     yield suite("features/mcp", "broker.mcp", after=["install/mcp-clients"], needs=["node"])
     yield suite("cluster/metadata", "cluster.metadata", cores=0.3)
     yield suite("cluster/joining", "cluster.joining", cores=0.3)
+    yield suite("cluster/recoverability", "cluster.recoverability", cores=0.3)
     yield suite("cluster/identities", "cluster.identities")
     yield suite("cluster/health", "cluster.health", needs=["root"])
     yield suite("cluster/slow-links", "cluster.slow_links", needs=["curl", "openssl", "ip", "unshare"])
