@@ -42,9 +42,9 @@ pub fn routers(config: RestConfig, backends: Backends, mut routes: Routes, regis
     } else {
         v2::routes(&mut routes);
         admin::routes(&mut routes);
-        console::routes(&mut routes, identity.is_some());
         mcp::routes(&mut routes);
     }
+    console::routes(&mut routes, identity.is_some());
     let document = openapi::document(&routes.all);
     let mcp_server = config.has_mcp.then(|| mcp::server(&routes.all, &document, registry));
     let openapi = document.to_json().expect("the document is JSON").into();

@@ -91,8 +91,8 @@ pub struct AdminRequest {
 }
 
 impl Routes {
-    /// A list for a broker without partitions. Only health and metrics are added to it, and all other requests get the
-    /// status 503 with this reason.
+    /// A list for a broker without partitions. Only health, metrics and the console are added to it, and all other
+    /// requests get the status 503 with this reason.
     pub fn without_clients(reason: &'static str) -> Self {
         Self { unavailable: Some(reason), ..Self::default() }
     }

@@ -39,6 +39,7 @@ const Instance = late(async () => (await import("./pages/instance")).Instance);
 const Live = late(async () => (await import("./pages/live")).Live);
 const Messages = late(async () => (await import("./pages/messages")).Messages);
 const Process = late(async () => (await import("./pages/process")).Process);
+const Standby = late(async () => (await import("./pages/standby")).Standby);
 const Tasks = late(async () => (await import("./pages/tasks")).Tasks);
 
 type PageName = keyof typeof text.pages;
@@ -50,6 +51,7 @@ const home = (): PageName => (isTasksOnly() ? "tasks" : "overview");
 function Content() {
   const [page = home(), key, part] = address.value.path;
   if (isSignedInTab()) return <SignedIn />;
+  if (session.value.isStandby) return <Standby />;
   switch (page) {
     case "overview":
       return <Overview />;
@@ -189,17 +191,33 @@ function Bar({ page }: { page: string }) {
   );
 }
 
+/** A standby has one page, and serves none of the data that the other controls need. */
+function StandbyBar() {
+  return (
+    <header class="bar tasks-only">
+      <a class="product" href={href([])}>
+        {text.product}
+      </a>
+      <Account />
+      <div class="tools">
+        <Languages />
+      </div>
+    </header>
+  );
+}
+
 function Console() {
   useKeys();
   const [page = home(), key] = address.value.path;
+  const { isStandby } = session.value;
   const isStranger = isLoginAsked.value && lastName.value === "";
   // A broker that was away may have been started anew with other settings.
   useEffect(() => void (isConnected.value && loadSession()), [isConnected.value]);
   useEffect(() => {
-    const name = text.pages[page as PageName] ?? text.notFound;
+    const name = isStandby ? text.standby.title : (text.pages[page as PageName] ?? text.notFound);
     document.title = `${key ? `${key} · ` : ""}${name} · ${text.product}`;
     scrollTo(0, 0);
-  }, [page, key]);
+  }, [page, key, isStandby]);
   return (
     <>
       <a class="skip" href="#content" onClick={(event) => {
@@ -208,7 +226,7 @@ function Console() {
       }}>
         {text.common.skip}
       </a>
-      {!isStranger && <Bar page={page} />}
+      {!isStranger && (isStandby ? <StandbyBar /> : <Bar page={page} />)}
       <main id="content" tabIndex={-1}>
         <Running />
         {!isConnected.value && <p class="trouble">{text.common.offline}</p>}
@@ -221,7 +239,7 @@ function Console() {
           </p>
         )}
       </div>
-      <DropZone />
+      {!isStandby && <DropZone />}
       {opened.value === "finder" && <Finder onClose={() => (opened.value = undefined)} />}
       {opened.value === "keys" && <Keys />}
       {opened.value === "password" && <ChangePassword onClose={() => (opened.value = undefined)} />}

@@ -26,6 +26,7 @@ export interface Session {
   name: string | null;
   groups: string[];
   permissions: string[];
+  isStandby?: boolean;
 }
 
 const PATH = "console/session";

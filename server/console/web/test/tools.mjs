@@ -94,7 +94,8 @@ export async function start(name, ...flags) {
   const url = `http://127.0.0.1:${http}/`;
   await until(() => {
     assert.equal(broker.exitCode, null, `the broker ${name} did not start`);
-    return fetch(`${url}health/ready`).then((answer) => answer.ok, () => false);
+    // A standby is live, but not ready.
+    return fetch(url + (flags.includes("--standby-of") ? "health" : "health/ready")).then((answer) => answer.ok, () => false);
   }, `the broker ${name}`);
   return process.env.FILES ? fromDisk(url) : url;
 }
@@ -182,10 +183,11 @@ export async function accessible(name, rules) {
   assert.deepEqual(found, [], name);
 }
 
-export async function step(name, act) {
+/** Runs a step. Only the errors of the page that match `expected` are allowed. */
+export async function step(name, act, expected) {
   const began = Date.now();
   await act();
-  assert.deepEqual(faults, [], name);
+  assert.deepEqual(faults.splice(0).filter((fault) => !expected?.test(fault)), [], name);
   console.log(`${name} (${Date.now() - began} ms)`);
 }
 

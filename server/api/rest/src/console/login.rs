@@ -42,11 +42,15 @@ struct SessionResponse {
     groups: Vec<String>,
     /// For example `process:read`.
     permissions: Vec<&'static str>,
+    /// Present if the broker is a standby, for which the console has only one page.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_standby: bool,
 }
 
 pub(super) async fn session(
     Caller(principal): Caller,
     sessions: Option<Extension<Arc<Sessions>>>,
+    is_standby: bool,
 ) -> Response {
     let identity = sessions.as_ref().map(|sessions| sessions.identity());
     let (caller, method) =
@@ -62,6 +66,7 @@ pub(super) async fn session(
         name: caller.as_ref().map(|caller| caller.name.clone()),
         groups: caller.map(|caller| caller.groups.clone()).unwrap_or_default(),
         permissions: permissions.iter().map(Permission::name).collect(),
+        is_standby,
     };
     ([(CACHE_CONTROL, "no-store")], Json(session)).into_response()
 }

@@ -18,12 +18,13 @@ pub(crate) use sessions::{Sessions, resume_session};
 
 /// The files are the same for everybody. The data in the console comes from the other routes.
 pub(crate) fn routes(routes: &mut Routes, has_auth: bool) {
+    let is_standby = routes.unavailable.is_some();
     routes.add_undocumented("GET /", Public, file, "Open the console");
     routes.add_undocumented("GET /console/{name}", Public, file, "Get a static file of the console");
     routes.add_undocumented(
         "GET /console/session",
         Public,
-        login::session,
+        move |caller, sessions| login::session(caller, sessions, is_standby),
         "Get the current console session",
     );
     if has_auth {

@@ -212,7 +212,7 @@ function SinkRows({ sinks }: { sinks: Sink[] }) {
   );
 }
 
-function Moment({ name, ms }: { name: string; ms: number | null }) {
+export function Moment({ name, ms }: { name: string; ms: number | null }) {
   return (
     <div>
       <dt>{name}</dt>
@@ -233,6 +233,12 @@ function Disk({ health, history }: { health?: Health; history?: HistoryUse | nul
           <dd class={health.disk_nearly_full ? "bad" : undefined}>
             {cluster.free(bytes(health.disk_free_bytes))} {health.disk_nearly_full && cluster.full}
           </dd>
+        </div>
+      )}
+      {health?.backups === null && (
+        <div>
+          <dt>{cluster.lastBackup}</dt>
+          <dd>{cluster.noStore}</dd>
         </div>
       )}
       {health?.backups && (

@@ -722,6 +722,7 @@ export const german = ({ number, count }: Words): Text => ({
     moving: (partition: number, brokers: string) => `Partition ${partition} wird auf die Broker ${brokers} verschoben.`,
     lacks: (what: string) => `Es fehlt noch: ${what}.`,
     lastBackup: "Letztes Backup",
+    noStore: "Es ist kein Backup-Speicher konfiguriert",
     restorable: "Wiederherstellbar bis",
     disk: "Speicherplatz",
     free: (size: string) => `${size} frei`,
@@ -741,6 +742,15 @@ export const german = ({ number, count }: Words): Text => ({
     sinkStates: { running: "Läuft", paused: "Angehalten", failing: "Fehlerhaft", standby: "Wartet auf einen Leader" },
     pause: "Anhalten",
     resume: "Fortsetzen",
+  },
+  standby: {
+    title: "Standby",
+    recoveryPoint: "Wiederherstellungspunkt",
+    ready: "Dieser Broker kann den Betrieb übernehmen.",
+    needsOthers: (brokers: string) => `Dieser Broker hat keine Probleme. Für die Übernahme sind alle diese Broker nötig: ${brokers}.`,
+    notReady: "Dieser Broker ist nicht bereit, den Betrieb zu übernehmen.",
+    noBackup: "Dieser Broker kann den Betrieb nicht übernehmen, weil er noch kein vollständiges Backup kopiert hat.",
+    promoting: "Dieser Broker übernimmt gerade den Betrieb.",
   },
   keys: {
     title: "Tastenkürzel",

@@ -724,6 +724,7 @@ export const english = ({ number, count }: Words) => ({
     moving: (partition: number, brokers: string) => `Partition ${partition} is moving to brokers ${brokers}.`,
     lacks: (what: string) => `Waiting for ${what}.`,
     lastBackup: "Last backup",
+    noStore: "No backup store is configured",
     restorable: "Restorable up to",
     disk: "Disk",
     free: (size: string) => `${size} free`,
@@ -743,6 +744,15 @@ export const english = ({ number, count }: Words) => ({
     sinkStates: { running: "Running", paused: "Paused", failing: "Failing", standby: "Waiting for a leader" },
     pause: "Pause",
     resume: "Resume",
+  },
+  standby: {
+    title: "Standby",
+    recoveryPoint: "Recovery point",
+    ready: "This broker can be promoted.",
+    needsOthers: (brokers: string) => `This broker has no problems. A promotion needs all of these brokers: ${brokers}.`,
+    notReady: "This broker is not ready for a promotion.",
+    noBackup: "This broker cannot be promoted, because it has not copied a complete backup yet.",
+    promoting: "This broker is being promoted.",
   },
   keys: {
     title: "Keyboard shortcuts",

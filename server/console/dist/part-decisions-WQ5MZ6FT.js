@@ -1,1 +1,0 @@
-import{a,b}from"./part-chunk-66IAYTTW.js";import"./part-chunk-TAO3JFTQ.js";import"./part-chunk-FMPYWFH5.js";import"./part-chunk-VRT44OYR.js";import"./part-chunk-BLSRZ6DV.js";import"./part-chunk-EYIQRQ6Y.js";import"./part-chunk-MYBE5IRN.js";export{b as Decisions,a as Evaluations};

@@ -1,0 +1,62 @@
+// The only page of a standby broker: its recovery point, and whether it can be promoted.
+
+import { get } from "../api";
+import { tidemill } from "../command";
+import { useData } from "../live";
+import { CopyAs, Loaded } from "../parts";
+import { loadSession } from "../session";
+import { text } from "../text";
+import { Moment } from "./cluster";
+
+interface Status {
+  phase: "initializing" | "following" | "restoring" | "starting" | "promoted";
+  recoveryPoints: { timeMs: number; backupMs: number }[];
+  requiredBrokers: number[];
+  problems: string[];
+}
+
+async function load() {
+  const status = await get<Status>("/standby");
+  // The broker has the other pages now.
+  if (status.phase === "starting" || status.phase === "promoted") await loadSession();
+  return status;
+}
+
+function Verdict({ phase, problems, requiredBrokers }: Status) {
+  const { standby } = text;
+  if (phase === "initializing") return <p class="trouble">{standby.noBackup}</p>;
+  if (phase !== "following") return <p>{standby.promoting}</p>;
+  if (problems.length > 0) return <p class="trouble">{standby.notReady}</p>;
+  return <p class="calm">{requiredBrokers.length > 1 ? standby.needsOthers(requiredBrokers.join(", ")) : standby.ready}</p>;
+}
+
+export function Standby() {
+  const data = useData(load);
+  return (
+    <>
+      <header class="head">
+        <h1>{text.standby.title}</h1>
+        <CopyAs command={tidemill("standby", "status")} calls={[{ method: "GET", path: "/standby" }]} />
+      </header>
+      <Loaded data={data}>
+        {(status) => {
+          const [latest] = [...status.recoveryPoints].sort((one, other) => other.timeMs - one.timeMs);
+          return (
+            <>
+              <Verdict {...status} />
+              {status.problems.map((problem) => (
+                <p key={problem} class="trouble">
+                  {problem}
+                </p>
+              ))}
+              <dl class="facts">
+                <Moment name={text.cluster.lastBackup} ms={latest?.backupMs ?? null} />
+                <Moment name={text.standby.recoveryPoint} ms={latest?.timeMs ?? null} />
+              </dl>
+            </>
+          );
+        }}
+      </Loaded>
+    </>
+  );
+}
