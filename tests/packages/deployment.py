@@ -31,9 +31,9 @@ def helm(verb, values, *arguments):
     return subprocess.run(command, input=json.dumps(values), capture_output=True, text=True)
 
 
-def render(values):
+def render(values, *arguments):
     """The objects of the release `shop` in the namespace `prod`, by kind and name."""
-    done = helm("template", values, "--namespace", "prod", "shop")
+    done = helm("template", values, *arguments, "--namespace", "prod", "shop")
     expect(done.returncode == 0, done.stderr)
     return {(it["kind"], it["metadata"]["name"]): it for it in chart.documents(done.stdout)}
 
@@ -74,6 +74,13 @@ def settings_are_unique():
     expect(given.items() <= settings({"settings": given}).items(), "values keep their types")
 
 
+@suite.check("`pods` is refused at the first install, unless the cluster exists")
+def first_install():
+    done = helm("template", {"pods": 5})
+    expect(done.returncode != 0 and "no pod would bootstrap" in done.stderr, done.stderr)
+    same(render({"pods": 5, "settings": {"join": True}})["StatefulSet", "shop-tidemill"]["spec"]["replicas"], 5)
+
+
 @suite.check("brokers with the chart's settings grow from one pod to three, and shrink again")
 def scaling():
     values = {"brokers": 1, "replicationFactor": 1, "partitions": 1, "peerTls": {"generate": False}}
@@ -84,7 +91,7 @@ def scaling():
             broker.membership |= {"--cluster-size": None, "--replication-factor": None}
 
         def upgrade(pods):
-            objects = render(values | {"pods": pods})
+            objects = render(values | {"pods": pods}, "--is-upgrade")
             path.write_text(objects["ConfigMap", "shop-tidemill"]["data"]["tidemill.toml"])
             for broker in cluster.running():
                 broker.stop()

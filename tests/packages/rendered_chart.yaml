@@ -1,4 +1,4 @@
-# Made by render_chart of 222a1783272083c374bfc3581ceada60d941f32e907fafb4cb78ff4f16b130c7
+# Made by render_chart of 2a83cd9cefc34452c2be9d20f44b6e3de7454c624e89eee26206bab2cbef9ae6
 ---
 # Source: tidemill/templates/brokers.yaml
 apiVersion: policy/v1

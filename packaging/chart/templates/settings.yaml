@@ -16,8 +16,11 @@
 {{- if get (.Values.settings | default dict) "oidc-issuer" }}
 {{- $_ := set $all "auth" "oidc" }}
 {{- end }}
-{{- /* Added pods must join, and the others no longer need to found a cluster. */ -}}
+{{- /* Added pods must join, and the others no longer need to bootstrap a cluster. */ -}}
 {{- if .Values.pods }}
+{{- if and .Release.IsInstall (not (get (.Values.settings | default dict) "join")) }}
+{{- fail "`pods` cannot be set at the first install, because no pod would bootstrap the cluster; set `brokers` instead. If the cluster or its volumes already exist, also set settings.join=true" }}
+{{- end }}
 {{- $_ := set $all "join" true }}
 {{- $_ := set $all "accept-peers" true }}
 {{- end }}
