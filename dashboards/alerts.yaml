@@ -195,3 +195,29 @@ groups:
         annotations:
           summary: Recent changes cannot be restored, because of the problem {{ $labels.kind }}
           runbook: docs/operate/runbook.md#notrecoverable
+      # This also covers backups that a script creates. Raise the threshold if you create them less often than daily.
+      - alert: BackupOutdated
+        expr: time() - max by (cluster, namespace, service, job) (tidemill_backup_last_success_timestamp_seconds) > 2 * 86400
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: The backup store has no backup of the last two days
+          runbook: docs/operate/runbook.md#backupoutdated
+      # The second half finds brokers that are initializing or down, or that the primary has and the standby lacks.
+      - alert: StandbyNotPromotable
+        expr: >-
+          max by (cluster, namespace, service, job) (tidemill_standby_problems) > 0
+          or sum by (cluster, namespace, service, job) (tidemill_standby_initialized)
+          < clamp_min(max by (cluster, namespace, service, job) (tidemill_standby_required_brokers), 1)
+        for: 15m
+        labels: {severity: page}
+        annotations:
+          summary: The standby is not ready for a promotion
+          runbook: docs/operate/runbook.md#standbynotpromotable
+      - alert: StandbyBehind
+        expr: max by (cluster, namespace, service, job) (tidemill_standby_lag_seconds) > 300
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: A promotion of the standby would lose the last {{ $value | humanizeDuration }}
+          runbook: docs/operate/runbook.md#standbybehind

@@ -11,7 +11,7 @@ import sys
 import promql_parser
 import yaml
 
-from tests.harness import ORDER, ROOT, Broker, Suite, eventually, expect
+from tests.harness import ORDER, ROOT, Broker, Suite, eventually, expect, temporary_directory
 
 DASHBOARDS = ROOT / "dashboards"
 # Of Prometheus itself, or only where there are several brokers.
@@ -84,10 +84,14 @@ def work(broker):
 
 @suite.check("every expression finds its metrics and labels")
 def everything_is_there():
-    with Broker() as broker:
+    with (
+        temporary_directory() as store,
+        Broker(flags=["--backup-store", f"file://{store}"]) as broker,
+        Broker(flags=["--standby-of", f"file://{store}"]) as standby,
+    ):
         work(broker)
         eventually("jobs are counted", lambda: broker.metric("tidemill_waiting_jobs") >= 1)
-        series = series_of(broker.get("/metrics"))
+        series = series_of(broker.get("/metrics") + standby.get("/metrics"))
         asked = list(expressions())
         expect(len(asked) > 50, f"only {len(asked)} expressions were found")
         lacking = [f"{title}: {gap}" for title, text in asked for gap in missing(text, series)]

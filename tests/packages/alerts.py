@@ -29,7 +29,14 @@ def disappearing(value):
     return f"{value}x10 stale"
 
 
+def standby(**faults):
+    values = {"problems": 0, "initialized": 1, "required_brokers": 1, "lag_seconds": 5} | faults
+    return {f"tidemill_standby_{name}{{}}": constant(value) for name, value in values.items()}
+
+
 HEALTHY = {
+    **standby(),
+    "tidemill_backup_last_success_timestamp_seconds{}": constant(0),
     "up{}": constant(1),
     'atomix_role{partition="1"}': constant(3),
     'atomix_role{partition="2"}': constant(3),
@@ -94,6 +101,12 @@ FAULTS = [
     ("QuestionsFail", {"tidemill_queries_failed_total{}": growing(1)}),
     ("BrokerProblem", {'tidemill_problem{kind="settings"}': constant(1)}),
     ("NotRecoverable", {'tidemill_problem{kind="backups"}': constant(1)}),
+    # The clock of promtool starts at 0.
+    ("BackupOutdated", {"tidemill_backup_last_success_timestamp_seconds{}": constant(-2 * 86400)}),
+    ("StandbyNotPromotable", standby(problems=1)),
+    ("StandbyNotPromotable", standby(initialized=0, required_brokers=0)),
+    ("StandbyNotPromotable", standby(required_brokers=2)),
+    ("StandbyBehind", standby(lag_seconds=600)),
 ]
 
 
