@@ -114,7 +114,9 @@ impl Overview {
             ended_ms: Some(complete.ended_ms),
             version: complete.version,
             cluster_name: complete.cluster_name,
-            cluster_id: (complete.cluster_id != 0).then(|| format!("{:016x}", complete.cluster_id)),
+            cluster_id: (complete.cluster_id != 0).then(|| {
+                format!("{:016x}", complete.lineage.as_ref().map_or(complete.cluster_id, |it| it.id))
+            }),
             partitions: complete.partitions.into_iter().map(|(partition, _)| partition).collect(),
             bytes: complete.bytes,
             sent_bytes: complete.sent_bytes,

@@ -146,7 +146,9 @@ impl Maker {
         }
         schedule.expired = Some((inputs, now_ms));
         let since_ms = now_ms - i64::from(seconds) * 1000;
-        let expired = tidemill_backup::expired(&*self.part.open_store()?, self.view.cluster_id(), since_ms)?;
+        let store = self.part.open_store()?;
+        self.check_owner(&store)?;
+        let expired = tidemill_backup::expired(&store, self.view.cluster_id(), since_ms)?;
         // One at a time, so that a due backup or a corrected setting does not have to wait.
         if let Some(&id) = expired.first() {
             self.delete(id)?;
