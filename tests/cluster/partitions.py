@@ -94,8 +94,9 @@ class Orders:
                 stop.set()
             task.result()
 
-    def check(self):
-        """Completes all orders. The logs must have exactly one correlation for each."""
+    def check(self, cluster=None):
+        """Completes all orders. The logs must have exactly one correlation for each. Pass the cluster if the broker does not
+        have all partitions."""
         for number in self.open:
             self.step(number, False)
         orders = sorted(f"order-{number + 1}" for number in range(self.count))
@@ -112,7 +113,7 @@ class Orders:
                     owners.add(record["partitionId"])
 
         partitions = self.broker.topics()[self.topic]
-        replicas = [Replica(self.broker, partition, each=each, topic=self.topic) for partition in partitions]
+        replicas = [Replica(cluster.leader(it) if cluster else self.broker, it, each=each, topic=self.topic) for it in partitions]
         eventually("all correlations", lambda: [replica.read() for replica in replicas] and set(correlated) == set(orders))
         expect(sorted(correlated) == orders, "a message was correlated twice")
         expect(owners == set(partitions), f"only the partitions {owners} have correlated messages")

@@ -183,6 +183,7 @@ def broker_suites() -> Iterator[Step]:
     yield suite("cluster/growth", "cluster.growth", needs=["openssl"], cores=1)
     yield suite("cluster/failover", "cluster.regions", "disconnected", needs=["root", "ip"], cores=0.7)
     yield suite("cluster/partitions", "cluster.partitions", cores=1)
+    yield suite("cluster/cancellation", "cluster.cancellation", cores=0.5)
     yield suite("features/mcp", "broker.mcp", after=["install/mcp-clients"], needs=["node"])
     yield suite("cluster/metadata", "cluster.metadata", cores=0.3)
     yield suite("cluster/joining", "cluster.joining", cores=0.3)

@@ -43,6 +43,10 @@ pub struct Change {
     /// Zones in which leaders should be, best first. An empty value removes the preference
     #[arg(long, value_name = "ZONE,...", group = "what")]
     prefer_zones: Option<String>,
+    /// Cancel the last change if its moves are unfinished, and remove added partitions that are not in use yet. With
+    /// --topic, other topics continue to grow
+    #[arg(long, group = "what", conflicts_with_all = ["add", "remove", "partitions", "replication_factor", "prefer_zones"])]
+    cancel: bool,
     #[command(flatten)]
     options: Options,
 }
@@ -86,7 +90,10 @@ pub fn change_one(verb: &str, Arguments { node, options }: &Arguments) -> Result
 
 /// Runs `change`.
 pub fn change(arguments: &Change) -> Result<(), CliError> {
-    let Change { add, remove, partitions, replication_factor, prefer_zones, options } = arguments;
+    let Change { add, remove, partitions, replication_factor, prefer_zones, cancel, options } = arguments;
+    if *cancel {
+        return cancel_change(options);
+    }
     let zones =
         prefer_zones.as_ref().map(|list| list.split_terminator(',').map(str::trim).collect::<Vec<_>>());
     let request = json!({
@@ -94,6 +101,31 @@ pub fn change(arguments: &Change) -> Result<(), CliError> {
         "partitions": partitions, "preferredZones": zones, "dryRun": options.dry_run,
     });
     finish(options.connection.post_body("/cluster/change", &request)?, options)
+}
+
+fn cancel_change(options: &Options) -> Result<(), CliError> {
+    let request = json!({"topic": options.connection.topic, "dryRun": options.dry_run});
+    let response = options.connection.post_body("/cluster/change/cancel", &request)?;
+    let (is_cancelled, has_moves) =
+        (response["cancelled"] == true, !json::items(&response["moves"]).is_empty());
+    if !is_cancelled && !has_moves {
+        if json::is_requested() {
+            json::print(response);
+        } else {
+            output::line("there is nothing to cancel: the last change is finished or already cancelled");
+        }
+        return Ok(());
+    }
+    if !json::is_requested() {
+        if !is_cancelled {
+            output::line("there is nothing more to cancel, but partitions are still moving");
+        }
+        if !json::items(&response["removedPartitions"]).is_empty() {
+            let label = if options.dry_run { "partitions to remove" } else { "partitions removed" };
+            output::line(&format!("{label}: {}", output::cell(&response["removedPartitions"])));
+        }
+    }
+    finish(response, options)
 }
 
 /// Runs `failback`.

@@ -36,7 +36,7 @@ enum Verb {
     /// --dry-run to see the moves and warnings first. The command is refused if the change is unsafe.
     ///
     /// The cluster completes the change even if brokers restart or this command is interrupted. Repeat the command to wait
-    /// for the remaining moves.
+    /// for the remaining moves, or use --cancel to return to the previous state.
     Change(members::Change),
     /// Add a broker to a running cluster
     ///

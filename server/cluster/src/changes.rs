@@ -3,6 +3,7 @@
 use serde::Deserialize;
 use tidemill_core::level::Level;
 use tidemill_net::gossip::MemberState;
+use tidemill_record::ChangeCause;
 use tidemill_record::limits::REPLICAS_MAX;
 
 use crate::{BROKER_COUNT_MAX, ClusterRow, ClusterView, Layout, Release, ReplicaPlacement, Topic, joined};
@@ -101,7 +102,7 @@ impl ClusterView {
                 )));
             }
         }
-        let row = ClusterRow { change: placement.change(), brokers, layout, ..ClusterRow::default() };
+        let row = self.change_row(placement, brokers, layout, ChangeCause::Request);
         self.check_remaining_replicas(placement, &row)?;
         Ok(Some(row))
     }
@@ -109,8 +110,21 @@ impl ClusterView {
     /// The CHANGE command that records the zones that the brokers announce; `None` if the catalog has them already.
     pub fn plan_zone_change(&self, placement: &ReplicaPlacement) -> Option<ClusterRow> {
         let zones = self.zones_of(placement, placement.brokers()).ok()?;
-        (zones != placement.layout().zones)
-            .then(|| self.plan_change(placement, &ChangeRequest::default()).ok()?)?
+        let ClusterRow { brokers, layout, .. } = (zones != placement.layout().zones)
+            .then(|| self.plan_change(placement, &ChangeRequest::default()).ok()?)??;
+        Some(self.change_row(placement, brokers, layout, ChangeCause::AnnouncedZones))
+    }
+
+    /// A CHANGE command in the agreed formats.
+    pub(crate) fn change_row(
+        &self,
+        placement: &ReplicaPlacement,
+        brokers: Vec<u32>,
+        layout: Layout,
+        cause: ChangeCause,
+    ) -> ClusterRow {
+        let cause = if self.level().get() >= Level::RELEASE_0_4 { cause } else { ChangeCause::Unknown };
+        ClusterRow { change: placement.change(), brokers, layout, cause, ..ClusterRow::default() }
     }
 
     /// Warnings about partitions that survive fewer losses after a change.
@@ -231,7 +245,7 @@ impl ClusterView {
     }
 
     /// A partition must not drop working replicas in favor of failed ones.
-    fn check_remaining_replicas(
+    pub(crate) fn check_remaining_replicas(
         &self,
         placement: &ReplicaPlacement,
         row: &ClusterRow,

@@ -62,8 +62,13 @@ mod tests {
         fs::create_dir_all(&directory).unwrap();
         let mut placement = load(&directory, 3).unwrap();
         assert_eq!(placement, ReplicaPlacement::founded_by(3));
-        let roster =
-            ClusterRow { change: 1, brokers: vec![0, 1, 2, 3], first_partition: 4, ..ClusterRow::default() };
+        let roster = ClusterRow {
+            change: 1,
+            brokers: vec![0, 1, 2, 3],
+            first_partition: 4,
+            cause: tidemill_record::ChangeCause::Request,
+            ..ClusterRow::default()
+        };
         let moved = ClusterRow {
             change: 2,
             partition: 2,

@@ -10,6 +10,7 @@
 
 pub mod admission;
 mod broker_id;
+mod cancellation;
 mod catalog;
 mod changes;
 pub mod cluster_file;
@@ -43,6 +44,7 @@ mod view;
 mod zone_changes;
 
 pub use broker_id::BrokerId;
+pub use cancellation::{CancelRequest, GrowthCancellation};
 pub use catalog::{Catalog, CatalogContents};
 pub use changes::{ChangeError, ChangeRequest};
 pub use distribution::{BROKER_COUNT_MAX, Distribution, DistributionError};

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use tidemill_core::level::Level;
+use tidemill_record::ChangeCause;
 use tidemill_record::value::{ClusterValue, Value};
 
 use crate::{Layout, Tolerance};
@@ -36,6 +37,28 @@ pub struct ClusterRow {
     /// For a list of brokers: how partitions are placed on them.
     #[serde(default, skip_serializing_if = "Layout::is_default")]
     pub layout: Layout,
+    /// For a list of brokers: why it was written.
+    #[serde(default, skip_serializing_if = "cause_name::is_unknown", with = "cause_name")]
+    pub cause: ChangeCause,
+}
+
+mod cause_name {
+    use serde::de::Error;
+    use serde::{Deserialize, Deserializer, Serializer};
+    use tidemill_record::ChangeCause;
+
+    pub fn is_unknown(cause: &ChangeCause) -> bool {
+        *cause == ChangeCause::Unknown
+    }
+
+    pub fn serialize<S: Serializer>(cause: &ChangeCause, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(cause.name())
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ChangeCause, D::Error> {
+        let name = String::deserialize(deserializer)?;
+        ChangeCause::from_name(&name).ok_or_else(|| Error::custom(format!("unknown cause {name}")))
+    }
 }
 
 fn numbers(list: &str) -> Option<Vec<u32>> {
@@ -58,6 +81,7 @@ impl ClusterRow {
             brokers,
             former: numbers(value.former)?,
             first_partition: u32::try_from(value.first_partition).ok()?,
+            cause: value.cause,
         };
         (!row.brokers.is_empty()).then_some(row)
     }
@@ -74,6 +98,7 @@ impl ClusterRow {
             zones,
             preferred_zones,
             factors,
+            cause: self.cause,
         };
         value.put(bytes);
     }
@@ -166,6 +191,17 @@ impl ReplicaPlacement {
     /// Number of the change that set the current brokers and layout; `None` for the initial ones.
     pub fn last_layout_change(&self) -> Option<u64> {
         self.rosters.last().map(|roster| roster.change)
+    }
+
+    /// Why the current brokers and layout were set; `None` for the initial ones.
+    pub fn last_cause(&self) -> Option<ChangeCause> {
+        self.rosters.last().map(|roster| roster.cause)
+    }
+
+    /// The brokers and the layout before their last change.
+    pub(crate) fn previous(&self) -> (&[u32], &Layout) {
+        let roster = self.rosters.iter().nth_back(1);
+        roster.map_or((&self.founders, &DEFAULT_LAYOUT), |roster| (&roster.brokers, &roster.layout))
     }
 
     /// Applies a CHANGE command as the catalog would, if its next partition is `first_partition`.

@@ -3,6 +3,8 @@
 //! A failover removes the brokers of a zone and lowers the replication factors as far as necessary. The catalog keeps its
 //! earlier lists of brokers, so a failback finds what to restore in the last one that had the zone.
 
+use tidemill_record::ChangeCause;
+
 use crate::{ChangeError, ChangeRequest, ClusterRow, ClusterView, Layout, ReplicaPlacement, Topic};
 
 impl ClusterView {
@@ -29,7 +31,7 @@ impl ClusterView {
             let factor = factor_of(placement.layout(), &topic).min(brokers.len() as u32);
             set_factor(&mut layout, &topic, factor);
         }
-        Ok(Some(ClusterRow { change: placement.change(), brokers, layout, ..ClusterRow::default() }))
+        Ok(Some(self.change_row(placement, brokers, layout, ChangeCause::Failover)))
     }
 
     /// The CHANGE command that restores a zone; `None` if it is part of the cluster. Replication factors and preferred
@@ -80,11 +82,11 @@ impl ClusterView {
     }
 }
 
-fn factor_of(layout: &Layout, topic: &Topic) -> u32 {
+pub(crate) fn factor_of(layout: &Layout, topic: &Topic) -> u32 {
     layout.factor(topic.first_partition, topic.replication_factor)
 }
 
-fn set_factor(layout: &mut Layout, topic: &Topic, factor: u32) {
+pub(crate) fn set_factor(layout: &mut Layout, topic: &Topic, factor: u32) {
     layout.set_factor((topic.first_partition, topic.end() - 1), topic.replication_factor, factor);
 }
 

@@ -130,8 +130,8 @@ pub const CLUSTER_VARIABLES_MAX: usize = 1_000;
 /// The maximal total size of their names, values and metadata as JSON, bytes.
 pub const CLUSTER_VARIABLE_BYTES_MAX: usize = 1_000_000;
 
-/// The number of unacknowledged distributions at which a partition refuses to change cluster variables.
-pub const CLUSTER_VARIABLE_DISTRIBUTIONS_MAX: usize = 1_000;
+/// The number of unacknowledged distributions at which a partition refuses to change cluster variables and listeners.
+pub const SETTING_DISTRIBUTIONS_MAX: usize = 1_000;
 
 /// The maximal number of instances that retained messages start when no subscription is left for them.
 pub const STARTED_BY_RETAINED_MAX: usize = 100;

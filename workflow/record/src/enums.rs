@@ -186,6 +186,15 @@ named_enum! {
 }
 
 named_enum! {
+    /// Why the brokers of the cluster or their layout were changed. `Unknown` in the formats of releases up to 0.3.
+    #[derive(Default)]
+    ChangeCause {
+        #[default] Unknown = 0 "UNKNOWN", Request = 1 "REQUEST", Cancellation = 2 "CANCELLATION",
+        Failover = 3 "FAILOVER", AnnouncedZones = 4 "ANNOUNCED_ZONES",
+    }
+}
+
+named_enum! {
     /// The work of a partition within a [`TopicStage`].
     GrowthStep {
         Done = 0 "DONE", CopySettings = 1 "COPY_SETTINGS", CopyResources = 2 "COPY_RESOURCES",

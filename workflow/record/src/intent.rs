@@ -196,7 +196,7 @@ intents! {
         Deleted = 5 "DELETED",
     }
     GlobalListenerBatchIntent of GlobalListenerBatch {
-        Configure = 0 "CONFIGURE", Configured = 1 "CONFIGURED",
+        Configure = 0 "CONFIGURE", Configured = 1 "CONFIGURED", Copy = 100 "COPY",
     }
     AdHocSubProcessInstructionIntent of AdHocSubProcessInstruction {
         Activate = 0 "ACTIVATE", Activated = 1 "ACTIVATED", Completed = 3 "COMPLETED",

@@ -279,6 +279,18 @@ impl ClusterRoutes {
             change,
             "Change the brokers, partitions, replication factors or preferred zones",
         );
+        let cancel: Handler = |cluster, request| {
+            let cancellation =
+                serde_json::from_slice(&request.body).map_err(|error| HttpResponse::error(400, error))?;
+            respond(cluster.cancel(&cancellation))
+        };
+        add(
+            "POST /cluster/change/cancel",
+            Full(SystemChange),
+            Some(Cancel),
+            cancel,
+            "Cancel an unfinished change",
+        );
         let topology: Handler = |cluster, _| respond(Ok(cluster.scaling_topology()));
         add(
             "GET /actuator/cluster",

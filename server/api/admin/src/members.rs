@@ -1,14 +1,17 @@
-//! `/cluster/change`, `/cluster/add-node` and `/cluster/remove-node`. The change is sent to the catalog, and the response
-//! follows its commit. Partitions then move in the background. Repeating a request changes nothing and reports the
-//! remaining moves.
+//! `/cluster/change`, its cancellation, `/cluster/add-node` and `/cluster/remove-node`. The change is sent to the catalog,
+//! and the response follows its commit. Partitions then move in the background. Repeating a request changes nothing and
+//! reports the remaining moves.
 
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tidemill_cluster::{ChangeError, ChangeRequest, ClusterRow, ReplicaPlacement, Topic};
+use tidemill_cluster::{
+    CancelRequest, ChangeError, ChangeRequest, ClusterRow, GrowthCancellation, ReplicaPlacement, Topic,
+};
 use tidemill_core::time::Clock;
 use tidemill_dispatch::call_blocking;
-use tidemill_dispatch::commands::ExtendTopic;
+use tidemill_dispatch::commands::{DeleteTopic, ExtendTopic};
+use tidemill_record::ChangeCause;
 use tidemill_shard::ClusterRequest;
 
 use super::ClusterRoutes;
@@ -119,20 +122,72 @@ impl ClusterRoutes {
 
     /// Adds partitions, and waits until this broker can report their progress.
     fn commit_growth(&self, added: &Topic, partition_count: u32) -> Result<(), String> {
-        let (view, clock) = (self.view(), Clock::system());
+        let view = self.view();
         let (name, tenant) = (added.name.clone(), added.tenant.clone());
         let default_factor = view.map().distribution().replication_factor();
         call_blocking(ExtendTopic { name, tenant, partition_count, default_factor })
             .map_err(|error| format!("cannot add the partitions: {error}"))?;
+        self.await_range("added", |range| {
+            range.extends == added.extends && range.first_partition >= added.first_partition
+        })
+    }
+
+    /// Cancels the unfinished changes. If only some of them can be cancelled, the others are reported as warnings.
+    pub(super) fn cancel(&self, request: &CancelRequest) -> Result<Value, String> {
+        let view = self.view();
+        if !view.catalog().is_confirmed() {
+            return Err(format!(
+                "this broker has not heard from the leader of partition {CATALOG_PARTITION} yet; try again"
+            ));
+        }
+        let GrowthCancellation { ranges, mut refusals } =
+            view.plan_growth_cancellation(request).map_err(|error| error.to_string())?;
+        for range in ranges.iter().filter(|_| !request.dry_run) {
+            call_blocking(DeleteTopic(range.clone()))
+                .map_err(|error| format!("cannot remove the added partitions: {error}"))?;
+            self.await_range("removed", |it| it.first_partition == range.first_partition && it.is_deleted())?;
+        }
+        // A change that another operator makes in the meantime is not cancelled.
+        let before = view.catalog().placement();
+        let plan = |placement: &ReplicaPlacement| {
+            let is_same = placement.last_layout_change() == before.last_layout_change();
+            if is_same { view.plan_rollback(placement) } else { Ok(None) }
+        };
+        let after = match self.commit_planned(true, plan) {
+            Ok(_) if !request.dry_run => self.commit_planned(false, plan)?.after,
+            Ok(preview) => preview.after,
+            Err(refusal) => {
+                refusals.push(refusal);
+                before.clone()
+            }
+        };
+        let is_rolled_back = after.last_layout_change() != before.last_layout_change()
+            && after.last_cause() == Some(ChangeCause::Cancellation);
+        let is_cancelled = is_rolled_back || !ranges.is_empty();
+        if !is_cancelled && !refusals.is_empty() {
+            return Err(refusals.join("; "));
+        }
+        let removed: Vec<u32> = ranges.iter().flat_map(Topic::range).collect();
+        let mut response = self.describe_change(&Change { before, after, added: None }, request.dry_run);
+        if let Value::Array(moves) = &mut response["moves"] {
+            moves.retain(|it| removed.iter().all(|id| it["partition"] != *id));
+        }
+        if let Value::Array(warnings) = &mut response["warnings"] {
+            warnings.extend(refusals.into_iter().map(Value::from));
+        }
+        (response["cancelled"], response["removedPartitions"]) = (is_cancelled.into(), removed.into());
+        Ok(response)
+    }
+
+    /// Waits until this broker's catalog shows that partitions were added or removed.
+    fn await_range(&self, action: &str, is_it: impl Fn(&Topic) -> bool) -> Result<(), String> {
+        let clock = Clock::system();
         let deadline_ns = clock.monotonic_ns() + CHANGE_TIME.as_nanos() as u64;
-        let is_added =
-            |range: &Topic| range.extends == added.extends && range.first_partition >= added.first_partition;
-        while !view.catalog().topics().iter().any(is_added) {
+        while !self.view().catalog().topics().iter().any(&is_it) {
             if clock.monotonic_ns() >= deadline_ns {
-                return Err(
-                    "the partitions are being added, but this broker has not received the change yet"
-                        .to_owned(),
-                );
+                return Err(format!(
+                    "the partitions are being {action}, but this broker has not received the change yet"
+                ));
             }
             std::thread::sleep(POLL_INTERVAL);
         }

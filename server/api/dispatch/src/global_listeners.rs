@@ -1,9 +1,10 @@
-//! Global task listeners. The cluster's first partition decides on changes, and the gateway copies the result to the other
-//! topics, because commands never pass from one topic to another.
+//! Global task listeners. Partition 1 decides on changes and distributes them to all topics. Until an upgrade from release
+//! 0.3 is finished, it reaches only its own topic, and the gateway copies the listeners to the others.
 
 use serde::{Deserialize, Serialize};
 use tidemill_auth::Principal;
 use tidemill_cluster::Topic;
+use tidemill_core::level::Level;
 use tidemill_record::frame::QueryFrame;
 use tidemill_record::value::{GlobalListenerBatchValue, GlobalListenerValue};
 use tidemill_record::{GlobalListenerBatchIntent, GlobalListenerIntent, ListBuffer, ValueType};
@@ -72,7 +73,11 @@ impl ListenerBatch {
         let mut listeners = ListBuffer::default();
         self.listeners.iter().for_each(|listener| listener.with_value(|value| listeners.push(value)));
         put_value(
-            &GlobalListenerBatchValue { change_key: self.change_key, listeners: listeners.as_list() },
+            &GlobalListenerBatchValue {
+                change_key: self.change_key,
+                listeners: listeners.as_list(),
+                ..Default::default()
+            },
             out,
         );
     }
@@ -125,6 +130,17 @@ impl Command for Replace {
     }
 }
 
+#[derive(Debug)]
+struct CopyToTopic(u32);
+
+impl Command for CopyToTopic {
+    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
+        let value = GlobalListenerBatchValue { first_partition: self.0 as i32, ..Default::default() };
+        put_value(&value, &mut scratch.value);
+        Ok(header(ValueType::GlobalListenerBatch, GlobalListenerBatchIntent::Copy.into(), Route::Catalog))
+    }
+}
+
 fn header(value_type: ValueType, intent: tidemill_record::Intent, route: Route) -> Header {
     Header { value_type, intent, key: -1, operation_reference: -1, route, lane: Lane::Normal }
 }
@@ -132,13 +148,17 @@ fn header(value_type: ValueType, intent: tidemill_record::Intent, route: Route) 
 /// Creates, updates or deletes a listener in all topics. The caller must have checked the access to them.
 ///
 /// # Errors
-/// The change is rejected, or a topic is unavailable. Repeating the request then brings all topics up to date.
+/// The change is rejected, or a topic is unavailable. That topic gets the change when it is available again.
 pub async fn change(
     intent: GlobalListenerIntent,
     listener: GlobalListener,
     context: &RequestContext,
 ) -> Result<(), ApiError> {
+    let is_distributed = topics::agreed_level() >= Level::RELEASE_0_4;
     let outcome = call(Change(intent, listener), context).await.map(drop);
+    if is_distributed {
+        return outcome;
+    }
     // The repetition of a request that failed halfway is rejected with one of these.
     if outcome
         .as_ref()
@@ -150,11 +170,19 @@ pub async fn change(
     outcome
 }
 
-/// Copies the listeners of the default topic to other topics, unless they have them already.
+/// Waits until a new topic has the listeners.
 ///
 /// # Errors
-/// A topic is unavailable.
-pub async fn copy_to(others: &[Topic]) -> Result<(), ApiError> {
+/// The topic is unavailable.
+pub async fn await_copy(topic: &Topic) -> Result<(), ApiError> {
+    if topics::agreed_level() < Level::RELEASE_0_4 {
+        return copy_to(std::slice::from_ref(topic)).await;
+    }
+    call(CopyToTopic(topic.first_partition), &RequestContext::unrestricted()).await.map(drop)
+}
+
+/// Copies the listeners of the default topic to other topics, unless they have them already.
+async fn copy_to(others: &[Topic]) -> Result<(), ApiError> {
     let all = topics::all();
     let Some(default_topic) = all.first().filter(|_| !others.is_empty()) else { return Ok(()) };
     // The listeners also apply to a topic whose creator has no access to the default one.

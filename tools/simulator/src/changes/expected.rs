@@ -17,7 +17,7 @@ pub struct ExpectedTopic {
 }
 
 /// The requested cluster.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Expected {
     pub brokers: Vec<u32>,
     pub topics: BTreeMap<String, ExpectedTopic>,

@@ -5,6 +5,7 @@
 //! `expected.rs` compares the result with the operator's requests.
 
 mod aimed_faults;
+mod cancellation;
 mod expected;
 pub mod failover;
 mod operations;

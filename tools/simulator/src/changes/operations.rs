@@ -4,7 +4,7 @@ use tidemill_cluster::ChangeRequest;
 
 use super::expected::ExpectedTopic;
 use super::operator::Operator;
-use super::topics;
+use super::{cancellation, topics};
 
 /// The cost of a run grows with the number of replicas.
 const PARTITION_COUNT_MAX: u32 = 5;
@@ -50,6 +50,12 @@ pub const OPERATIONS: &[Operation] = &[
         name: "delete topic",
         weight: |it| when(it.expected.topics.len() > 1, 16),
         run: topics::delete,
+    },
+    Operation { name: "cancel change", weight: |_| 20, run: cancel_change },
+    Operation {
+        name: "cancel growth",
+        weight: |it| when(it.expected.partition_count() < PARTITION_COUNT_MAX, 16),
+        run: cancellation::cancel_growth,
     },
 ];
 
@@ -139,6 +145,15 @@ fn raise_factor(operator: &mut Operator<'_>) -> Result<(), String> {
 
 fn lower_factor(operator: &mut Operator<'_>) -> Result<(), String> {
     operator.change_factor(operator.topics_where(|topic| topic.factor > 1), |factor| (1..factor).collect())
+}
+
+/// Starts a change of the brokers or the replication factors, and cancels it.
+fn cancel_change(operator: &mut Operator<'_>) -> Result<(), String> {
+    let names = ["grow", "add broker", "remove broker", "raise factor", "lower factor"];
+    let weight = |it: &Operation| when(names.contains(&it.name), (it.weight)(operator));
+    let weights: Vec<u32> = OPERATIONS.iter().map(weight).collect();
+    let operation = &OPERATIONS[operator.world.rng.weighted(&weights)];
+    cancellation::cancel_change(operator, operation.run)
 }
 
 /// Restarts each broker with a zone. The cluster then spreads the replicas by itself.

@@ -84,15 +84,21 @@ pub fn delete(operator: &mut Operator<'_>) -> Result<(), String> {
 }
 
 /// A random topic other than the first `skipped` ones.
-fn choose(operator: &mut Operator<'_>, skipped: usize) -> Topic {
+pub fn choose(operator: &mut Operator<'_>, skipped: usize) -> Topic {
     let topics = &operator.world.oracle.catalog.topics[skipped..];
     topics[operator.world.rng.below(topics.len())].clone()
 }
 
 /// Does what `tidemill cluster change --partitions` does.
 fn extend(operator: &mut Operator<'_>, name: &str) -> Result<(), String> {
+    let count = operator.world.rng.pick(&[1, 1, 2]);
+    extend_by(operator, name, count)
+}
+
+/// Adds this many partitions.
+pub fn extend_by(operator: &mut Operator<'_>, name: &str, count: u32) -> Result<(), String> {
     let expected = operator.expected.topics.get_mut(name).expect("the topic was requested");
-    expected.partition_count += operator.world.rng.pick(&[1, 1, 2]);
+    expected.partition_count += count;
     let partition_count = expected.partition_count;
     let request = ChangeRequest {
         topic: Some(name.to_owned()),

@@ -1,5 +1,7 @@
 //! Distribution of commands to all partitions of the topic.
 
+use std::ops::Range;
+
 use tidemill_record::value::{CommandDistributionValue, Value};
 use tidemill_record::{CommandDistributionIntent, Intent, ValueType, partition_of_key};
 
@@ -22,7 +24,32 @@ pub fn command<'a>(
         if command_type == ValueType::Deployment { growth::awaiting_resources(context.state) } else { 0..0 };
     let others = context.state.partitions(context.config).filter(|id| *id != context.config.partition_id);
     let others: Vec<u32> = others.filter(|id| !skipped.contains(id)).collect();
-    if send_until_acknowledged(context, key, others, (command_type, intent), command) {
+    send_and_answer(context, key, others, (command_type, intent), command, answer);
+}
+
+/// Like [`command`], for the partitions of all topics. Only partition 1 knows them.
+pub fn to_all_topics<'a>(
+    context: &mut Context<'_, '_, '_>,
+    key: i64,
+    kind: (ValueType, Intent),
+    command: &impl Value<'a>,
+    answer: WrittenRecord,
+) {
+    let ranges = context.state.live_topics().flat_map(|range| range.partitions());
+    let all = context.config.initial_partitions().chain(ranges);
+    let others: Vec<u32> = all.filter(|id| *id != context.config.partition_id).collect();
+    send_and_answer(context, key, others, kind, command, answer);
+}
+
+fn send_and_answer<'a>(
+    context: &mut Context<'_, '_, '_>,
+    key: i64,
+    partitions: impl IntoIterator<Item = u32>,
+    kind: (ValueType, Intent),
+    command: &impl Value<'a>,
+    answer: WrittenRecord,
+) {
+    if send_until_acknowledged(context, key, partitions, kind, command) {
         context.await_distribution(key, answer);
     } else {
         context.respond(answer);
@@ -90,6 +117,24 @@ pub fn acknowledge(context: &mut Context<'_, '_, '_>, key: i64) {
     }
     let intent = CommandDistributionIntent::Acknowledge.into();
     partitions::send_keyed(context, origin, key, ValueType::CommandDistribution, intent, &value);
+}
+
+/// Stops waiting for at most `count_max` acknowledgements of deleted partitions. Returns whether none is left.
+pub fn abandon(context: &mut Context<'_, '_, '_>, deleted: &Range<u32>, count_max: usize) -> bool {
+    let pending = context.state.pending_distributions.range_from((i64::MIN, 0));
+    let pending: Vec<_> = pending.filter(|(_, id)| deleted.contains(&(*id as u32))).take(count_max).collect();
+    for &(key, partition) in &pending {
+        let CommandDistributionValue { value_type, intent, .. } =
+            context.state.distributions.row(&key).expect("a pending distribution has its command");
+        let value = CommandDistributionValue {
+            partition_id: partition as i32,
+            value_type,
+            intent,
+            ..Default::default()
+        };
+        settle(context, key, &value);
+    }
+    pending.len() < count_max
 }
 
 /// Records that a partition no longer needs a distributed command. After the last partition, the client gets its response.

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use tidemill_core::level::Level;
 use tidemill_record::value::{CommandDistributionValue, GrowthValue, TopicValue, Value};
 use tidemill_record::{ClusterVariableScope, GrowthIntent, ListBuffer, TopicIntent, TopicStage, ValueType};
 
@@ -25,10 +26,13 @@ pub fn ranges_of(context: &Context<'_, '_, '_>, first_partition: i32) -> Vec<Ran
 pub fn begin_stage(context: &mut Context<'_, '_, '_>, added: &TopicValue<'_>) {
     let ranges = ranges_of(context, added.extends);
     let all = ranges.iter().cloned().flatten();
-    let (mut numbers, mut items) = (ListBuffer::default(), ListBuffer::default());
+    let mut items = ListBuffer::default();
     let partitions: Vec<u32> = match added.stage {
         TopicStage::Creating => {
             copy::push_variables(context.state, ClusterVariableScope::Global, &mut items);
+            if context.level >= Level::RELEASE_0_4 {
+                copy::push_listeners(context.state, &mut items);
+            }
             added.partitions().collect()
         }
         TopicStage::Announcing | TopicStage::Moving => {
@@ -38,9 +42,28 @@ pub fn begin_stage(context: &mut Context<'_, '_, '_>, added: &TopicValue<'_>) {
         TopicStage::Settling => all.collect(),
         TopicStage::Active | TopicStage::Deleted => return,
     };
+    send_begin(context, partitions, &ranges, added.stage, &items);
+}
+
+/// Makes the partitions of a topic forget an added range that was announced to them, and has just been deleted.
+pub fn withdraw(context: &mut Context<'_, '_, '_>, first_partition: i32, deleted: &Range<u32>) {
+    let mut ranges = ranges_of(context, first_partition);
+    let partitions = ranges.iter().cloned().flatten().collect();
+    ranges.push(deleted.clone());
+    send_begin(context, partitions, &ranges, TopicStage::Deleted, &ListBuffer::default());
+}
+
+fn send_begin(
+    context: &mut Context<'_, '_, '_>,
+    partitions: Vec<u32>,
+    ranges: &[Range<u32>],
+    stage: TopicStage,
+    items: &ListBuffer,
+) {
+    let mut numbers = ListBuffer::default();
     numbers.extend(ranges.iter().flat_map(|range| [range.start as i32, range.len() as i32]));
     let (partition_ranges, items) = (numbers.as_list(), items.as_list());
-    let request = GrowthValue { partition_ranges, stage: added.stage, items, ..GrowthValue::default() };
+    let request = GrowthValue { partition_ranges, stage, items, ..GrowthValue::default() };
     let key = context.next_key();
     distribute::send_until_acknowledged(
         context,
@@ -60,12 +83,12 @@ pub fn stage_of_distribution(state: &State, key: i64) -> Option<(u32, TopicStage
     })
 }
 
-/// Begins the stage after a completed one, unless the topic was deleted.
+/// Begins the stage after a completed one, unless the range was deleted.
 pub fn advance(context: &mut Context<'_, '_, '_>, (first_partition, completed): (u32, TopicStage)) {
     let bytes =
         context.state.topics.get(&first_partition.into()).expect("the catalog keeps its rows").to_vec();
     let added = TopicValue::take(&bytes).expect(VALID);
-    if added.stage == completed {
+    if added.stage == completed && completed < TopicStage::Active {
         let stage = TopicStage::from_number(completed as u8 + 1).expect("a stage with work has a successor");
         let (key, added) = (context.next_key(), TopicValue { stage, ..added });
         context.event(key, ValueType::Topic, TopicIntent::Updated, &added);

@@ -31,13 +31,18 @@ pub(super) fn push_variables(state: &State, scope: ClusterVariableScope, items: 
         .for_each(|row| push(items, ValueType::ClusterVariable, -1, row.encoded));
 }
 
+/// Appends the global listeners.
+pub(super) fn push_listeners(state: &State, items: &mut ListBuffer) {
+    if let Some(row) = state.global_listeners.get(&0) {
+        push(items, ValueType::GlobalListenerBatch, -1, row);
+    }
+}
+
 /// Sends the tenant's cluster variables, the global listeners and the clock.
 pub(super) fn send_settings(context: &mut Context<'_, '_, '_>, growth: &mut GrowthValue<'_>) {
     let (state, mut items) = (&*context.state, ListBuffer::default());
     push_variables(state, ClusterVariableScope::Tenant, &mut items);
-    if let Some(row) = state.global_listeners.get(&0) {
-        push(&mut items, ValueType::GlobalListenerBatch, -1, row);
-    }
+    push_listeners(state, &mut items);
     let clock = match state.shown_time() {
         ShownTime::Machine => None,
         ShownTime::Ahead(offset) => Some(ClockValue { offset, ..ClockValue::default() }),

@@ -13,13 +13,15 @@ use std::ops::Range;
 
 use tidemill_record::value::{GrowthValue, Value};
 use tidemill_record::{
-    GrowthIntent, GrowthStep, Intent, List, RejectionType, TopicStage, ValueType, partition_of_key,
+    GrowthIntent, GrowthStep, Intent, List, ListBuffer, RejectionType, TopicStage, ValueType,
+    partition_of_key,
 };
 
 pub use handover::subscriptions_ahead;
 
 use crate::behavior::distribute;
 use crate::context::{Context, Outcome};
+use crate::limits::GROWTH_ITEMS_MAX;
 use crate::processor::{Processor, decode};
 use crate::state::State;
 
@@ -65,9 +67,15 @@ fn begin(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     if request.ranges().next() != Some(context.config.initial_partitions()) || request.ranges().count() < 2 {
         return context.reject(RejectionType::InvalidArgument, "Expected the partitions of this topic", &[]);
     }
-    let order = |growth: &GrowthValue<'_>| (growth.partition_ranges.len(), growth.stage);
-    if let Some(known) = context.state.growth().filter(|known| order(known) >= order(&request)) {
-        if order(&known) > order(&request) || known.step == GrowthStep::Done {
+    if request.stage == TopicStage::Deleted {
+        return withdraw(context, &request);
+    }
+    let order = |growth: &GrowthValue<'_>| (growth.added().start, growth.stage);
+    // Only its key shows that a command belongs to a growth that was cancelled.
+    let is_known =
+        |known: &GrowthValue<'_>| order(known) >= order(&request) || known.request_key > request_key;
+    if let Some(known) = context.state.growth().filter(is_known) {
+        if order(&known) != order(&request) || known.step == GrowthStep::Done {
             distribute::acknowledge(context, request_key);
         }
         return context.reject(
@@ -84,6 +92,33 @@ fn begin(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     };
     store(context, &GrowthValue { step, request_key, items: List::EMPTY, ..request });
     Ok(())
+}
+
+/// Processes the BEGIN command of a cancelled growth. It can overtake the announcement, or follow that of the next growth.
+fn withdraw(context: &mut Context<'_, '_, '_>, request: &GrowthValue<'_>) -> Outcome {
+    let request_key = context.header.key;
+    let is_latest = context.state.growth().is_none_or(|known| known.request_key < request_key);
+    if is_latest {
+        // The row stays even if only the initial range is left, because subscriptions may await acknowledgements.
+        let mut numbers = ListBuffer::default();
+        numbers.extend(request.partition_ranges.iter().take(request.partition_ranges.len() - 2));
+        let (partition_ranges, stage) = (numbers.as_list(), TopicStage::Settling);
+        let remaining = GrowthValue { partition_ranges, stage, request_key, ..GrowthValue::default() };
+        context.event(request_key, VALUE_TYPE, GrowthIntent::Progressed, &remaining);
+    }
+    let pending_count = context.state.pending_distributions.len();
+    // Otherwise, the coordinator repeats the command.
+    if distribute::abandon(context, &request.added(), GROWTH_ITEMS_MAX) {
+        distribute::acknowledge(context, request_key);
+    }
+    if is_latest || pending_count != context.state.pending_distributions.len() {
+        return Ok(());
+    }
+    context.reject(
+        RejectionType::AlreadyExists,
+        "Expected to cancel a growth, but it is already cancelled",
+        &[],
+    )
 }
 
 /// Processes CONTINUE.

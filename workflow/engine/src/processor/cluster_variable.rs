@@ -17,7 +17,7 @@ use super::cluster_change::CATALOG_PARTITION;
 use super::{Processor, decode};
 use crate::behavior::distribute;
 use crate::context::{Context, Outcome};
-use crate::limits::{CLUSTER_VARIABLE_BYTES_MAX, CLUSTER_VARIABLE_DISTRIBUTIONS_MAX, CLUSTER_VARIABLES_MAX};
+use crate::limits::{CLUSTER_VARIABLE_BYTES_MAX, CLUSTER_VARIABLES_MAX, SETTING_DISTRIBUTIONS_MAX};
 use crate::log::WrittenRecord;
 use crate::state::ClusterVariableRow;
 
@@ -64,26 +64,11 @@ fn change(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let acknowledged_below = context.state.distributions.keys().first_from(&i64::MIN).unwrap_or(key);
     let variable = ClusterVariableValue { acknowledged_below, ..variable };
     let written = write(context, key, &variable, is_deletion);
-    let mut partitions: Vec<u32> = if variable.scope == Scope::Global {
-        context
-            .config
-            .initial_partitions()
-            .chain(context.state.live_topics().flat_map(|topic| topic.partitions()))
-            .collect()
+    let kind = (VALUE_TYPE, context.header.intent);
+    if variable.scope == Scope::Global {
+        distribute::to_all_topics(context, key, kind, &variable, written);
     } else {
-        context.state.partitions(context.config).collect()
-    };
-    partitions.retain(|partition| *partition != context.config.partition_id);
-    if distribute::send_until_acknowledged(
-        context,
-        key,
-        partitions,
-        (VALUE_TYPE, context.header.intent),
-        &variable,
-    ) {
-        context.await_distribution(key, written);
-    } else {
-        context.respond(written);
+        distribute::command(context, key, kind, &variable, written);
     }
     Ok(())
 }
@@ -150,10 +135,8 @@ fn check(
         (false, false) => return Err((RejectionType::NotFound, "it does not exist".to_owned())),
         _ => {}
     }
-    if state.distributions.len() >= CLUSTER_VARIABLE_DISTRIBUTIONS_MAX {
-        let but = format!(
-            "{CLUSTER_VARIABLE_DISTRIBUTIONS_MAX} earlier commands have not reached all partitions yet"
-        );
+    if state.distributions.len() >= SETTING_DISTRIBUTIONS_MAX {
+        let but = format!("{SETTING_DISTRIBUTIONS_MAX} earlier commands have not reached all partitions yet");
         return Err((RejectionType::InvalidState, but));
     }
     if kind.is_deletion {

@@ -1,19 +1,29 @@
-//! GLOBAL_LISTENER CREATE, UPDATE and DELETE, and GLOBAL_LISTENER_BATCH CONFIGURE.
+//! GLOBAL_LISTENER CREATE, UPDATE and DELETE, and GLOBAL_LISTENER_BATCH CONFIGURE and COPY.
 //!
-//! The cluster's first partition decides on a change and distributes the complete list to its topic. The gateway then
-//! sends that list to the first partition of every other topic. A list has the key of its change, so a command that arrives
-//! late or twice never replaces a newer list.
+//! Partition 1 decides on a change and distributes the complete list to all topics, and later to each new one. A list has
+//! the key of its change, so a command that arrives late or twice never replaces a newer list.
+//!
+//! With the formats of release 0.3, a partition distributes a list only within its topic, and the gateway sends it to the
+//! first partition of each topic.
 
-use tidemill_record::value::{GlobalListenerBatchValue, GlobalListenerValue};
+use std::ops::Range;
+
+use tidemill_core::level::Level;
+use tidemill_record::value::{GlobalListenerBatchValue, GlobalListenerValue, Value};
 use tidemill_record::{
     GlobalListenerBatchIntent as BatchIntent, GlobalListenerIntent as Intent, ListBuffer, RejectionType,
     ValueType, partition_of_key,
 };
 
+use super::cluster_change::CATALOG_PARTITION;
 use super::decode;
 use crate::behavior::{distribute, global_listeners};
 use crate::context::{Context, Outcome};
-use crate::limits::GLOBAL_LISTENERS_MAX;
+use crate::limits::{GLOBAL_LISTENERS_MAX, SETTING_DISTRIBUTIONS_MAX};
+use crate::log::WrittenRecord;
+
+const CONFIGURE: (ValueType, tidemill_record::Intent) =
+    (ValueType::GlobalListenerBatch, tidemill_record::Intent(BatchIntent::Configure as u8));
 
 /// Processes CREATE.
 pub fn create(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
@@ -46,7 +56,7 @@ fn change(context: &mut Context<'_, '_, '_>, event: Intent, verb: &str, body: &[
     context.event(key, ValueType::GlobalListener, event, &value);
     store_and_distribute(
         context,
-        &GlobalListenerBatchValue { change_key: key, listeners: listeners.as_list() },
+        &GlobalListenerBatchValue { change_key: key, listeners: listeners.as_list(), ..Default::default() },
     );
     Ok(())
 }
@@ -60,6 +70,11 @@ fn check(
         value
             .validate()
             .map_err(|problem| (RejectionType::InvalidArgument, format!("it is invalid: {problem}")))?;
+    }
+    if context.state.distributions.len() >= SETTING_DISTRIBUTIONS_MAX {
+        let problem =
+            format!("{SETTING_DISTRIBUTIONS_MAX} earlier commands have not reached all partitions yet");
+        return Err((RejectionType::InvalidState, problem));
     }
     let stored = context.state.stored_global_listeners().listeners;
     let is_stored = stored.iter().any(|other| other.id == value.id);
@@ -87,16 +102,42 @@ fn check(
 fn store_and_distribute(context: &mut Context<'_, '_, '_>, batch: &GlobalListenerBatchValue<'_>) {
     let key = context.next_key();
     let written = context.event(key, ValueType::GlobalListenerBatch, BatchIntent::Configured, batch);
-    distribute::command(
-        context,
-        key,
-        (ValueType::GlobalListenerBatch, BatchIntent::Configure.into()),
-        batch,
-        written,
-    );
+    if context.level >= Level::RELEASE_0_4 && context.config.partition_id == CATALOG_PARTITION {
+        distribute::to_all_topics(context, key, CONFIGURE, batch, written);
+    } else {
+        distribute::command(context, key, CONFIGURE, batch, written);
+    }
 }
 
-/// Processes CONFIGURE, from a gateway or from the first partition of the topic.
+/// Processes COPY. The client gets its response when all partitions of the topic have the listeners.
+pub fn copy(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
+    let GlobalListenerBatchValue { first_partition, .. } = decode(context, body)?;
+    let topic = context.state.live_topics().find(|topic| topic.first_partition == first_partition);
+    let Some(partitions) = topic.map(|topic| topic.partitions()) else {
+        let reason = "Expected to copy the global task listeners to a topic, but no such topic was found";
+        return context.reject(RejectionType::NotFound, reason, body);
+    };
+    match copy_to(context, partitions) {
+        Some((key, written)) => context.await_distribution(key, written),
+        None => context.answer_with_command(body),
+    }
+    Ok(())
+}
+
+/// Sends the listeners to the partitions of a topic. Returns the event CONFIGURED and its key, if there are any.
+pub(super) fn copy_to(
+    context: &mut Context<'_, '_, '_>,
+    partitions: Range<u32>,
+) -> Option<(i64, WrittenRecord)> {
+    let bytes = context.state.global_listeners.get(&0)?.to_vec();
+    let batch = GlobalListenerBatchValue::take(&bytes).expect("rows contain valid values");
+    let key = context.next_key();
+    let written = context.event(key, ValueType::GlobalListenerBatch, BatchIntent::Configured, &batch);
+    distribute::send_until_acknowledged(context, key, partitions, CONFIGURE, &batch);
+    Some((key, written))
+}
+
+/// Processes CONFIGURE, from another partition or from a gateway.
 pub fn configure(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let batch: GlobalListenerBatchValue<'_> = decode(context, body)?;
     let key = context.header.key;

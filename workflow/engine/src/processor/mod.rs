@@ -238,9 +238,11 @@ fn processor(context: &Context<'_, '_, '_>) -> Option<Processor> {
             GlobalListenerIntent::Delete => Some(global_listener::delete),
             _ => None,
         },
-        ValueType::GlobalListenerBatch if intent == GlobalListenerBatchIntent::Configure.into() => {
-            Some(global_listener::configure)
-        }
+        ValueType::GlobalListenerBatch => match GlobalListenerBatchIntent::from_intent(intent)? {
+            GlobalListenerBatchIntent::Configure => Some(global_listener::configure),
+            GlobalListenerBatchIntent::Copy => Some(global_listener::copy),
+            GlobalListenerBatchIntent::Configured => None,
+        },
         ValueType::JobBatch if intent == JobBatchIntent::Activate.into() => Some(job_batch_activate::process),
         ValueType::Deployment => match DeploymentIntent::from_intent(intent)? {
             DeploymentIntent::Create => Some(deployment_create::process),

@@ -1,6 +1,7 @@
 //! TOPIC CREATE: creates a topic with the next free partitions. Partition 1 processes it, because it has the catalog. A
 //! repeated command gets the same answer. Another topic with the same name is rejected.
 
+use tidemill_core::level::Level;
 use tidemill_record::value::TopicValue;
 use tidemill_record::{RejectionType, TopicIntent, TopicStage, ValueType};
 
@@ -45,6 +46,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let written = context.event(key, ValueType::Topic, TopicIntent::Created, &created);
     context.respond(written);
     super::cluster_variable::copy_to(context, created.partitions());
+    if context.level >= Level::RELEASE_0_4 {
+        super::global_listener::copy_to(context, created.partitions());
+    }
     Ok(())
 }
 

@@ -313,7 +313,7 @@ impl Harness {
                     self.jobs_available.push(frame.job_type.to_owned());
                 }
                 Effect::Send(frame) => {
-                    // Global cluster variables, growths and their acknowledgements go from one topic to another.
+                    // Global settings, growths and their acknowledgements go from one topic to another.
                     let sent_type = tidemill_record::RecordView::read(frame.record)
                         .expect("a whole record")
                         .0
@@ -321,7 +321,10 @@ impl Harness {
                         .value_type;
                     let crosses_topics = matches!(
                         sent_type,
-                        ValueType::ClusterVariable | ValueType::TopicGrowth | ValueType::CommandDistribution
+                        ValueType::ClusterVariable
+                            | ValueType::GlobalListenerBatch
+                            | ValueType::TopicGrowth
+                            | ValueType::CommandDistribution
                     );
                     assert!(
                         crosses_topics

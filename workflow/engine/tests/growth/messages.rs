@@ -168,6 +168,13 @@ fn run(seed: u64) {
     for round in 0..500 {
         let (key, partition) = (network.random.pick(&keys).unwrap(), any_partition(network));
         match network.random.below(14) {
+            13 if seed % 2 == 1
+                && network.deleted.len() < 4
+                && network.stage() < tidemill_record::TopicStage::Moving =>
+            {
+                assert!(find(&network.cancel_growth(), "TOPIC", "DELETED").is_some());
+                growths -= 1;
+            }
             _ if round > 60 && growths < 3 && !network.is_growing() => {
                 growths += 1;
                 network.grow(1 + round % 3);

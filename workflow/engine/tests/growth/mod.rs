@@ -4,10 +4,13 @@ mod messages;
 mod network;
 
 use serde_json::json;
+use tidemill_core::level::{AgreedLevel, Level};
+use tidemill_engine::EngineConfig;
+use tidemill_record::TopicStage;
 
 use self::network::Network;
 use crate::common::commands::{find, rejection};
-use crate::common::harness::Harness;
+use crate::common::harness::{Cause, Harness};
 use crate::common::paths::{file, path, task};
 
 /// Tables that must be equal on all partitions of a topic.
@@ -57,7 +60,7 @@ fn added_partitions_get_what_is_deployed_before_and_during_the_growth() {
             if round == 20 {
                 network.first().command("CLOCK", "PIN", -1, &json!({"time": 1_800_000_000_000_i64}));
                 let listener = json!({"id": "l", "type": "t", "eventTypes": ["creating"], "retries": 3});
-                network.first().command("GLOBAL_LISTENER", "CREATE", -1, &listener);
+                network.at(1).command("GLOBAL_LISTENER", "CREATE", -1, &listener);
                 network.grow(2);
             }
             (0..25).for_each(|_| _ = network.step());
@@ -70,6 +73,116 @@ fn added_partitions_get_what_is_deployed_before_and_during_the_growth() {
             assert_eq!(network.at(partition).engine.state().pinned_time_ms(), Some(1_800_000_000_000));
             network.at(partition).check_replay();
         }
+    }
+}
+
+#[test]
+fn a_growth_can_be_cancelled_until_slots_move() {
+    let stages = [TopicStage::Creating, TopicStage::Announcing, TopicStage::Copying, TopicStage::Moving];
+    let mut cancelled = std::collections::BTreeSet::new();
+    for (seed, stage) in (1..=16).flat_map(|seed| stages.map(|stage| (seed, stage))) {
+        let mut network = Network::new(seed);
+        network.first().deploy(&["one_task.bpmn"]);
+        let before = network.serving();
+        network.fault_percent = 25;
+        network.grow(2);
+        while network.stage() < stage {
+            if !network.step() {
+                network.advance(500);
+            }
+        }
+        (0..seed % 3).for_each(|_| _ = network.step());
+        if network.stage() >= TopicStage::Moving {
+            assert!(rejection(&network.cancel_growth()).contains("may already have instances"));
+            network.settle();
+            assert_eq!(network.serving().len(), before.len() + 2);
+            continue;
+        }
+        cancelled.insert(network.stage());
+        // Their clients wait for the added partitions too.
+        network.first().command("SIGNAL", "BROADCAST", -1, &json!({"signalName": "s"}));
+        let (first, signal) = (before[0], network.first().last_request());
+        network.at(1).command(
+            "CLUSTER_VARIABLE",
+            "CREATE",
+            -1,
+            &json!({"name": "v", "scope": "GLOBAL", "value": "1"}),
+        );
+        assert!(find(&network.cancel_growth(), "TOPIC", "DELETED").is_some());
+        let repeated = network.cancel_growth().into_iter().filter(|record| record["valueType"] == "TOPIC");
+        assert_eq!(repeated.count(), 1, "a repeated command is neither applied nor rejected");
+        // The next growth may start before the partitions have heard of the cancellation.
+        let added_count = seed as usize % 2;
+        if added_count > 0 {
+            network.grow(added_count);
+        }
+        network.settle();
+        assert!(network.at(first).answers.iter().any(|answer| answer.request_id == signal));
+        let (serving, expected) = (network.serving(), shared_tables(network.first()));
+        assert_eq!(serving.len(), before.len() + added_count);
+        for partition in &serving {
+            let harness = network.at(*partition);
+            let state = harness.engine.state();
+            assert_eq!(Vec::from_iter(state.partitions(&harness.config)), serving, "seed {seed}, {stage:?}");
+            assert!(!state.is_growing() && shared_tables(harness) == expected, "seed {seed}, {stage:?}");
+            harness.check_replay();
+        }
+    }
+    assert_eq!(Vec::from_iter(cancelled), stages[..3]);
+}
+
+#[test]
+fn a_late_announcement_does_not_revive_a_cancelled_growth() {
+    let mut catalog = Harness::new();
+    let mut member = Harness::with(EngineConfig::in_topic(2, 2, 1));
+    let mut added = Harness::with(EngineConfig::in_topic(3, 2, 1));
+    catalog.command(
+        "TOPIC",
+        "CREATE",
+        -1,
+        &json!({"name": "t", "partitionCount": 1, "replicationFactor": 1}),
+    );
+    catalog.command("TOPIC", "EXTEND", -1, &json!({"name": "t", "partitionCount": 2}));
+    added.receive(&catalog.sent.pop().unwrap().1);
+    catalog.receive(&added.sent.pop().unwrap().1);
+    let announcement = catalog.sent.pop().unwrap().1;
+    catalog.command("TOPIC", "DELETE", -1, &json!({"name": "t", "firstPartition": 3, "extends": 2}));
+    member.receive(&catalog.sent.pop().unwrap().1);
+    member.receive(&announcement);
+    assert_eq!(Vec::from_iter(member.engine.state().partitions(&member.config)), [2]);
+    member.sent.iter().for_each(|(_, record)| catalog.receive(record));
+    assert!(catalog.engine.state().distributions.is_empty());
+}
+
+#[test]
+fn global_listeners_reach_other_topics_with_the_formats_of_release_0_4() {
+    for (level, receivers) in [(Level::RELEASE_0_3, vec![]), (Level::RELEASE_0_4, vec![2, 3, 4])] {
+        let mut catalog =
+            Harness::with(EngineConfig { level: AgreedLevel::new(level), ..EngineConfig::new(1, 1) });
+        let topic = |name, count| json!({"name": name, "partitionCount": count, "replicationFactor": 1});
+        catalog.command("TOPIC", "CREATE", -1, &topic("old", 2));
+        catalog.command(
+            "GLOBAL_LISTENER",
+            "CREATE",
+            -1,
+            &json!({"id": "l", "type": "t", "eventTypes": ["all"]}),
+        );
+        catalog.command("TOPIC", "CREATE", -1, &topic("new", 1));
+        // The topics are unavailable, and a new leader repeats the commands.
+        catalog.sent.clear();
+        catalog.engine = catalog.replayed();
+        catalog.now_ms += 60_000;
+        catalog.run(Cause::Due);
+        let sent = std::mem::take(&mut catalog.sent);
+        assert_eq!(Vec::from_iter(sent.iter().map(|(to, _)| *to as u32)), receivers);
+        for (to, record) in sent {
+            let mut partition = Harness::with(EngineConfig::in_topic(to as u32, to as u32, 1));
+            partition.receive(&record);
+            assert_eq!(partition.engine.state().stored_global_listeners().listeners.len(), 1);
+            catalog.receive(&partition.sent.pop().unwrap().1);
+        }
+        assert!(catalog.engine.state().distributions.is_empty());
+        catalog.check_replay();
     }
 }
 

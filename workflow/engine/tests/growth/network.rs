@@ -20,6 +20,8 @@ pub struct Network {
     /// The configuration of its first partition.
     config: EngineConfig,
     spills: bool,
+    /// The partitions of cancelled growths.
+    pub deleted: Vec<u32>,
     /// Commands in transit, by sender and receiver. Each connection keeps their order.
     connections: BTreeMap<(u32, u32), VecDeque<Vec<u8>>>,
 }
@@ -42,6 +44,7 @@ impl Network {
             topic,
             config,
             spills,
+            deleted: Vec::new(),
             connections: BTreeMap::new(),
         };
         network.config.initial_partitions().for_each(|id| network.open(id));
@@ -94,6 +97,23 @@ impl Network {
         (first..).take(count).for_each(|id| self.open(id));
     }
 
+    /// The stage of the last range.
+    pub fn stage(&self) -> tidemill_record::TopicStage {
+        self.partitions[&1].engine.state().all_topics().last().unwrap().stage
+    }
+
+    /// Requests the cancellation of the last growth, and returns the records. The deleted partitions stop at once.
+    pub fn cancel_growth(&mut self) -> Vec<Value> {
+        let row = self.partitions[&1].engine.state().all_topics().last().unwrap();
+        let value = json!({"name": row.name, "firstPartition": row.first_partition, "extends": row.extends});
+        let range = row.partitions();
+        let records = self.at(1).command("TOPIC", "DELETE", -1, &value);
+        if find(&records, "TOPIC", "DELETED").is_some() {
+            self.deleted.extend(range);
+        }
+        records
+    }
+
     /// Sends a message to the partition that Zeebe would choose, and follows redirects. Returns the partition that has
     /// processed it and the records, unless the slot is in transit.
     pub fn send_message(
@@ -119,7 +139,7 @@ impl Network {
     /// Delivers a command, or processes a leftover command or due work. Returns false if there is nothing to do.
     pub fn step(&mut self) -> bool {
         let mut work = Vec::new();
-        for (id, harness) in &mut self.partitions {
+        for (id, harness) in self.partitions.iter_mut().filter(|(id, _)| !self.deleted.contains(id)) {
             for (to, record) in harness.sent.drain(..) {
                 self.connections.entry((*id, to as u32)).or_default().push_back(record);
             }
@@ -128,7 +148,7 @@ impl Network {
                 harness.engine.next_due_ms().filter(|ms| *ms <= harness.now_ms).map(|_| (*id, Cause::Due)),
             );
         }
-        self.connections.retain(|_, queue| !queue.is_empty());
+        self.connections.retain(|(_, to), queue| !queue.is_empty() && !self.deleted.contains(to));
         if work.len() + self.connections.len() == 0 {
             return false;
         }
@@ -157,7 +177,8 @@ impl Network {
         self.fault_percent = 0;
         for _ in 0..50 {
             assert!((0..1_000_000).any(|_| !self.step()), "the partitions never stop");
-            let mut states = self.partitions.values().map(|harness| harness.engine.state());
+            let running = self.partitions.iter().filter(|(id, _)| !self.deleted.contains(id));
+            let mut states = running.map(|(_, harness)| harness.engine.state());
             if states.all(|state| state.distributions.is_empty() && state.pending_subscriptions.is_empty()) {
                 return assert!(!self.is_growing());
             }

@@ -5,6 +5,7 @@ use std::fmt;
 
 use super::record_value;
 use crate::limits::ZONE_NAME_BYTES_MAX;
+use crate::{ChangeCause, ClusterIntent, Intent, ValueType};
 
 record_value! {
     /// A change to the set of brokers if `partition` is 0, otherwise to the replicas of that partition.
@@ -25,6 +26,8 @@ record_value! {
         newest preferred_zones: &'a str = "", "preferredZones";
         /// For a change of brokers: a [`FactorRange`] for each topic whose replication factor was changed.
         newest factors: &'a str = "", "replicationFactors";
+        /// For a change of brokers: its cause, which determines whether it can be cancelled.
+        since_0_4 cause: ChangeCause = ChangeCause::Unknown, "cause";
     }
 }
 
@@ -59,6 +62,12 @@ impl ClusterValue<'_> {
         };
         self.factors.split_terminator(',').map(parse).collect()
     }
+}
+
+/// Whether a record is the command of a recovery. Positions may be skipped before it, and before no other record.
+#[inline]
+pub fn is_recovery(value_type: ValueType, intent: Intent) -> bool {
+    value_type == ValueType::Cluster && intent == ClusterIntent::Recover.into()
 }
 
 /// Whether a text can be the name of a zone.

@@ -34,6 +34,8 @@ record_value! {
         shown change_key: i64 = 0, "globalListenerBatchKey";
         /// The listeners.
         shown listeners: List<'a, GlobalListenerValue<'a>> = List::EMPTY, "listeners";
+        /// In COPY: the first partition of the topic that needs the listeners.
+        since_0_4 first_partition: i32 = 0, "firstPartition";
     }
 }
 

@@ -3,7 +3,8 @@
 //! All of them implement [`Value`]. Fields marked `hidden` are encoded and read from JSON, but exporters do not print
 //! them. Fields marked `newer` stand at the end and are those that Zeebe 8.6 does not have: they are encoded and printed only
 //! where one of them is set. Fields marked `newest` were added in release 0.3 and come last. They are encoded up to the
-//! last one that is set, so that all other values keep the encoding of release 0.2.
+//! last one that is set, so that all other values keep the encoding of release 0.2. Fields marked `since_0_4` follow them,
+//! and are encoded in the same way.
 
 mod ad_hoc;
 mod batch_operation;
@@ -48,7 +49,7 @@ pub use batch_operation::{
 };
 pub use business_id::BusinessIdValue;
 pub use clock::ClockValue;
-pub use cluster::{ClusterValue, FactorRange, is_zone_name};
+pub use cluster::{ClusterValue, FactorRange, is_recovery, is_zone_name};
 pub use cluster_variable::ClusterVariableValue;
 pub use compensation::CompensationSubscriptionValue;
 pub use conditional::{
@@ -250,14 +251,18 @@ macro_rules! record_value {
     };
     (@set newer $self:ident $field:ident) => { $self.$field != Self::default().$field };
     (@set newest $self:ident $field:ident) => { $crate::record_value!(@set newer $self $field) };
+    (@set since_0_4 $self:ident $field:ident) => { $crate::record_value!(@set newer $self $field) };
     (@set $mark:ident $self:ident $field:ident) => { false };
     (@named newer $object:ident $json:literal) => { $object.get($json).is_some_and(|json| !json.is_null()) };
     (@named newest $object:ident $json:literal) => { $crate::record_value!(@named newer $object $json) };
+    (@named since_0_4 $object:ident $json:literal) => { $crate::record_value!(@named newer $object $json) };
     (@named $mark:ident $object:ident $json:literal) => { false };
     (@put newer $optional:ident) => { $optional.next_field().is_any_set };
     (@put newest $optional:ident) => { $optional.next_field().is_before_end };
+    (@put since_0_4 $optional:ident) => { $crate::record_value!(@put newest $optional) };
     (@put $mark:ident $optional:ident) => {{ $optional.next_field(); true }};
     (@level newest) => { $crate::Level::RELEASE_0_3 };
+    (@level since_0_4) => { $crate::Level::RELEASE_0_4 };
     (@level $mark:ident) => { $crate::Level::RELEASE_0_2 };
 }
 pub use record_value;

@@ -11,7 +11,7 @@ use tidemill_record::{DEFAULT_TENANT, TopicStage, partition_of_key};
 use super::{Failure, PendingRequests};
 use crate::RequestContext;
 use crate::commands::{ActivateJobs, Command};
-use crate::error::{ApiError, foreign_tenant, invalid, unknown_catalog, unknown_topic};
+use crate::error::{ApiError, foreign_tenant, invalid, unknown_catalog, unknown_partition, unknown_topic};
 use crate::placement::{Placement, hash_of_variable};
 use crate::route::correlation_hash;
 use crate::tenant::{Tenants, check_tenant, check_tenants, is_default};
@@ -126,13 +126,26 @@ impl PendingRequests {
             });
             topic.added.iter().for_each(|range| self.link_range(range, index));
             let known = &mut self.topics.list[index];
-            known.topic.clone_from(topic);
-            if !topic.added.is_empty() {
+            let before = std::mem::replace(&mut known.topic, topic.clone());
+            if !topic.added.is_empty() || !before.added.is_empty() {
                 known.partitions = topic.partitions().map(|id| id.get()).collect();
                 known.unready_count =
                     known.partitions.len() - topic.ranges(TopicStage::Moving).flatten().count();
                 self.update_streams(index);
             }
+            for range in before.added.iter().filter(|range| !topic.contains(range.first_partition)) {
+                self.unlink(range, || unknown_partition(range.first_partition.into()));
+            }
+        }
+    }
+
+    /// Stops routing to deleted partitions, and fails their open requests.
+    fn unlink(&mut self, deleted: &Topic, error: impl Fn() -> ApiError) {
+        deleted.ranges(TopicStage::Creating).flatten().for_each(|id| self.link_of[id as usize] = None);
+        for open in
+            self.open.slab.iter_mut().filter(|it| it.outcome.is_none() && deleted.contains(it.partition_id))
+        {
+            open.finish(Err(Failure::Failed(error())));
         }
     }
 
@@ -151,15 +164,8 @@ impl PendingRequests {
     fn remove_topic(&mut self, index: usize) {
         let known = &mut self.topics.list[index];
         (known.topic.stage, known.partitions, known.unready_count) = (TopicStage::Deleted, Vec::new(), 0);
-        known.topic.ranges(TopicStage::Creating).flatten().for_each(|id| self.link_of[id as usize] = None);
-        for open in self
-            .open
-            .slab
-            .iter_mut()
-            .filter(|it| it.outcome.is_none() && known.topic.contains(it.partition_id))
-        {
-            open.finish(Err(Failure::Failed(unknown_topic(&known.topic.name))));
-        }
+        let topic = known.topic.clone();
+        self.unlink(&topic, || unknown_topic(&topic.name));
         self.update_streams(index);
     }
 

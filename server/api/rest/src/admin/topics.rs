@@ -106,9 +106,10 @@ async fn create(Caller(principal): Caller, params: QueryParams) -> HttpResult {
     if topics::agreed_level() >= Level::RELEASE_0_3 {
         call(CopyClusterVariables(topic.first_partition), &context).await?;
     }
-    if let Err(error) = global_listeners::copy_to(std::slice::from_ref(&topic)).await {
-        let text =
-            format!("topic '{name}' was created without the global task listeners; create it again: {error}");
+    if let Err(error) = global_listeners::await_copy(&topic).await {
+        let text = format!(
+            "topic '{name}' was created, but does not have the global task listeners yet; create it again: {error}"
+        );
         return Err(HttpResponse::error(503, text));
     }
     Ok(HttpResponse::json(&describe(&topics::named(&context.principal, name).unwrap_or(topic))))

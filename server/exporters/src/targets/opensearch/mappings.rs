@@ -168,6 +168,7 @@ const VALUES: &[(ValueType, Fields)] = &[
     (ValueType::Clock, &[(Long, "time offset added")]),
     (ValueType::Cluster, &[
         (Text, "brokers former zones preferredZones replicationFactors"),
+        (Keyword, "cause"),
         (Long, "change"),
         (Integer, "partition firstPartition"),
     ]),
@@ -222,7 +223,11 @@ const VALUES: &[(ValueType, Fields)] = &[
     ]),
     (ValueType::Form, FORM),
     (ValueType::GlobalListener, GLOBAL_LISTENER),
-    (ValueType::GlobalListenerBatch, &[(Long, "globalListenerBatchKey"), (Object(GLOBAL_LISTENER), "listeners")]),
+    (ValueType::GlobalListenerBatch, &[
+        (Long, "globalListenerBatchKey"),
+        (Integer, "firstPartition"),
+        (Object(GLOBAL_LISTENER), "listeners"),
+    ]),
     (ValueType::Resource, RESOURCE),
     (ValueType::HistoryDeletion, &[(Keyword, "resourceType tenantId"), (Long, "resourceKey")]),
     (ValueType::Incident, &[
