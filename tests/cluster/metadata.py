@@ -8,7 +8,6 @@ WORDs select checks by title.
 import shutil
 import sys
 import tarfile
-import time
 
 from tests.broker.documents import Documents
 from tests.cluster.partitions import MESSAGE_WAIT
@@ -339,8 +338,6 @@ def positions():
             work(lost[0])
             lost[0].run("backup", "create", 2)
         for backup in (2, 1, 1):
-            # The clock-based position has a resolution of one second.
-            time.sleep(2)
             with Broker(partitions=1, flags=flags, start=False) as restored:
                 restored.run("backup", "restore", backup, *flags[:2], *SINGLE, "--data-dir", restored.data_dir)
                 restored.start()
@@ -348,6 +345,61 @@ def positions():
                 restored.kill()
                 restored.start()
                 work(restored)
+
+
+@suite.check("a topic that is created again after a restore or a forced recovery reuses neither keys nor positions")
+def recreated_topic():
+    used = [(0, 0)]
+
+    def work(broker):
+        broker.run("topic", "create", "orders", "--partitions", 1)
+        same(broker.topics()["orders"], [2])
+        broker.run("deploy", PROCESS, "--topic", "orders")
+        key = create(broker, "orders")
+        positions = [record["position"] for record in broker.records(str(key), topic="orders")]
+        expect(key > used[-1][0] and min(positions) > used[-1][1], f"{key} at {positions} after {used}")
+        used.append((key, max(positions)))
+
+    with temporary_directory() as store:
+        flags = ["--backup-store", f"file://{store}"]
+        with Cluster(partitions=1, flags=flags) as cluster:
+            *lost, survivor = cluster.brokers
+            cluster.transfer(1, survivor)
+            survivor.run("backup", "create", 1)
+            survivor.stop()
+            work(cluster.leader())
+            wipe(*lost)
+            survivor.run("cluster", "force", "--data-dir", survivor.data_dir, "--lost", "0,1", "--yes")
+            cluster.start([survivor, *lost])
+            cluster.wait_until_healthy()
+            work(lost[0])
+        for _ in range(2):
+            with Broker(partitions=1, flags=flags, start=False) as restored:
+                restored.run("backup", "restore", 1, *flags, *SINGLE, "--data-dir", restored.data_dir)
+                restored.start()
+                work(restored)
+
+
+@suite.check("a topic that is unavailable while the global listeners change gets them without another request")
+def global_listeners():
+    def listeners(topic):
+        return [listener["id"] for listener in first.search("global-task-listeners", topic)]
+
+    with Cluster(2, partitions=1, replicas=1) as cluster:
+        first, second = cluster.brokers
+        first.run("topic", "create", "orders", "--partitions", 1)
+        same(first.leaders()[2], second.node)
+        first.run("listeners", "add", "old", "--type", "old", "--events", "all")
+        same(listeners("orders"), ["old"])
+        second.kill()
+        for words in (["add", "new", "--type", "new", "--events", "all"], ["remove", "old"]):
+            expect(first.run("listeners", *words, check=False).returncode != 0, "an incomplete change was confirmed")
+        first.kill()
+        cluster.start()
+        cluster.wait_until_healthy()
+        eventually("the listeners in the topic", lambda: listeners("orders") == ["new"])
+        first.run("topic", "create", "later", "--partitions", 2)
+        same(listeners("later"), ["new"])
 
 
 @suite.check("a diagnostics bundle has no variables or secrets, and can be written while the broker is down")

@@ -3,6 +3,7 @@
 use tidemill_core::ids::{Index, Position};
 use tidemill_core::level::Level;
 use tidemill_core::time::Now;
+use tidemill_engine::positions::RECOVERY_DELAY_NS;
 use tidemill_engine::{Command, Effects, Engine, Pending, Processed};
 use tidemill_journal::LogPosition;
 use tidemill_journal::count_with_jump;
@@ -113,6 +114,11 @@ impl Partition {
                 self.go_on_alone(now, scratch);
             }
             return is_behind;
+        }
+        if self.state.engine.needs_initial_recovery() {
+            // Partition 1 has already waited for the clock, before it could create this partition.
+            self.append_recovery(now, scratch);
+            return true;
         }
         self.run_waiting(now, scratch);
         self.yield_undelivered(now, scratch);
@@ -345,12 +351,24 @@ impl Partition {
             }
             return;
         }
+        if self.recovery_due_ns == 0 && self.state.engine.agreed_level() >= Level::RELEASE_0_4 {
+            self.recovery_due_ns = now.monotonic_ns + RECOVERY_DELAY_NS;
+        }
+        if now.monotonic_ns < self.recovery_due_ns {
+            return;
+        }
         let alone = ConfigurationChange::new(Transition::Forced, &[Change::Voter(self.consensus.raft.id())]);
         if self.append_change(&alone.expect("one step")).is_err() {
             return;
         }
+        self.append_recovery(now, scratch);
+        self.forced_at = self.log.last_index();
+    }
+
+    /// Appends the entry that skips the keys and positions that lost entries may have used.
+    #[cold]
+    fn append_recovery(&mut self, now: Now, scratch: &mut [u8]) {
         let value = encoded(&ClusterValue::default());
         self.process(&own_command(ValueType::Cluster, ClusterIntent::Recover, -1, &value), now, -1, scratch);
-        self.forced_at = self.log.last_index();
     }
 }

@@ -125,6 +125,8 @@ pub struct Partition {
     pub(crate) leaving_since_ns: Option<u64>,
     /// The last entry that makes a forced replica a member; 0 before it is appended.
     pub(crate) forced_at: u64,
+    /// When a forced replica may append that entry, monotonic ns; 0 before it leads.
+    pub(crate) recovery_due_ns: u64,
     /// For when the replica has to start again within the process.
     pub(crate) settings: Box<PartitionSettings>,
     pub(crate) restart_count: u64,
@@ -204,7 +206,9 @@ impl Partition {
     /// Why commands are to be refused before anything is appended, if they are.
     pub fn unavailable(&self) -> Option<Unavailable> {
         let raft = &self.consensus.raft;
-        let accepts = !self.is_recovering() && self.leaving_since_ns.is_none();
+        let accepts = !self.is_recovering()
+            && self.leaving_since_ns.is_none()
+            && !self.engine().needs_initial_recovery();
         if self.is_serving() && !raft.is_transferring() && accepts {
             return None;
         }
@@ -376,6 +380,12 @@ impl Partition {
         self.consensus.raft.set_zones(zones);
     }
 
+    /// Notes that the cluster was restored or forcibly recovered.
+    pub fn mark_restored(&mut self) {
+        self.settings.engine.is_restored = true;
+        self.state.engine.mark_restored();
+    }
+
     /// Hands leadership over.
     pub fn transfer_leadership(&mut self, to: NodeId, now_ns: u64) {
         self.consensus.raft.transfer_leadership(to);
@@ -409,7 +419,9 @@ impl Partition {
         let is_leaving = self.leaving_since_ns.is_some() || self.consensus.raft.is_transferring();
         let processes = !is_leaving && (self.is_serving() || will_serve);
         if processes {
-            self.can_append() && self.spill.waiting.has_room()
+            let is_starting =
+                will_serve && (self.membership.is_forced() || self.engine().needs_initial_recovery());
+            !is_starting && self.can_append() && self.spill.waiting.has_room()
         } else {
             self.has_room_for_effects()
         }
@@ -685,7 +697,8 @@ impl Partition {
         let snapshots = self.snapshots.snapshots.next_deadline_ns();
         let deferred = self.consensus.next_deferred_ns(self.state.oldest_uncommitted_ns());
         let (tick, pause) = (self.next_tick_ns(), self.fairness.next_deadline_ns());
-        [due, throttled, flush, snapshots, spill, tick, deferred, pause].into_iter().flatten().min()
+        let recovery = Some(self.recovery_due_ns).filter(|due_ns| *due_ns > context.now.monotonic_ns);
+        [due, throttled, flush, snapshots, spill, tick, deferred, pause, recovery].into_iter().flatten().min()
     }
 }
 

@@ -104,6 +104,11 @@ impl BrokerShard {
                 let lagging = lagging.into_iter().map(with_broker_number).collect();
                 view.set_lagging_replicas(partition.id(), lagging);
             }
+            // A replica that is opened at startup precedes any news of partition 1.
+            if partition.engine().next_position() == 1 && crate::reconciler::is_recovered(view) == Some(true)
+            {
+                partition.mark_restored();
+            }
             let leadership = partition.leadership();
             // A recovering replica is not announced as the leader before it accepts commands.
             let has_leader = leadership.leader.is_some() && !partition.is_recovering();

@@ -30,8 +30,8 @@ pub struct EngineConfig {
     pub zone: Zone,
     /// The formats that all replicas can read. Records of later ones are not written.
     pub level: AgreedLevel,
-    /// Whether the cluster was restored from a backup. A new partition then does not start with the first key, because
-    /// the original cluster may have had a partition with its number after the backup.
+    /// Whether the cluster was restored or forcibly recovered. A new partition then does not start with the first key and
+    /// position, because the lost part of the catalog may have had a partition with its number.
     pub is_restored: bool,
     /// Whether two active root instances of a process must not have the same business id.
     pub has_unique_business_ids: bool,

@@ -145,6 +145,7 @@ impl Partition {
             full_peers: Vec::new(),
             leaving_since_ns: None,
             forced_at: 0,
+            recovery_due_ns: 0,
             settings: kept,
             restart_count: 0,
             lacks_streams: false,

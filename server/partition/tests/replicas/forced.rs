@@ -5,12 +5,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use tidemill_core::io::sim::SimRandom;
+use tidemill_engine::positions::RECOVERY_DELAY_NS;
 use tidemill_journal::Identity;
 use tidemill_partition::{BrokerSurvey, Verdict, judge};
 use tidemill_partition::{Partition, ReplicaState, ReplicaSurvey, StoppedReplica};
 use tidemill_raft::{Configuration, MemberSet, generation_of};
 
-use super::world::World;
+use super::world::{TICK_NS, World};
 use super::{check_acknowledged, seeds};
 
 fn with_replica<T>(world: &World, node: usize, ask: impl FnOnce(&StoppedReplica<'_>) -> T) -> T {
@@ -126,11 +127,14 @@ fn one_goes_on_and_the_others_come_back_with_their_old_disks_or_new_ones() {
         world.isolated = Some(survivor);
         for _ in 0..chance.below(4) {
             world.start(survivor);
-            (0..chance.below(6)).for_each(|_| world.turn(survivor));
+            for _ in 0..chance.below(6) {
+                world.turn(survivor);
+                world.now_ns += RECOVERY_DELAY_NS;
+            }
             world.crash(survivor);
         }
         world.start(survivor);
-        (0..30).for_each(|_| world.calm_round());
+        (0..30 + RECOVERY_DELAY_NS / TICK_NS).for_each(|_| world.calm_round());
         let serves =
             |world: &World| world.replicas[survivor].partition.as_ref().is_some_and(Partition::is_serving);
         assert!(serves(&world), "it needs nobody: {:?}", world.describe());
@@ -188,4 +192,34 @@ fn the_best_of_several_survivors_has_what_each_of_them_had() {
         assert_eq!(world.clients.done.len(), 3);
         check_acknowledged(&mut world);
     });
+}
+
+/// Both recoveries start from the same state, and the second one starts as soon as the first one has served.
+#[test]
+fn two_recoveries_in_quick_succession_share_neither_keys_nor_positions() {
+    let counters = |world: &World| {
+        let engine = world.replicas[0].partition.as_ref().expect("it runs").engine();
+        (engine.next_position(), engine.state().counter(tidemill_engine::state::Counter::Key))
+    };
+    // The simulated wall clock starts in 2023, before positions can follow it.
+    let (mut now_ns, mut used) = (100_000_000 * 1_000_000_000, (0, 0));
+    for _ in 0..4 {
+        let mut world = World::new(1, 1);
+        publish_some(&mut world, 2);
+        crash_all(&mut world);
+        order(&world, 0);
+        world.now_ns = now_ns;
+        world.start(0);
+        let is_available =
+            |world: &World| world.replicas[0].partition.as_ref().unwrap().unavailable().is_none();
+        assert!((0..200).any(|_| {
+            world.calm_round();
+            is_available(&world)
+        }));
+        let first = counters(&world);
+        assert!(first.0 > used.0 && first.1 > used.1, "{first:?} after {used:?}");
+        world.publish(0, None);
+        world.calm_round();
+        (now_ns, used) = (world.now_ns, counters(&world));
+    }
 }

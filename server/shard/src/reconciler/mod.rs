@@ -128,7 +128,9 @@ pub struct Reconciler {
 /// The engine settings of a partition that follow from the catalog.
 pub fn engine_config(view: &ClusterView, partition: u32) -> EngineConfig {
     let Topic { first_partition: first, partition_count: count, .. } = view.initial_range(partition);
-    let (level, is_restored) = (view.level().clone(), is_recovered(view) == Some(true));
+    // The catalog can arrive before gossip reports the new leader of partition 1.
+    let has_recovery = view.catalog().metadata().get(tidemill_record::value::RECOVERY_ENTRY).is_some();
+    let (level, is_restored) = (view.level().clone(), has_recovery || is_recovered(view) == Some(true));
     EngineConfig { level, is_restored, ..EngineConfig::in_topic(partition, first, count) }
 }
 

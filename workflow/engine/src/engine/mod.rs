@@ -458,6 +458,17 @@ impl Engine {
         self.counters.map_or_else(|| self.state.counter(Counter::Position), |counters| counters.position) + 1
     }
 
+    /// Sets [`EngineConfig::is_restored`], which a broker may learn only after it has opened the partition.
+    pub fn mark_restored(&mut self) {
+        self.config.is_restored = true;
+    }
+
+    /// Whether the log has no records, and has to start with CLUSTER RECOVER because of [`EngineConfig::is_restored`].
+    #[inline]
+    pub fn needs_initial_recovery(&self) -> bool {
+        self.config.is_restored && self.next_position() == 1 && self.config.level.get() >= Level::RELEASE_0_4
+    }
+
     /// Opens a job stream. Returns false if there are too many streams.
     pub fn open_stream(&mut self, frame: &StreamOpenFrame<'_>) -> bool {
         self.streams.open(frame, true)

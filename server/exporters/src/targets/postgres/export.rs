@@ -13,7 +13,7 @@ use tidemill_history::History;
 use tidemill_history::external::{Chunk, EndedReader, POSITION};
 use tidemill_journal::JournalHandle;
 use tidemill_record::value::{
-    DecisionEvaluationValue, HistoryDeletionValue, ProcessInstanceValue, Value as _,
+    DecisionEvaluationValue, HistoryDeletionValue, ProcessInstanceValue, Value as _, is_recovery,
 };
 use tidemill_record::{
     BpmnElementType, DEFAULT_TENANT, HistoryDeletionIntent, HistoryDeletionType, Malformed,
@@ -75,7 +75,7 @@ impl Export {
 impl Exporter for Export {
     fn export(&mut self, batch: &Batch) -> Result<(), Failure> {
         let first = batch.records().next().transpose().map_err(Failure::of)?.map(|record| record.header);
-        let starts_with_recovery = first.is_some_and(|header| header.value_type == ValueType::Cluster);
+        let starts_with_recovery = first.is_some_and(|header| is_recovery(header.value_type, header.intent));
         let first = Origin {
             position: first.map_or(batch.place().next_position, |header| header.position),
             time_ms: first.map_or_else(|| self.target.clock.wall().ms(), |header| header.timestamp),
