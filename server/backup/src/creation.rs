@@ -74,6 +74,7 @@ impl Creation {
         }
         let complete = Complete {
             began_ms: begun.began_ms,
+            covered_ms: begun.covered_ms,
             ended_ms,
             version: begun.version.clone(),
             cluster_name: begun.cluster_name.clone(),

@@ -247,6 +247,9 @@ impl PartitionManifest {
     }
 }
 
+/// Earlier releases only record the end of a backup's cut. The cut is assumed to have taken this long.
+pub(crate) const LEGACY_CUT_MS: i64 = 60_000;
+
 /// The last object of a backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -270,9 +273,17 @@ pub(crate) struct Complete {
     /// A partition below this number that has no cut was deleted before the backup.
     #[serde(default)]
     pub(crate) deleted_below: u32,
+    /// [`Begun::covered_ms`]. Releases up to 0.3 do not repeat it here.
+    #[serde(default)]
+    pub(crate) covered_ms: Option<i64>,
 }
 
 impl Complete {
+    /// The backup has everything that was acknowledged before this time, epoch ms.
+    pub(crate) fn covered_ms(&self) -> i64 {
+        self.covered_ms.unwrap_or(self.began_ms - LEGACY_CUT_MS).min(self.began_ms)
+    }
+
     /// Whether a partition was created after this backup.
     pub(crate) fn predates(&self, partition: u32) -> bool {
         partition >= self.deleted_below && self.cuts.iter().all(|cut| cut.partition != partition)

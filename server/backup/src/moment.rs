@@ -20,7 +20,8 @@ pub(crate) const CATALOG_PARTITION: u32 = 1;
 pub enum Wanted {
     /// A backup, as it was made.
     Backup(BackupId),
-    /// The state of this time, epoch ms: from the newest backup before it, or from the one that is named.
+    /// The state of this time, epoch ms: from the newest backup before it, or from the one that is named. Without
+    /// archived log, the only such time is the one that the backup itself covers.
     Time(i64, Option<BackupId>),
     /// The newest state that the store has.
     Latest,
@@ -137,17 +138,21 @@ impl Moment {
     /// The store does not have it, or cannot be read.
     pub fn find(store: &Store, wanted: Wanted) -> Result<Self, BackupError> {
         let (mut backups, mut archives, mut warnings) = (Vec::new(), Archives::default(), Vec::new());
+        // The backup that covers exactly the requested time.
+        let mut exact = None;
+        let mut add = |id: BackupId, complete: Complete| {
+            if matches!(wanted, Wanted::Time(time_ms, _) if time_ms == complete.covered_ms()) {
+                exact = Some((id, None));
+            }
+            Overview::of_complete(store, id, complete, &mut archives).map(|backup| backups.push(backup))
+        };
         match wanted {
             Wanted::Backup(id) => return Self::of_backup(store, id),
-            Wanted::Time(_, Some(id)) => {
-                backups.push(Overview::of_complete(store, id, complete_of(store, id)?, &mut archives)?);
-            }
+            Wanted::Time(_, Some(id)) => add(id, complete_of(store, id)?)?,
             Wanted::Time(_, None) | Wanted::Latest => {
                 for found in complete_backups(store)? {
                     match found? {
-                        (id, Ok(complete)) => {
-                            backups.push(Overview::of_complete(store, id, complete, &mut archives)?)
-                        }
+                        (id, Ok(complete)) => add(id, complete)?,
                         (id, Err(error)) => warnings.push(format!("backup {id} is ignored: {error}")),
                     }
                 }
@@ -157,7 +162,9 @@ impl Moment {
         warnings
             .extend(corrupt_marks.map(|error| format!("the archived log may appear to end early: {error}")));
         let chosen = match wanted {
-            Wanted::Time(time_ms, _) => before(&backups, time_ms).map(|id| (id, Some(time_ms))),
+            Wanted::Time(time_ms, _) => {
+                before(&backups, time_ms).map(|id| (id, Some(time_ms))).or_else(|error| exact.ok_or(error))
+            }
             _ => newest(&backups),
         };
         let (id, time_ms) = chosen.map_err(|error| {
@@ -169,7 +176,7 @@ impl Moment {
         let archive = archives.0.remove(&moment.complete.cluster_id);
         let archive =
             archive.ok_or_else(|| BackupError::Unusable(format!("backup {id} was replaced; try again")))?;
-        if let Wanted::Time(time_ms, _) = wanted {
+        if let (Wanted::Time(..), Some(time_ms)) = (wanted, time_ms) {
             check_deletions(&archive, (id, &moment.complete), time_ms)?;
         }
         if wanted == Wanted::Latest {

@@ -112,6 +112,16 @@ fn a_restore_goes_back_to_any_second_of_a_log_that_was_sent_bit_by_bit() {
     assert_eq!(verify(&site.store, id).unwrap().log_to_ms, Some(60_500));
 }
 
+#[test]
+fn the_reported_time_can_be_restored_without_archived_log() {
+    let mut site = Site::new("no-log");
+    site.write(10);
+    site.back_up(1);
+    let time_ms = Stored::read(&site.store, CLUSTER).unwrap().restorable_ms().unwrap();
+    assert_eq!(site.restored("reported", Wanted::Time(time_ms, None)).unwrap(), 11);
+    assert!(site.restored("later", Wanted::Time(time_ms + 1, None)).is_err());
+}
+
 /// The broker was killed after it had sent the catalog's log, and before it had sent that of the new partitions.
 #[test]
 fn the_restorable_time_ends_before_a_topic_whose_log_is_not_archived() {

@@ -66,10 +66,10 @@ impl Stored {
         self.bases.first().map(|(_, complete)| complete.ended_ms)
     }
 
-    /// The time of the state that a restore to `latest` brings back, epoch ms.
+    /// The latest time that can be restored with everything that was acknowledged before it, epoch ms.
     pub fn restorable_ms(&self) -> Option<i64> {
         let (_, newest) = self.bases.first()?;
-        Some(self.archive.reach(newest, i64::MAX).unwrap_or(newest.began_ms))
+        Some(self.archive.reach(newest, i64::MAX).unwrap_or_else(|| newest.covered_ms()))
     }
 
     /// The last entry of a partition that is there; 0 without any.

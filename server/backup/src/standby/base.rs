@@ -8,10 +8,8 @@ use tidemill_journal::{Identity, chain_start};
 use super::RecoveryPoint;
 use crate::archive::{Coverage, TopicChange, latest_covered_ms};
 use crate::content::of_hex;
+use crate::manifest::LEGACY_CUT_MS;
 use crate::{BackupId, Begun, Mark};
-
-/// Backups of release 0.2 only record the end of their cut. The cut is assumed to have taken this long.
-const LEGACY_CUT_MS: i64 = 60_000;
 
 /// A log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
