@@ -68,6 +68,11 @@ fn test(connection: &Connection, name: &str) -> Result<Value, CliError> {
     connection.post_json(&format!("/sinks/{}/test", in_query(name)))
 }
 
+/// The rows of a response of `/sinks`, including the built-in sinks of the other brokers.
+pub(crate) fn all_statuses(response: &Value) -> impl Iterator<Item = &Value> {
+    ["sinks", "peerSinks"].into_iter().filter_map(|field| response[field].as_array()).flatten()
+}
+
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let connection = &arguments.connection;
@@ -124,7 +129,6 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         "reason",
     ];
     let row = |sink: &Value| fields.iter().map(|field| output::cell(&sink[*field])).collect();
-    let sinks = answer["sinks"].as_array().map_or(&[][..], Vec::as_slice);
     let heads = [
         "SINK",
         "TYPE",
@@ -140,6 +144,6 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         "BACKPRESSURE",
         "REASON",
     ];
-    output::table(&heads, &sinks.iter().map(row).collect::<Vec<_>>());
+    output::table(&heads, &all_statuses(&answer).map(row).collect::<Vec<_>>());
     Ok(())
 }

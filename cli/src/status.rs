@@ -227,6 +227,7 @@ fn show(arguments: &Arguments, topics: &[Topic]) -> Result<(), CliError> {
         summary["clusterId"] = health["cluster_id"].clone();
         summary["problems"] = health["problems"].clone();
         summary["sinks"] = sinks["sinks"].clone();
+        summary["peerSinks"] = sinks["peerSinks"].clone();
         summary["backups"] = json!(backups.is_object().then(|| json!({
             "lastBackup": backups["last_backup"], "lastBackupMs": backups["last_backup_ms"],
             "restorableMs": backups["restorable_ms"],
@@ -242,7 +243,7 @@ fn show(arguments: &Arguments, topics: &[Topic]) -> Result<(), CliError> {
             output::note("the sinks were not checked; run `tidemill sinks`");
         }
         describe_backups(&health);
-        describe_sinks(&sinks["sinks"]);
+        describe_sinks(&sinks);
     }
     describe_loading(&health);
     warn_of_full_disks(&health);
@@ -281,10 +282,10 @@ fn describe_backups(health: &Value) {
 }
 
 /// Shows each sink with its worst state and its largest lag.
-fn describe_sinks(statuses: &Value) {
+fn describe_sinks(response: &Value) {
     const STATES: [&str; 4] = ["standby", "running", "paused", "failing"];
     let mut sinks = BTreeMap::<String, (usize, f64)>::new();
-    for status in json::items(statuses) {
+    for status in crate::sinks::all_statuses(response) {
         let (state, lag) = sinks.entry(output::cell(&status["sink"])).or_default();
         *state = STATES.iter().position(|name| status["state"] == *name).unwrap_or(0).max(*state);
         *lag = status["lagSeconds"].as_f64().unwrap_or(0.0).max(*lag);

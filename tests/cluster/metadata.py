@@ -301,6 +301,22 @@ def sinks():
         same({name for name, target in targets.items() if any(it["key"] == key for it in target.read())}, {"resumed", "new"})
 
 
+@suite.check("every broker shows an archiver that fails on another one")
+def failing_archiver():
+    with temporary_directory() as store, Cluster(partitions=1, flags=["--backup-store", f"file://{store}", "--backup-log"]) as cluster:
+        leader, other, _ = cluster.brokers
+        cluster.transfer(1, leader)
+
+        def archivers(field):
+            return [(it["broker"], it["state"]) for it in other.get("/sinks")[field] if it["sink"] == "backup-log"]
+
+        # It fails because the store has no backup.
+        eventually(lambda: f"the failure, with {archivers('peerSinks')}", lambda: archivers("peerSinks") == [(leader.node, "failing")])
+        same(archivers("sinks"), [(other.node, "standby")])
+        contains(other.run("sinks").stdout, "the store has no backup")
+        contains(other.run("status", check=False).stderr, "backup-log failing")
+
+
 @suite.check("positions are not reused by a forced recovery or by repeated restores, and the history continues")
 def positions():
     with temporary_directory() as directory:

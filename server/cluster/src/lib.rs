@@ -58,7 +58,9 @@ pub use lineage::{LINEAGE_ENTRY, Lineage};
 pub use map::PartitionMap;
 pub use tidemill_net::frame::VERSION as PEER_PROTOCOL_VERSION;
 
-pub use metadata::{METADATA_RESEND_INTERVAL, Metadata, MetadataError, MetadataWriter};
+pub use metadata::{
+    METADATA_RESEND_INTERVAL, Metadata, MetadataError, MetadataUpdate, MetadataWriter, UpdateStep,
+};
 pub use problems::{Problem, Problems};
 pub use release::Release;
 pub use settings::{OnlineSetting, SettingValues, SharedSettings};

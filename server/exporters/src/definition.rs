@@ -14,7 +14,7 @@ use crate::limits::{DEFINITION_BYTES_MAX, LOG_BYTES_MIN, NAME_LENGTH_MAX};
 use crate::targets;
 
 /// The names of the broker's own sinks.
-const RESERVED_NAMES: [&str; 2] = [HISTORY, "backup-log"];
+pub const BUILT_IN_NAMES: [&str; 2] = [HISTORY, "backup-log"];
 
 /// The settings that all types of sinks have.
 #[derive(Deserialize)]
@@ -129,7 +129,7 @@ fn check_name(name: &str) -> Result<(), String> {
             "the name of a sink must have 1 to {NAME_LENGTH_MAX} lowercase letters, digits, '-' or '_'"
         ));
     }
-    if RESERVED_NAMES.contains(&name) {
+    if BUILT_IN_NAMES.contains(&name) {
         Err(format!("the name '{name}' is reserved for a built-in sink"))
     } else {
         Ok(())

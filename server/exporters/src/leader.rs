@@ -111,10 +111,13 @@ impl LeaderOnly {
 
 impl OpenSink for LeaderOnly {
     fn duty(&self, partition: u32) -> Duty {
-        match (self.topic(partition), self.broker.view.own_term(partition)) {
+        let Broker { view, state, .. } = &*self.broker;
+        match (self.topic(partition), view.own_term(partition)) {
             (Some(topic), _) if !self.definition.filter.covers(&topic) => Duty::Excluded,
-            (Some(_), Some(term)) => Duty::Run { term },
-            _ => Duty::Standby(self.broker.state.persisted(&self.name, partition)),
+            (Some(_), Some(term)) if state.may_export(view, &self.name, self.generation) => {
+                Duty::Run { term }
+            }
+            _ => Duty::Standby(state.persisted(&self.name, partition)),
         }
     }
 

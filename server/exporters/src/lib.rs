@@ -19,6 +19,7 @@
 //! 3. Secrets are never stored, replicated or logged. A definition only names the file or variable that holds one.
 
 mod access;
+mod changes;
 mod dead_letters;
 mod definition;
 mod documents;
@@ -35,4 +36,6 @@ mod pipeline;
 mod state;
 mod targets;
 
-pub use manager::{Exporters, Settings, SinkReport, validate};
+pub use changes::{Author, SinkChange, SinkCommand};
+pub use manager::{Exporters, Settings, SinkListing, SinkReport, validate};
+pub use state::{Entries, Entry, SINKS_ENTRY, SharedState};

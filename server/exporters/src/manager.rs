@@ -1,6 +1,6 @@
 //! Starts, stops and controls the exporters of a broker.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,8 +9,9 @@ use std::time::Duration;
 use serde::Serialize;
 use serde_json::Value;
 use tidemill_cluster::peer_rpc::PeerRpc;
-use tidemill_cluster::{ClusterView, Metadata, MetadataError, MetadataWriter};
+use tidemill_cluster::{ClusterView, MetadataError, MetadataWriter};
 use tidemill_core::background;
+use tidemill_core::io::RealFiles;
 use tidemill_core::level::Level;
 use tidemill_core::time::Clock;
 use tidemill_history::{History, Masks};
@@ -18,22 +19,20 @@ use tidemill_sinks::limits::SINK_PAUSE_MAX;
 use tidemill_sinks::{OnLag, Setup, SinkState, SinkStatus, Sinks, UnknownSink};
 
 use crate::access::Access;
-use crate::definition::Definition;
+use crate::changes::{Author, SinkChange, SinkCommand, check_count, entries_in};
+use crate::definition::{BUILT_IN_NAMES, Definition};
 use crate::exporter::check_history;
 use crate::history_sinks::HistorySinks;
 use crate::leader::{Broker, LeaderOnly};
-use crate::limits::{EXPORTER_COUNT_MAX, LOG_BYTES_MIN};
+use crate::limits::LOG_BYTES_MIN;
 use crate::peers::Peers;
-use crate::state::{Entry, Item, SharedState, prune_tombstones};
+use crate::state::{Entries, Entry, Item, SINKS_ENTRY, SharedState, encode};
 use crate::targets::Environment;
 
 /// How often the state is saved and sent to the peers. This much may be exported again after a crash.
 const SYNC_INTERVAL: Duration = Duration::from_millis(500);
 /// The longest time that a record waits for its batch to fill.
 const FLUSH_AFTER: Duration = Duration::from_millis(200);
-
-/// The metadata entry with the entries of all sinks. A single one makes the import from earlier releases atomic.
-const SINKS_ENTRY: &str = "sinks";
 
 /// The broker's settings for exporters.
 pub struct Settings {
@@ -68,18 +67,6 @@ pub fn validate(configured: &BTreeMap<String, Value>) -> Result<(), String> {
         .try_for_each(|(name, settings)| Definition::parse(name, settings, &environment).map(drop))
 }
 
-fn encode(entries: BTreeMap<String, Entry>) -> String {
-    serde_json::to_string(&entries).expect("entries are plain data")
-}
-
-fn check_count(count: usize) -> Result<(), String> {
-    if count > EXPORTER_COUNT_MAX {
-        Err(format!("at most {EXPORTER_COUNT_MAX} sinks can be defined"))
-    } else {
-        Ok(())
-    }
-}
-
 /// The status of a sink on one partition.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -93,6 +80,14 @@ pub struct SinkReport {
     kind: Option<String>,
     /// The exporter's policy; null for a built-in sink.
     on_lag: Option<&'static str>,
+}
+
+/// The status of the sinks of a cluster.
+pub struct SinkListing {
+    /// This broker's built-in sinks, and each exporter as the partition's leader reports it.
+    pub sinks: Vec<SinkReport>,
+    /// The built-in sinks of the other brokers that respond, except where they are on standby.
+    pub peer_sinks: Vec<SinkReport>,
 }
 
 /// A started exporter.
@@ -125,10 +120,12 @@ impl Exporters {
         clock: Clock,
     ) -> Result<Arc<Self>, String> {
         let no_thread = |error| format!("cannot start a thread for the exporters: {error}");
-        let (state, started_ms) =
-            (Arc::new(SharedState::open(settings.directory.join("state.json"))?), clock.wall().ms());
-        let peers =
-            Peers::start(view.clone(), rpc, (state.clone(), sinks.clone()), started_ms).map_err(no_thread)?;
+        let (state, started_ms) = (
+            Arc::new(SharedState::open(Arc::new(RealFiles), settings.directory.join("state.json"))?),
+            clock.wall().ms(),
+        );
+        let peers = Peers::start(view.clone(), rpc, (state.clone(), sinks.clone()), clock.clone())
+            .map_err(no_thread)?;
         let (masks, dead_letters) = (settings.masks.clone(), settings.directory.join("dead-letters"));
         let broker = Arc::new(Broker {
             view,
@@ -204,7 +201,7 @@ impl Exporters {
     /// Makes the running sinks match the configuration file and the shared state. The file wins if both have a name.
     fn reconcile(&self, running: &mut Option<BTreeMap<String, Running>>) {
         let Some(running) = running else { return };
-        self.install_committed();
+        self.broker.state.follow(&self.broker.view);
         let (sinks, mut entries) = (&self.broker.sinks, self.broker.state.entries());
         for (name, settings) in &self.settings.configured {
             let entry = entries.entry(name.clone()).or_default();
@@ -265,29 +262,10 @@ impl Exporters {
         Ok(definition)
     }
 
-    /// The committed entries, or else those that brokers of release 0.3 have exchanged.
-    fn entries_in(&self, metadata: &Metadata) -> Result<BTreeMap<String, Entry>, String> {
-        let Some(text) = metadata.get(SINKS_ENTRY) else {
-            let mut entries = self.broker.state.entries();
-            entries.values_mut().for_each(|entry| entry.cluster_id = self.broker.view.cluster_id());
-            return Ok(entries);
-        };
-        serde_json::from_str(text)
-            .map_err(|error| format!("the stored sink definitions are malformed: {error}"))
-    }
-
-    /// An unconfirmed catalog may be older than this broker's copy.
-    fn install_committed(&self) {
-        let (catalog, state) = (self.broker.view.catalog(), &self.broker.state);
-        let (is_confirmed, metadata) = (catalog.is_confirmed(), catalog.metadata());
-        let revision = metadata.revision_of(SINKS_ENTRY);
-        if is_confirmed && revision > 0 && !state.has_revision(revision) {
-            let entries = self.entries_in(&metadata).unwrap_or_else(|error| {
-                tracing::error!("{error}; keeping the previous ones");
-                state.entries()
-            });
-            state.install(revision, entries);
-        }
+    /// The entries that brokers of release 0.3 have exchanged. This broker's copy alone may be outdated, or on a new disk.
+    fn unimported_entries(&self) -> Result<Entries, MetadataError> {
+        let is_complete = self.broker.peers.pull_entries();
+        is_complete.then(|| self.broker.state.entries()).ok_or(MetadataError::Unavailable)
     }
 
     /// Stores the entries of release 0.3 once the upgrade is finished, and those of the primary after a promotion.
@@ -300,40 +278,29 @@ impl Exporters {
         if is_needed && view.catalog().has_metadata() && view.own_term(1).is_some() {
             // The next call repeats it.
             let _ = self.settings.metadata.update(SINKS_ENTRY, |metadata| {
-                let mut entries = self.entries_in(metadata)?;
+                let mut entries = entries_in(metadata, view.cluster_id(), || self.unimported_entries())?;
                 entries
                     .values_mut()
                     .filter(|it| is_inherited(it))
                     .for_each(|it| it.cluster_id = view.cluster_id());
-                Ok(encode(entries))
+                Ok(encode(&entries))
             });
         }
     }
 
-    /// Changes the entry of an exporter on all brokers. `change` also gets the time and the names of all exporters.
-    fn change(
-        &self,
-        name: &str,
-        change: impl Fn(&mut Entry, i64, Vec<&str>) -> Result<(), String>,
-    ) -> Result<(), MetadataError> {
+    /// Changes the entry of an exporter on all brokers.
+    fn change(&self, name: &str, command: SinkCommand) -> Result<(), MetadataError> {
         let (view, state) = (&self.broker.view, &self.broker.state);
-        let changed = |entries: &BTreeMap<String, Entry>| {
-            let defined =
-                entries.iter().filter(|(_, entry)| entry.definition.is_some()).map(|(name, _)| name);
-            let names =
-                BTreeSet::from_iter(defined.chain(self.settings.configured.keys()).map(String::as_str));
-            let mut entry = entries.get(name).cloned().unwrap_or_default();
-            // The version must increase even if another broker's clock is ahead.
-            let now_ms = self.broker.clock.wall().ms().max(entry.version.0 + 1);
-            change(&mut entry, now_ms, Vec::from_iter(names))?;
-            Ok::<_, String>(Entry { version: (now_ms, view.node()), ..entry })
+        let mut change = SinkChange::new(name, command);
+        let author = || Author {
+            node: view.node(),
+            cluster_id: view.cluster_id(),
+            now_ms: self.broker.clock.wall().ms(),
+            configured: &self.settings.configured,
         };
         if view.level().get() >= Level::RELEASE_0_4 {
             self.settings.metadata.update(SINKS_ENTRY, |metadata| {
-                let mut entries = self.entries_in(metadata)?;
-                entries.insert(name.to_owned(), changed(&entries)?);
-                prune_tombstones(&mut entries, |entry| entry);
-                Ok(encode(entries))
+                change.content(metadata, author(), || self.unimported_entries())
             })?;
             self.reconcile(&mut self.lock());
             return Ok(());
@@ -343,7 +310,7 @@ impl Exporters {
             return Err(MetadataError::Unavailable);
         }
         let mut running = self.lock();
-        state.merge([Item::Sink(name.to_owned(), changed(&state.entries())?)], true);
+        state.merge([Item::Sink(name.to_owned(), change.changed_entry(&state.entries(), author())?)], true);
         let saved = state.save();
         self.reconcile(&mut running);
         drop(running);
@@ -362,29 +329,12 @@ impl Exporters {
     /// # Errors
     /// The definition is invalid, or the name is in use.
     pub fn add(&self, name: &str, settings: Value) -> Result<(), MetadataError> {
-        let cluster_id = self.broker.view.cluster_id();
-        self.change(name, |entry, now_ms, mut names| {
-            if entry.is_inherited_by(cluster_id) && !self.settings.configured.contains_key(name) {
-                names.retain(|other| *other != name);
-            }
-            if names.contains(&name) {
-                return Err(format!("sink '{name}' already exists"));
-            }
-            if self.broker.view.level().get() < Level::RELEASE_0_3 {
-                return Err(
-                    "older releases do not export; run `tidemill cluster upgrade --finish` first".to_owned()
-                );
-            }
-            check_count(names.len() + 1)?;
-            self.parse(name, &settings)?;
-            *entry = Entry {
-                generation: now_ms,
-                definition: Some(settings.clone()),
-                cluster_id,
-                ..Entry::default()
-            };
-            Ok(())
-        })
+        if self.broker.view.level().get() < Level::RELEASE_0_3 {
+            let reason = "older releases do not export; run `tidemill cluster upgrade --finish` first";
+            return Err(reason.to_owned().into());
+        }
+        self.parse(name, &settings)?;
+        self.change(name, SinkCommand::Add(settings))
     }
 
     /// Removes a sink, and forgets its positions.
@@ -400,26 +350,20 @@ impl Exporters {
         if !self.is_exporter(name) {
             return Ok(self.broker.sinks.remove(name)?);
         }
-        self.change(name, |entry, now_ms, _| {
-            *entry = Entry { generation: now_ms, ..Entry::default() };
-            Ok(())
-        })
+        self.change(name, SinkCommand::Remove)
     }
 
     /// Applies a command to an exporter's entry, or else to a built-in sink.
     fn control(
         &self,
         name: &str,
-        change: impl Fn(&mut Entry, i64),
+        command: SinkCommand,
         built_in: impl FnOnce(&Sinks) -> Result<(), UnknownSink>,
     ) -> Result<(), MetadataError> {
         if !self.is_exporter(name) {
             return built_in(&self.broker.sinks).map_err(|error| error.to_string().into());
         }
-        self.change(name, |entry, now_ms, _| {
-            change(entry, now_ms);
-            Ok(())
-        })
+        self.change(name, command)
     }
 
     /// Pauses a sink for a limited time.
@@ -427,12 +371,7 @@ impl Exporters {
     /// # Errors
     /// It does not exist.
     pub fn pause(&self, name: &str, time: Duration) -> Result<(), MetadataError> {
-        let time_ms = time.min(SINK_PAUSE_MAX).as_millis() as i64;
-        self.control(
-            name,
-            |entry, now_ms| entry.paused_until_ms = now_ms + time_ms,
-            |sinks| sinks.pause(name, time),
-        )
+        self.control(name, SinkCommand::Pause(time), |sinks| sinks.pause(name, time))
     }
 
     /// Lets a sink skip records instead of applying backpressure.
@@ -440,7 +379,7 @@ impl Exporters {
     /// # Errors
     /// It does not exist.
     pub fn skip(&self, name: &str) -> Result<(), MetadataError> {
-        self.control(name, |entry, _| entry.skips = true, |sinks| sinks.skip(name))
+        self.control(name, SinkCommand::Skip, |sinks| sinks.skip(name))
     }
 
     /// Undoes [`Self::pause`] and [`Self::skip`].
@@ -448,14 +387,7 @@ impl Exporters {
     /// # Errors
     /// It does not exist.
     pub fn resume(&self, name: &str) -> Result<(), MetadataError> {
-        self.control(
-            name,
-            |entry, _| {
-                (entry.paused_until_ms, entry.skips, entry.cluster_id) =
-                    (0, false, self.broker.view.cluster_id())
-            },
-            |sinks| sinks.resume(name),
-        )
+        self.control(name, SinkCommand::Resume, |sinks| sinks.resume(name))
     }
 
     /// Checks from this broker that an exporter's target is usable.
@@ -470,8 +402,8 @@ impl Exporters {
         definition.target.test().map_err(|failure| format!("sink '{name}': {failure}"))
     }
 
-    /// The status of this broker's built-in sinks, and of each exporter as the partition's leader reports it.
-    pub fn list(&self) -> Vec<SinkReport> {
+    /// Collects the status of all sinks from all brokers.
+    pub fn list(&self) -> SinkListing {
         let definitions: BTreeMap<_, _> = self
             .lock()
             .iter()
@@ -480,13 +412,18 @@ impl Exporters {
             .collect();
         let own_id = self.broker.view.node() - 1;
         let mut statuses = vec![(own_id, self.broker.sinks.list())];
-        if !definitions.is_empty() {
-            statuses.extend(self.broker.peers.statuses());
-        }
+        statuses.extend(self.broker.peers.statuses());
+        let mut peer_sinks = Vec::new();
         let mut reports = BTreeMap::<(bool, String, u32), SinkReport>::new();
         for (broker, status) in
             statuses.into_iter().flat_map(|(broker, list)| list.into_iter().map(move |it| (broker, it)))
         {
+            if broker != own_id && BUILT_IN_NAMES.contains(&status.sink.as_str()) {
+                if status.state != SinkState::Standby {
+                    peer_sinks.push(SinkReport { status, broker, kind: None, on_lag: None });
+                }
+                continue;
+            }
             let definition = definitions.get(&status.sink);
             let key = (definition.is_some(), status.sink.clone(), status.partition);
             let is_better = reports.get(&key).is_none_or(|known| {
@@ -502,6 +439,10 @@ impl Exporters {
                 );
             }
         }
-        reports.into_values().collect()
+        peer_sinks.sort_by_key(|it| (it.status.sink.clone(), it.status.partition, it.broker));
+        SinkListing { sinks: reports.into_values().collect(), peer_sinks }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -9,11 +9,14 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use tidemill_cluster::peer_rpc::{CallError, PeerRequest, PeerRpc, ServiceId};
 use tidemill_cluster::{BrokerId, ClusterView};
+use tidemill_core::time::Clock;
 use tidemill_sinks::{Batch, Failure, Place, SinkStatus, Sinks, oldest_place, read_batch};
 
 use crate::state::{Item, SharedState};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a listing waits for all peers together. `tidemill status` gives up after twice this time.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 /// The size of the log in one response. Raft's messages share the connection.
 const CHUNK_BYTES: usize = 256 << 10;
 /// The number of items in one request.
@@ -27,6 +30,8 @@ enum Request {
         sink: String,
         partition: u32,
     },
+    /// The entries of all sinks. Release 0.3 refuses it.
+    Entries,
     Status,
     /// A chunk of the batch after `place`. Later chunks give its last entry, so that they read the same batch.
     Read {
@@ -62,6 +67,7 @@ pub struct Peers {
     view: Arc<ClusterView>,
     rpc: Option<Arc<PeerRpc>>,
     state: Arc<SharedState>,
+    clock: Clock,
     /// For each peer: when it started, and the last change that it has received.
     pushed: Mutex<BTreeMap<u32, (i64, u64)>>,
 }
@@ -72,13 +78,13 @@ impl Peers {
         view: Arc<ClusterView>,
         rpc: Option<Arc<PeerRpc>>,
         (state, sinks): (Arc<SharedState>, Sinks),
-        started_ms: i64,
+        clock: Clock,
     ) -> std::io::Result<Self> {
         if let Some(rpc) = &rpc {
-            let state = Arc::clone(&state);
+            let (state, started_ms) = (Arc::clone(&state), clock.wall().ms());
             rpc.serve(2, move |request| respond(request, &state, &sinks, started_ms))?;
         }
-        Ok(Self { view, rpc, state, pushed: Mutex::default() })
+        Ok(Self { view, rpc, state, clock, pushed: Mutex::default() })
     }
 
     fn reachable(&self) -> Vec<u32> {
@@ -90,15 +96,17 @@ impl Peers {
         self.rpc.as_ref().ok_or(CallError::Refused)?.call(BrokerId::of_node(node), request).wait(TIMEOUT)
     }
 
-    /// Sends a request to all reachable peers at once.
-    fn call_all(&self, request: &Request) -> Vec<(u32, Result<Response, CallError>)> {
+    /// Sends a request to all reachable peers at once, and waits for at most `time`.
+    fn call_all(&self, request: &Request, time: Duration) -> Vec<(u32, Result<Response, CallError>)> {
         let Some(rpc) = &self.rpc else { return Vec::new() };
         let calls: Vec<_> = self
             .reachable()
             .into_iter()
             .map(|node| (node, rpc.call(BrokerId::of_node(node), request)))
             .collect();
-        calls.into_iter().map(|(node, call)| (node, call.wait(TIMEOUT))).collect()
+        let end_ns = self.clock.monotonic_ns() + time.as_nanos() as u64;
+        let remaining = || Duration::from_nanos(end_ns.saturating_sub(self.clock.monotonic_ns()));
+        calls.into_iter().map(|(node, call)| (node, call.wait(remaining()))).collect()
     }
 
     /// Sends each peer the items that it does not have yet. What fails is sent with the next call.
@@ -107,7 +115,7 @@ impl Peers {
         if self.state.changes(Some(u64::MAX)).1 == 0 {
             return;
         }
-        for (node, response) in self.call_all(&Request::Push(Vec::new())) {
+        for (node, response) in self.call_all(&Request::Push(Vec::new()), TIMEOUT) {
             let Ok(Response::Pushed(started_ms)) = response else { continue };
             let after =
                 pushed.get(&node).filter(|(known_ms, _)| *known_ms == started_ms).map(|(_, number)| *number);
@@ -121,8 +129,21 @@ impl Peers {
     /// Learns the newest checkpoint that any reachable peer has. Returns whether a majority of the partition's replicas and
     /// all other reachable peers have responded.
     pub fn pull(&self, sink: &str, partition: u32) -> bool {
+        let (has_majority, has_all) =
+            self.merge_from_all(&Request::Pull { sink: sink.to_owned(), partition }, partition);
+        has_majority && has_all
+    }
+
+    /// Learns the entries that any reachable peer has. Returns whether a majority of the replicas of partition 1 has
+    /// responded.
+    pub fn pull_entries(&self) -> bool {
+        self.merge_from_all(&Request::Entries, 1).0
+    }
+
+    /// Returns whether a majority of the partition's replicas has responded, and whether all reachable peers have.
+    fn merge_from_all(&self, request: &Request, partition: u32) -> (bool, bool) {
         let mut responded = vec![self.view.node()];
-        let responses = self.call_all(&Request::Pull { sink: sink.to_owned(), partition });
+        let responses = self.call_all(request, TIMEOUT);
         let peer_count = responses.len();
         for (node, response) in responses {
             if let Ok(Response::Items(items)) = response {
@@ -132,15 +153,17 @@ impl Peers {
         }
         let replicas = self.view.map().members(partition);
         let replica_count = replicas.iter().filter(|broker| responded.contains(&(*broker + 1))).count();
-        responded.len() > peer_count && 2 * replica_count > replicas.len()
+        (2 * replica_count > replicas.len(), responded.len() > peer_count)
     }
 
     /// The status of the sinks on each peer that responds, by broker id.
     pub fn statuses(&self) -> Vec<(u32, Vec<SinkStatus>)> {
         let statuses =
-            self.call_all(&Request::Status).into_iter().filter_map(|(node, response)| match response {
-                Ok(Response::Status(statuses)) => Some((node - 1, statuses)),
-                _ => None,
+            self.call_all(&Request::Status, STATUS_TIMEOUT).into_iter().filter_map(|(node, response)| {
+                match response {
+                    Ok(Response::Status(statuses)) => Some((node - 1, statuses)),
+                    _ => None,
+                }
             });
         statuses.collect()
     }
@@ -199,6 +222,9 @@ fn respond(request: Request, state: &SharedState, sinks: &Sinks, started_ms: i64
                 state.checkpoint(&sink, partition).map(|it| Item::Checkpoint(sink, partition, it));
             Response::Items(entry.into_iter().chain(checkpoint).collect())
         }
+        Request::Entries => Response::Items(
+            state.entries().into_iter().map(|(name, entry)| Item::Sink(name, entry)).collect(),
+        ),
         Request::Status => Response::Status(sinks.list()),
         Request::Read { partition, place, last, offset } => {
             let journal = sinks.journal(partition)?;

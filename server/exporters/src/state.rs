@@ -4,20 +4,34 @@
 //! Once the metadata store has the definitions and commands, this state only holds a copy of them.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tidemill_core::io::{Files, IoError, RealFiles, replace_file};
+use tidemill_cluster::ClusterView;
+use tidemill_core::io::{Files, IoError, OpenOptions, replace_file};
+use tidemill_core::level::Level;
 use tidemill_sinks::Place;
 
 use crate::limits::TOMBSTONE_COUNT_MAX;
 
 /// The version of the file's format.
 const FORMAT: u32 = 1;
+
+/// The metadata entry with the entries of all sinks. A single one makes the import from earlier releases atomic.
+pub const SINKS_ENTRY: &str = "sinks";
+
+/// The entries of all sinks, by name.
+pub type Entries = BTreeMap<String, Entry>;
+
+pub(crate) fn encode(entries: &Entries) -> String {
+    serde_json::to_string(entries).expect("entries are plain data")
+}
+
+pub(crate) fn decode(text: &str) -> Result<Entries, String> {
+    serde_json::from_str(text).map_err(|error| format!("the stored sink definitions are malformed: {error}"))
+}
 
 /// A sink's definition and overrides, as set through the API.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -29,6 +43,7 @@ pub struct Entry {
     pub generation: i64,
     /// `None` for a sink that was removed, or that the configuration file defines.
     pub definition: Option<Value>,
+    /// The end of its pause, in epoch milliseconds.
     pub paused_until_ms: i64,
     /// Whether it skips records although its policy is backpressure.
     pub skips: bool,
@@ -93,10 +108,13 @@ struct Items {
     change_count: u64,
     /// The revision of the metadata entry that `sinks` is a copy of; 0 while peers may still change them.
     revision: u64,
+    /// Whether `sinks` was compared with a confirmed catalog since the start.
+    is_confirmed: bool,
 }
 
 /// This broker's copy of the state.
 pub struct SharedState {
+    files: Arc<dyn Files>,
     path: PathBuf,
     items: Mutex<Items>,
     /// The change count that the file has. It is locked while the file is written.
@@ -105,10 +123,13 @@ pub struct SharedState {
 
 impl SharedState {
     /// Reads the file, if it exists.
-    pub fn open(path: PathBuf) -> Result<Self, String> {
-        let state = Self { path, items: Mutex::default(), saved: Mutex::default() };
-        let bytes = match fs::read(&state.path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(state),
+    ///
+    /// # Errors
+    /// It is unreadable, or from a later release.
+    pub fn open(files: Arc<dyn Files>, path: PathBuf) -> Result<Self, String> {
+        let state = Self { files, path, items: Mutex::default(), saved: Mutex::default() };
+        let bytes = match read(&*state.files, &state.path) {
+            Err(error) if error.is_not_found() => return Ok(state),
             bytes => bytes.map_err(|error| format!("cannot read {}: {error}", state.path.display()))?,
         };
         let stored = serde_json::from_slice::<Stored>(&bytes).map_err(|error| error.to_string());
@@ -139,7 +160,7 @@ impl SharedState {
     }
 
     /// Keeps those of the items that are newer. `is_own` is true if this broker is their author.
-    pub fn merge(&self, new: impl IntoIterator<Item = Item>, is_own: bool) {
+    pub(crate) fn merge(&self, new: impl IntoIterator<Item = Item>, is_own: bool) {
         let items = &mut *self.lock();
         for item in new {
             let number = items.change_count + 1;
@@ -173,13 +194,35 @@ impl SharedState {
         }
     }
 
-    /// Whether the entries are those of this revision of the metadata entry.
-    pub fn has_revision(&self, revision: u64) -> bool {
-        self.lock().revision == revision
+    /// Copies the committed entries. An unconfirmed catalog is ignored, because it may be older than this copy.
+    pub fn follow(&self, view: &ClusterView) {
+        if !view.catalog().is_confirmed() {
+            return;
+        }
+        let metadata = view.catalog().metadata();
+        let (revision, known) = (metadata.revision_of(SINKS_ENTRY), self.lock().revision);
+        if let Some(text) = metadata.get(SINKS_ENTRY).filter(|_| revision != known) {
+            let entries = decode(text).unwrap_or_else(|error| {
+                tracing::error!("{error}; keeping the previous ones");
+                self.entries()
+            });
+            self.install(revision, entries);
+        }
+        self.lock().is_confirmed = true;
+    }
+
+    /// Whether the entries can be trusted. Those in the file may include sinks that were removed while the broker was down.
+    pub fn is_current(&self, view: &ClusterView) -> bool {
+        self.lock().is_confirmed || view.level().get() < Level::RELEASE_0_4
+    }
+
+    /// Whether this generation of a sink is known to be the current one.
+    pub(crate) fn may_export(&self, view: &ClusterView, name: &str, generation: i64) -> bool {
+        self.is_current(view) && self.lock().generation(name) == generation
     }
 
     /// Replaces all entries with the committed ones, and drops the checkpoints of other generations.
-    pub fn install(&self, revision: u64, entries: BTreeMap<String, Entry>) {
+    fn install(&self, revision: u64, entries: Entries) {
         let items = &mut *self.lock();
         let generation = |name: &String| entries.get(name).map_or(0, |entry| entry.generation);
         items.checkpoints.retain(|(name, _), (checkpoint, _)| checkpoint.generation == generation(name));
@@ -188,7 +231,7 @@ impl SharedState {
     }
 
     /// The items that changed after change number `after`, or all items, and the current change number.
-    pub fn changes(&self, after: Option<u64>) -> (Vec<Item>, u64) {
+    pub(crate) fn changes(&self, after: Option<u64>) -> (Vec<Item>, u64) {
         let items = self.lock();
         let is_new = |number: &u64| after.is_none_or(|after| *number > after);
         let sinks = items.sinks.iter().filter(|(_, (_, number))| is_new(number));
@@ -200,7 +243,7 @@ impl SharedState {
     }
 
     /// All entries, by name.
-    pub fn entries(&self) -> BTreeMap<String, Entry> {
+    pub fn entries(&self) -> Entries {
         self.lock().sinks.iter().map(|(name, (entry, _))| (name.clone(), entry.clone())).collect()
     }
 
@@ -210,7 +253,7 @@ impl SharedState {
     }
 
     /// The newest known checkpoint.
-    pub fn checkpoint(&self, name: &str, partition: u32) -> Option<Checkpoint> {
+    pub(crate) fn checkpoint(&self, name: &str, partition: u32) -> Option<Checkpoint> {
         self.lock().checkpoints.get(&(name.to_owned(), partition)).map(|(checkpoint, _)| checkpoint.clone())
     }
 
@@ -224,6 +267,9 @@ impl SharedState {
     }
 
     /// Replaces the file, if anything has changed.
+    ///
+    /// # Errors
+    /// The disk fails.
     pub fn save(&self) -> Result<(), String> {
         let mut saved = self.saved.lock().unwrap_or_else(PoisonError::into_inner);
         if self.lock().change_count == *saved {
@@ -232,7 +278,7 @@ impl SharedState {
         let (items, change_count) = self.changes(None);
         let stored = Stored { format: FORMAT, items };
         let bytes = serde_json::to_vec(&stored).expect("items are plain data");
-        write(&self.path, &bytes)
+        write(&*self.files, &self.path, &bytes)
             .map_err(|error| format!("cannot write {}: {error}", self.path.display()))?;
         *saved = change_count;
         let checkpoints = stored.items.into_iter().filter_map(|item| match item {
@@ -259,14 +305,29 @@ pub fn prune_tombstones<T>(sinks: &mut BTreeMap<String, T>, entry: fn(&T) -> &En
     }
 }
 
-fn write(path: &Path, bytes: &[u8]) -> Result<(), IoError> {
-    RealFiles.create_directories(path.parent().expect("the file is in a directory"))?;
-    replace_file(&RealFiles, path, bytes)
+fn read(files: &dyn Files, path: &Path) -> Result<Vec<u8>, IoError> {
+    let file = files.open(path, OpenOptions::default())?;
+    let mut bytes = vec![0; files.length(&file)? as usize];
+    files.read_at(&file, 0, &mut bytes)?;
+    Ok(bytes)
+}
+
+fn write(files: &dyn Files, path: &Path, bytes: &[u8]) -> Result<(), IoError> {
+    files.create_directories(path.parent().expect("the file is in a directory"))?;
+    replace_file(files, path, bytes)
 }
 
 #[cfg(test)]
 mod tests {
+    use tidemill_cluster::{CatalogContents, Distribution, Metadata, PartitionMap};
+    use tidemill_core::io::RealFiles;
+    use tidemill_record::value::MetadataValue;
+
     use super::*;
+
+    fn empty() -> SharedState {
+        SharedState::open(Arc::new(RealFiles), "/nonexistent/state.json".into()).unwrap()
+    }
 
     fn checkpoint(generation: i64, stream_id: i64, index: u64) -> Item {
         let place = Place { index, ..Place::START };
@@ -292,8 +353,7 @@ mod tests {
             checkpoint(2, 4, 8),
         ];
         for mut order in 0..720 {
-            let (state, mut left) =
-                (SharedState::open("/nonexistent/state.json".into()).unwrap(), items.to_vec());
+            let (state, mut left) = (empty(), items.to_vec());
             while !left.is_empty() {
                 let count = left.len();
                 state.merge([left.remove(order % count)], false);
@@ -305,9 +365,27 @@ mod tests {
     }
 
     #[test]
+    fn a_sink_that_was_removed_while_the_broker_was_down_does_not_export() {
+        let map = PartitionMap::new(Distribution::new(3, 1, 3).unwrap(), 0, 1);
+        let (state, view) = (empty(), ClusterView::new(1, String::new(), map));
+        state.merge([entry(1)], false);
+        assert!(state.may_export(&view, "a", 1), "release 0.3 has no metadata store");
+        view.level().raise(Level::RELEASE_0_4);
+        state.follow(&view);
+        assert!(!state.may_export(&view, "a", 1));
+        let content =
+            &encode(&Entries::from([("a".to_owned(), Entry { generation: 2, ..Entry::default() })]));
+        let metadata = Some(Metadata::new(1, [MetadataValue { name: SINKS_ENTRY, revision: 1, content }]));
+        view.catalog().learn_contents(CatalogContents { metadata, ..CatalogContents::default() });
+        view.catalog().confirm(true);
+        state.follow(&view);
+        assert_eq!([1, 2].map(|generation| state.may_export(&view, "a", generation)), [false, true]);
+    }
+
+    #[test]
     fn a_position_counts_as_persisted_only_after_it_is_saved() {
         let directory = tempfile::tempdir().unwrap();
-        let open = || SharedState::open(directory.path().join("sinks/state.json"));
+        let open = || SharedState::open(Arc::new(RealFiles), directory.path().join("sinks/state.json"));
         let (state, index) =
             (open().unwrap(), |state: &SharedState| state.persisted("a", 1).map(|place| place.index));
         state.merge([checkpoint(0, 1, 5)], true);
@@ -317,7 +395,7 @@ mod tests {
         assert_eq!((index(&state), index(&open().unwrap())), (Some(5), Some(5)));
         state.merge([entry(1)], false);
         assert_eq!(index(&state), None, "the sink was removed");
-        fs::write(&state.path, "{").unwrap();
+        std::fs::write(&state.path, "{").unwrap();
         assert!(open().is_err_and(|error| error.contains("state.json")));
     }
 }

@@ -22,7 +22,10 @@ pub fn declare(routes: &mut Routes, sinks: &Arc<Exporters>, history: &Option<His
             let usage = history.as_ref().and_then(|history| history.usage().ok()).map(|usage| {
                 json!({"bytes": usage.bytes, "bytesMax": usage.bytes_max, "days": usage.days, "daysMax": usage.days_max})
             });
-            Ok(HttpResponse::json(&json!({"sinks": sinks.list(), "history": usage})))
+            let list = sinks.list();
+            Ok(HttpResponse::json(
+                &json!({"sinks": list.sinks, "peerSinks": list.peer_sinks, "history": usage}),
+            ))
         }
     };
     routes.add_blocking("GET /sinks", Full(SystemRead), with(|_, _| Ok(())), "List sinks and their progress");

@@ -1,0 +1,85 @@
+use serde_json::json;
+use tidemill_cluster::peer_frames::PeerFrameKind;
+use tidemill_cluster::peer_rpc::PeerRpcPort;
+use tidemill_cluster::{BrokerId, CatalogContents, Distribution, Metadata, PartitionMap, Peer};
+use tidemill_core::metrics::Registry;
+use tidemill_net::gossip::{Member, MemberState};
+use tidemill_record::value::{MetadataValue, Value as _};
+
+use super::*;
+use crate::state::decode;
+
+/// A broker of three that has finished the upgrade. Its commands for the metadata store are committed at once.
+fn start(broker: u32, directory: PathBuf) -> (Arc<Exporters>, PeerRpcPort) {
+    let map = PartitionMap::new(Distribution::new(3, 1, 3).unwrap(), broker, 1);
+    let (view, clock) = (Arc::new(ClusterView::new(broker + 1, String::new(), map)), Clock::system());
+    view.level().raise(Level::RELEASE_0_4);
+    view.catalog().confirm(true);
+    let shared = Arc::clone(&view);
+    let commit = move |command: Vec<u8>| {
+        let revision = shared.catalog().metadata_revision() as i64 + 1;
+        let metadata =
+            Metadata::new(revision, [MetadataValue { revision, ..MetadataValue::take(&command).unwrap() }]);
+        shared
+            .catalog()
+            .learn_contents(CatalogContents { metadata: Some(metadata), ..CatalogContents::default() });
+    };
+    let settings = Settings {
+        directory,
+        configured: BTreeMap::new(),
+        allowed_directories: Vec::new(),
+        masks: Masks::default(),
+        history: None,
+        is_promoted: false,
+        metadata: MetadataWriter::new(Arc::clone(&view), commit, clock.clone()),
+        log_bytes: 0,
+    };
+    let sinks = Sinks::start(Vec::new(), clock.clone(), Registry::default()).unwrap();
+    let (rpc, port) = PeerRpc::new(tidemill_core::wake::waker().unwrap().1);
+    (Exporters::start(settings, sinks, (view, Some(rpc)), clock).unwrap(), port)
+}
+
+#[test]
+fn a_broker_with_a_new_disk_does_not_drop_the_sinks_of_release_0_3() {
+    let (directory, definition) = (tempfile::tempdir().unwrap(), json!({"type": "file", "path": "out"}));
+    let (new, new_port) = start(0, directory.path().join("new"));
+    // It knows no peers, so it never pushes its entries.
+    let (old, old_port) = start(1, directory.path().join("old"));
+    let entry =
+        Entry { version: (1, 2), generation: 1, definition: Some(definition.clone()), ..Entry::default() };
+    old.broker.state.merge([Item::Sink("old".to_owned(), entry)], true);
+    let view = &new.broker.view;
+    let member = Member {
+        node: 2,
+        incarnation: 1,
+        state: MemberState::Alive,
+        peer_address: String::new(),
+        gateway_address: String::new(),
+        shard_count: 1,
+        version: String::new(),
+    };
+    view.set_peers(vec![Peer { member, status: None, addresses: Vec::new() }]);
+    view.set_role(1, tidemill_net::gossip::RoleKind::Follower, tidemill_cluster::Condition::Healthy);
+    view.leaders().note(1, 2, 1);
+    let add = |is_connected: bool| {
+        std::thread::scope(|scope| {
+            let added = scope.spawn(|| new.add("new", definition.clone()));
+            while !added.is_finished() {
+                for frame in new_port.outbound().filter(|frame| frame.kind == PeerFrameKind::Question) {
+                    match is_connected {
+                        true => old_port.on_request(BrokerId(0), &frame.bytes),
+                        false => new_port.on_send_failure(&frame),
+                    }
+                }
+                old_port.outbound().for_each(|frame| new_port.on_response(&frame.bytes));
+                std::thread::sleep(Duration::from_millis(1));
+            }
+            added.join().unwrap()
+        })
+    };
+    assert_eq!(add(false), Err(MetadataError::Unavailable));
+    assert_eq!(add(true), Ok(()));
+    let committed = decode(view.catalog().metadata().get(SINKS_ENTRY).unwrap()).unwrap();
+    assert_eq!(Vec::from_iter(committed.keys()), ["new", "old"]);
+    [new, old].iter().for_each(|exporters| exporters.stop());
+}
