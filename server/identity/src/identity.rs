@@ -22,7 +22,7 @@ use crate::limits::{VERIFIER_THREAD_COUNT, WAITING_LOGIN_COUNT_MAX};
 use crate::oidc::{CodeLogins, OidcError, OidcSettings, Provider, Rejected};
 use crate::password::is_right;
 use crate::recent::{Mark, Marker};
-use crate::replication::{Replication, Replicator, Sources, Store, joined};
+use crate::replication::{Executor, LocalCopy, Replication, Replicator, Sources, Store, joined};
 use crate::{AccessError, AccessFile, Caller, Credentials, PasswordPolicy, PasswordProof, Refusal};
 
 /// How clients say who they are.
@@ -162,7 +162,7 @@ impl Identity {
             IdentitySettings::Oidc { provider, users } => (users, Some(provider)),
         };
         let provider = provider.map(|settings| Provider::start(settings, clock.clone())).transpose()?;
-        let (store, local_copy) = replication.map(|it| (it.store, it.local_copy)).unzip();
+        let (store, local_copy) = replication.map(|it| (it.store, LocalCopy::on_disk(it.local_copy))).unzip();
         let sources = Arc::new(Sources::open(users, local_copy, clock.clone())?);
         if provider.is_none() && sources.logins.directory().file().users.is_empty() {
             tracing::warn!(
@@ -173,7 +173,8 @@ impl Identity {
         if sources.users_file().is_some() {
             watch("identity-users", &sources, Sources::reload_file)?;
         }
-        let replicator = store.map(|store| Arc::new(Replicator::new(store, sources.clone())));
+        let replicator =
+            store.map(|store| Arc::new(Replicator::new(store, sources.clone(), Executor::Tokio)));
         let guesses = Mutex::new(Guesses::new());
         let shared = Arc::new(Shared { sources, provider, guesses, marker: Marker::new(), clock });
         let (work, tasks) = sync_channel(WAITING_LOGIN_COUNT_MAX);

@@ -23,7 +23,35 @@ const WRITE_TIMEOUT_MS: u64 = 10_000;
 
 /// The cluster's identity store. Its futures must run on a gateway thread.
 #[derive(Debug)]
-pub struct IdentityStore(pub Arc<TopicDirectory>);
+pub struct IdentityStore<G = Arc<TopicDirectory>>(pub G);
+
+/// The gateway thread through which the store reaches partition 1.
+pub trait StoreGateway: Send + Sync {
+    fn topics(&self) -> &TopicDirectory;
+    fn call(&self, command: impl Command) -> impl Future<Output = Result<(), ApiError>> + Send;
+    fn read(&self, frame: QueryFrame<'_>) -> impl Future<Output = Result<QueryResponse, StoreError>> + Send;
+}
+
+/// The current thread.
+impl StoreGateway for Arc<TopicDirectory> {
+    fn topics(&self) -> &TopicDirectory {
+        self
+    }
+
+    async fn call(&self, command: impl Command) -> Result<(), ApiError> {
+        call(command, &RequestContext::unrestricted()).await.map(drop)
+    }
+
+    async fn read(&self, frame: QueryFrame<'_>) -> Result<QueryResponse, StoreError> {
+        let response =
+            timeout(READ_TIMEOUT, query(&Principal::unrestricted(), store_partition(), frame)).await;
+        response.map_err(|_| unavailable("its leader does not respond"))?.map_err(unavailable)
+    }
+}
+
+pub(crate) fn store_partition() -> PartitionId {
+    PartitionId::new(CATALOG_PARTITION).expect("it is a valid id")
+}
 
 /// An intent and an encoded `IdentityValue`.
 struct IdentityCommand(IdentityIntent, Vec<u8>);
@@ -47,14 +75,18 @@ impl Command for IdentityCommand {
     }
 }
 
-fn unavailable(reason: impl ToString) -> StoreError {
+pub(crate) fn unavailable(reason: impl ToString) -> StoreError {
     StoreError::Unavailable(reason.to_string())
 }
 
-fn send(intent: IdentityIntent, value: &IdentityValue<'_>) -> StoreFuture<'static, ()> {
+fn send<'a>(
+    gateway: &'a impl StoreGateway,
+    intent: IdentityIntent,
+    value: &IdentityValue<'_>,
+) -> StoreFuture<'a, ()> {
     let command = IdentityCommand(intent, encoded(value));
     Box::pin(async move {
-        call(command, &RequestContext::unrestricted()).await.map(drop).map_err(|error| match error.code {
+        gateway.call(command).await.map_err(|error| match error.code {
             ErrorCode::FailedPrecondition => StoreError::Conflict,
             ErrorCode::InvalidArgument => StoreError::Rejected(error.message),
             ErrorCode::Unavailable | ErrorCode::ResourceExhausted => unavailable(error),
@@ -63,25 +95,20 @@ fn send(intent: IdentityIntent, value: &IdentityValue<'_>) -> StoreFuture<'stati
     })
 }
 
-async fn read(frame: QueryFrame<'_>) -> Result<QueryResponse, StoreError> {
-    let partition = PartitionId::new(CATALOG_PARTITION).expect("it is a valid id");
-    let response = timeout(READ_TIMEOUT, query(&Principal::unrestricted(), partition, frame)).await;
-    response.map_err(|_| unavailable("its leader does not respond"))?.map_err(unavailable)
-}
-
 /// The parser's message is omitted, because it could quote a password hash.
 fn parse<T: serde::de::DeserializeOwned>(response: &QueryResponse) -> Result<T, StoreError> {
     serde_json::from_str(&response.json).map_err(|_| unavailable("its response is malformed"))
 }
 
-impl Store for IdentityStore {
+impl<G: StoreGateway> Store for IdentityStore<G> {
     fn is_enabled(&self) -> bool {
-        self.0.level() >= Level::RELEASE_0_3
+        self.0.topics().level() >= Level::RELEASE_0_3
     }
 
     fn read(&self, from: i64) -> StoreFuture<'_, Page> {
         Box::pin(async move {
-            let response = read(QueryFrame { question: "identity", from, ..QueryFrame::default() }).await?;
+            let response =
+                self.0.read(QueryFrame { question: "identity", from, ..QueryFrame::default() }).await?;
             Ok(Page { next: Some(response.next).filter(|next| *next >= 0), ..parse(&response)? })
         })
     }
@@ -96,7 +123,7 @@ impl Store for IdentityStore {
             rows: rows.as_list(),
             ..IdentityValue::default()
         };
-        send(IdentityIntent::Change, &value)
+        send(&self.0, IdentityIntent::Change, &value)
     }
 
     fn read_session<'a>(&'a self, id: &'a str) -> StoreFuture<'a, Option<StoredSession>> {
@@ -104,7 +131,7 @@ impl Store for IdentityStore {
             let mut texts = ListBuffer::default();
             texts.push(&id);
             let frame = QueryFrame { question: "session", texts: texts.as_list(), ..QueryFrame::default() };
-            let response = read(frame).await?;
+            let response = self.0.read(frame).await?;
             response.found.then(|| parse(&response)).transpose()
         })
     }
@@ -124,10 +151,14 @@ impl Store for IdentityStore {
             sent_at: now_ms,
             ..IdentityValue::default()
         };
-        send(IdentityIntent::StoreSession, &value)
+        send(&self.0, IdentityIntent::StoreSession, &value)
     }
 
     fn end_session(&self, id: &str) -> StoreFuture<'_, ()> {
-        send(IdentityIntent::EndSession, &IdentityValue { session_id: id, ..IdentityValue::default() })
+        send(
+            &self.0,
+            IdentityIntent::EndSession,
+            &IdentityValue { session_id: id, ..IdentityValue::default() },
+        )
     }
 }

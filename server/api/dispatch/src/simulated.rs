@@ -3,6 +3,8 @@
 //!
 //! Nothing here blocks or reads a clock. The order of calls and the supplied times determine the behavior.
 
+mod identity;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -52,6 +54,8 @@ pub enum ClientCall {
     Stream(ActivateJobs),
     /// The name of a query, a key and a partition.
     Query(&'static str, i64, PartitionId),
+    /// An encoded `QueryFrame` and a partition.
+    EncodedQuery(Vec<u8>, PartitionId),
 }
 
 impl<C: Command> From<C> for ClientCall {
@@ -105,6 +109,7 @@ pub struct SimulatedGateway {
     gone: Vec<bool>,
     calls: BTreeMap<CallId, Call>,
     next_call: CallId,
+    identity: identity::IdentityCalls,
     /// Something changed since the calls were last advanced.
     is_dirty: bool,
 }
@@ -137,7 +142,8 @@ impl SimulatedGateway {
             GatewayMetrics::default(),
         );
         requests.set_start_time(config.started_ms);
-        Self { requests, rings, gone, calls: BTreeMap::new(), next_call: 0, is_dirty: false }
+        let identity = identity::IdentityCalls::new(config.topics.clone());
+        Self { requests, rings, gone, calls: BTreeMap::new(), next_call: 0, identity, is_dirty: false }
     }
 
     /// Starts a call. Later turns return its results.
@@ -207,7 +213,7 @@ impl SimulatedGateway {
 
     /// Whether [`Self::turn`] has work now.
     pub fn has_work(&mut self) -> bool {
-        self.is_dirty || self.rings.iter_mut().any(|ring| !ring.is_empty())
+        self.is_dirty || self.identity.has_requests() || self.rings.iter_mut().any(|ring| !ring.is_empty())
     }
 
     /// The next deadline, in nanoseconds of the clock passed to [`Self::turn`].
@@ -218,6 +224,7 @@ impl SimulatedGateway {
 
     /// Reads the rings, expires requests and advances every call.
     pub fn turn(&mut self, now_ns: u64, results: &mut Vec<(CallId, CallResult)>) {
+        self.start_identity_calls(now_ns);
         self.requests.set_now(now_ns);
         let now_ms = now_ns / NS_PER_MS;
         for shard in 0..self.rings.len() {
@@ -241,6 +248,7 @@ impl SimulatedGateway {
         for id in over {
             self.calls.remove(&id);
         }
+        self.identity.take_results(results);
         self.requests.flush();
     }
 }
@@ -350,6 +358,10 @@ fn send(
         ClientCall::Command(command) => requests.send(&**command, context, attempt, now_ms),
         ClientCall::Query(question, key, partition) => {
             let frame = QueryFrame { question, key: *key, ..QueryFrame::default() };
+            requests.query(&context.principal, *partition, &frame, now_ms)
+        }
+        ClientCall::EncodedQuery(bytes, partition) => {
+            let frame = QueryFrame::take(bytes).expect("the caller encoded it");
             requests.query(&context.principal, *partition, &frame, now_ms)
         }
         ClientCall::Activate(_) | ClientCall::Stream(_) => {

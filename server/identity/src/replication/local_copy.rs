@@ -1,10 +1,11 @@
 //! A broker's durable copy of the directory, with which it authenticates clients while partition 1 is unavailable.
 
 use std::io::{self, ErrorKind};
-use std::path::Path;
+use std::path::PathBuf;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use tidemill_core::io::{RealFiles, replace_private_file};
+use tidemill_core::io::{Files, OpenOptions, RealFiles, replace_private_file};
 
 use super::rows::{Entries, Snapshot};
 
@@ -18,20 +19,36 @@ struct Contents<S, B> {
     base: Option<B>,
 }
 
-/// Returns the directory and the base of the users file. Both are empty if there is no copy.
-pub(super) fn read(path: &Path) -> io::Result<(Snapshot, Option<Entries>)> {
-    let bytes = match std::fs::read(path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Default::default()),
-        bytes => bytes?,
-    };
-    match serde_json::from_slice::<Contents<Snapshot, Entries>>(&bytes) {
-        Ok(Contents { format: FORMAT, directory, base }) if directory.is_intact() => Ok((directory, base)),
-        _ => Err(io::Error::new(ErrorKind::InvalidData, "the file is corrupt")),
-    }
+/// The location of the copy.
+pub(crate) struct LocalCopy {
+    pub(super) files: Arc<dyn Files>,
+    pub(super) path: PathBuf,
 }
 
-/// Replaces the copy atomically.
-pub(super) fn write(path: &Path, directory: &Snapshot, base: Option<&Entries>) -> io::Result<()> {
-    let bytes = serde_json::to_vec(&Contents { format: FORMAT, directory, base })?;
-    Ok(replace_private_file(&RealFiles, path, &bytes)?)
+impl LocalCopy {
+    pub(crate) fn on_disk(path: PathBuf) -> Self {
+        Self { files: Arc::new(RealFiles), path }
+    }
+
+    /// Returns the directory and the base of the users file. Both are empty if there is no copy.
+    pub(super) fn read(&self) -> io::Result<(Snapshot, Option<Entries>)> {
+        let file = match self.files.open(&self.path, OpenOptions::default()) {
+            Err(error) if error.is_not_found() => return Ok(Default::default()),
+            file => file?,
+        };
+        let mut bytes = vec![0; self.files.length(&file)? as usize];
+        self.files.read_at(&file, 0, &mut bytes)?;
+        match serde_json::from_slice::<Contents<Snapshot, Entries>>(&bytes) {
+            Ok(Contents { format: FORMAT, directory, base }) if directory.is_intact() => {
+                Ok((directory, base))
+            }
+            _ => Err(io::Error::new(ErrorKind::InvalidData, "the file is corrupt")),
+        }
+    }
+
+    /// Replaces the copy atomically.
+    pub(super) fn write(&self, directory: &Snapshot, base: Option<&Entries>) -> io::Result<()> {
+        let bytes = serde_json::to_vec(&Contents { format: FORMAT, directory, base })?;
+        Ok(replace_private_file(&*self.files, &self.path, &bytes)?)
+    }
 }

@@ -9,9 +9,11 @@
 //! A change is computed from the latest snapshot and validated against the complete directory. If another broker commits
 //! first, the store rejects the change, and it is computed again.
 
+mod executor;
 mod local_copy;
 mod merge;
 mod rows;
+mod simulated;
 mod sources;
 mod store;
 
@@ -21,10 +23,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::{Mutex, Notify, watch};
-use tokio::time::{sleep, timeout};
 
 use crate::{AccessError, AccessFile};
+pub(crate) use executor::Executor;
+pub(crate) use local_copy::LocalCopy;
 use rows::{Entries, Snapshot, document_of, entries_of};
+pub use simulated::SimulatedReplication;
 pub(crate) use sources::Sources;
 pub use store::{Page, Store, StoreError, StoreFuture, StoredSession, Write};
 
@@ -63,6 +67,7 @@ struct Status {
 pub(crate) struct Replicator {
     pub(crate) store: Arc<dyn Store>,
     sources: Arc<Sources>,
+    executor: Executor,
     /// Held during each poll and each change, so that snapshots are installed in order.
     exclusive: Arc<Mutex<()>>,
     started_polls: AtomicU64,
@@ -82,11 +87,12 @@ pub(crate) async fn joined<T>(task: tokio::task::JoinHandle<T>) -> T {
 }
 
 impl Replicator {
-    pub(crate) fn new(store: Arc<dyn Store>, sources: Arc<Sources>) -> Self {
+    pub(crate) fn new(store: Arc<dyn Store>, sources: Arc<Sources>, executor: Executor) -> Self {
         Self {
             store,
             started_ns: sources.clock.monotonic_ns(),
             sources,
+            executor,
             exclusive: Arc::default(),
             started_polls: AtomicU64::new(0),
             status: watch::Sender::new(Status { poll: 0, is_available: true }),
@@ -100,7 +106,7 @@ impl Replicator {
 
     async fn blocking<T: Send + 'static>(&self, work: impl FnOnce(&Sources) -> T + Send + 'static) -> T {
         let sources = self.sources.clone();
-        joined(tokio::task::spawn_blocking(move || work(&sources))).await
+        self.executor.blocking(move || work(&sources)).await
     }
 
     /// Whether the store is expected to respond.
@@ -118,8 +124,8 @@ impl Replicator {
         if self.is_available() {
             let (before, mut status) = (self.started_polls.load(Ordering::SeqCst), self.status.subscribe());
             self.poll_requested.notify_one();
-            let _ =
-                timeout(REFRESH_TIMEOUT, status.wait_for(|it| it.poll > before || !it.is_available)).await;
+            let polled = async { drop(status.wait_for(|it| it.poll > before || !it.is_available).await) };
+            self.executor.timeout(REFRESH_TIMEOUT, polled).await;
         }
     }
 
@@ -145,7 +151,7 @@ impl Replicator {
                 }
             }
             let pause = if self.is_starting() { RETRY_PAUSE } else { POLL_INTERVAL };
-            let _ = timeout(pause, self.poll_requested.notified()).await;
+            self.executor.timeout(pause, self.poll_requested.notified()).await;
         }
     }
 
@@ -253,23 +259,24 @@ impl Replicator {
     /// Commits a change and puts it into effect on this broker.
     pub(crate) async fn change(self: Arc<Self>, edit: Edit, is_standalone: bool) -> Result<(), AccessError> {
         let started_ns = self.sources.clock.monotonic_ns();
-        let exclusive = timeout(CHANGE_TIMEOUT, self.exclusive.clone().lock_owned()).await;
-        let exclusive = exclusive.map_err(|_| AccessError::Busy("other changes are still in progress"))?;
+        let exclusive = self.executor.timeout(CHANGE_TIMEOUT, self.exclusive.clone().lock_owned()).await;
+        let exclusive = exclusive.ok_or(AccessError::Busy("other changes are still in progress"))?;
         // A task of its own keeps the lock until the end, even if the client disconnects.
-        joined(tokio::spawn(async move {
+        let this = Arc::clone(&self);
+        let task = async move {
             let _exclusive = exclusive;
             loop {
-                match self.try_change(edit.clone(), is_standalone).await {
-                    outcome if self.elapsed(started_ns) >= CHANGE_TIMEOUT => return outcome,
+                match this.try_change(edit.clone(), is_standalone).await {
+                    outcome if this.elapsed(started_ns) >= CHANGE_TIMEOUT => return outcome,
                     Err(AccessError::Store(StoreError::Conflict)) => {}
                     Err(AccessError::Store(StoreError::Unavailable(_)) | AccessError::Busy(_)) => {
-                        sleep(RETRY_PAUSE).await;
+                        this.executor.sleep(RETRY_PAUSE).await;
                     }
                     outcome => return outcome,
                 }
             }
-        }))
-        .await
+        };
+        self.executor.complete(task).await
     }
 
     async fn try_change(&self, edit: Edit, is_standalone: bool) -> Result<(), AccessError> {

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use tidemill_core::time::Clock;
 
 use super::rows::{Entries, Rows, Snapshot, document_of, entries_of};
-use super::{local_copy, merge};
+use super::{LocalCopy, merge};
 use crate::access::{AccessError, AccessFile, Directory};
 use crate::files::Stamp;
 use crate::identity::locked;
@@ -63,7 +63,7 @@ impl Inputs {
 
 pub(crate) struct Sources {
     users_file: Option<PathBuf>,
-    local_copy: Option<PathBuf>,
+    local_copy: Option<LocalCopy>,
     /// Identifies the version of the file that was read last. The lock also serializes all updates of `inputs`.
     stamp: Mutex<Stamp>,
     inputs: Mutex<Inputs>,
@@ -78,17 +78,20 @@ fn read_entries(path: &Path) -> Result<Arc<Entries>, AccessError> {
 impl Sources {
     pub(crate) fn open(
         users_file: Option<PathBuf>,
-        local_copy: Option<PathBuf>,
+        local_copy: Option<LocalCopy>,
         clock: Clock,
     ) -> Result<Self, AccessError> {
         // Taken first, so that a concurrent change is read again.
         let stamp = Mutex::new(Stamp::of(users_file.as_deref()));
         let file = users_file.as_deref().map(read_entries).transpose()?;
-        let copy = local_copy.as_deref().and_then(|path| {
+        let copy = local_copy.as_ref().and_then(|copy| {
             let log = |error: &_| {
-                tracing::error!("cannot read {}: {error}; rebuilding it from partition 1", path.display());
+                tracing::error!(
+                    "cannot read {}: {error}; rebuilding it from partition 1",
+                    copy.path.display()
+                );
             };
-            local_copy::read(path).inspect_err(log).ok()
+            copy.read().inspect_err(log).ok()
         });
         let (snapshot, base) = copy.unwrap_or_default();
         let base = base.map(Arc::new);
@@ -211,12 +214,12 @@ impl Sources {
 
     /// Writes the local copy. Calls must not overlap.
     pub(super) fn save(&self) {
-        let (Some(path), inputs) = (&self.local_copy, self.inputs()) else { return };
-        let saved = local_copy::write(path, &inputs.snapshot, inputs.is_adopted.then_some(&*inputs.base));
+        let (Some(copy), inputs) = (&self.local_copy, self.inputs()) else { return };
+        let saved = copy.write(&inputs.snapshot, inputs.is_adopted.then_some(&*inputs.base));
         if inputs.is_saved
             && let Err(error) = &saved
         {
-            tracing::error!("cannot write {}: {error}; retrying in the background", path.display());
+            tracing::error!("cannot write {}: {error}; retrying in the background", copy.path.display());
         }
         self.update(|inputs| inputs.is_saved = saved.is_ok());
     }
