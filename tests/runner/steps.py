@@ -263,7 +263,7 @@ def simulations() -> Iterator[Step]:
         ("short", "--seconds 5", range(41, 241), 1),
         ("cluster-changes", "--scenario cluster-changes --seconds 10", range(1, 201), 4),
         ("zone-failover", "--scenario zone-failover --seconds 6", range(1, 101), 2),
-        ("careless-operator", "--scenario careless-operator --seconds 20", range(1, 101), 1),
+        ("careless-operator", "--scenario careless-operator --seconds 10", range(1, 301), 2),
         ("backup-restore", "--scenario backup-restore --seconds 8", range(1, 501), 4),
     ):
         long_runs |= {f"{name}/{part}": f"{arguments} --seeds {first}..{end}" for part, first, end in seed_ranges(seeds, count)}

@@ -36,15 +36,19 @@
 //! - A broker process exits only because of an injected fault, and with the matching exit code.
 //! - Sinks receive the committed log correctly, and the history matches it (`sinks.rs`).
 //! - A restored cluster has everything that was committed before the restore point and never generates a key of an
-//!   earlier cluster (`backups/`).
+//!   earlier cluster. Each time that is reported as restorable can be restored (`backups/`).
+//! - Acknowledged changes of sinks, users and settings are committed and reach every broker, and refused ones have no
+//!   effect (`configuration/`).
 //!
 //! After the faults stop, all open instances must finish within a time limit, no timer may remain, every partition must
 //! be available, and every replica must be complete. This must also hold after a power failure on all machines.
 
 mod backups;
+mod careless;
 mod catalog;
 mod changes;
 mod client;
+mod configuration;
 mod copies;
 mod faults;
 mod history;

@@ -78,6 +78,8 @@ pub struct Oracle {
     keeps_entries: bool,
     /// The partition of each kept entry, in the order in which the entries were committed.
     pub commit_order: Rc<RefCell<Vec<u32>>>,
+    /// The wall time at which each of these entries was seen to be committed, epoch ms.
+    commit_times_ms: Vec<i64>,
     max_commands_in_batch: usize,
     /// The topics and the placement according to the log of partition 1.
     pub catalog: CommittedCatalog,
@@ -112,6 +114,7 @@ impl Oracle {
             keeps_entries: swarm.sinks.is_some() || swarm.has_backups,
             max_commands_in_batch,
             commit_order: Rc::default(),
+            commit_times_ms: Vec::new(),
             catalog: CommittedCatalog::new(swarm),
             seen: BTreeMap::new(),
             leaders: BTreeMap::new(),
@@ -170,6 +173,22 @@ impl Oracle {
         let log = &self.logs[&partition];
         assert!(log.keeps_entries, "the run keeps entries");
         &log.entries
+    }
+
+    /// Dates the kept entries that were committed since the last call.
+    pub fn note_commit_time(&mut self, now_ms: i64) {
+        self.commit_times_ms.resize(self.commit_order.borrow().len(), now_ms);
+    }
+
+    /// The number of kept entries of a partition that were committed before a time.
+    pub fn committed_before(&self, partition: u32, time_ms: i64) -> u64 {
+        let count = self.commit_times_ms.partition_point(|ms| *ms < time_ms);
+        self.commit_order.borrow()[..count].iter().filter(|other| **other == partition).count() as u64
+    }
+
+    /// The state of partition 1 after a replay of its committed log.
+    pub fn catalog_engine(&self) -> &Engine {
+        &self.logs[&1].shadow
     }
 
     /// Adds an entry that a restore has brought back, before any replica is observed.

@@ -1,9 +1,8 @@
 //! Named scenarios: single kinds of faults, or faults at chosen operations.
 
 mod backup_restore;
-mod careless;
 mod cluster;
-mod forced;
+pub mod forced;
 mod foreign_client;
 mod loss;
 

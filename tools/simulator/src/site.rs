@@ -53,6 +53,8 @@ pub struct Site {
     pub joined: bool,
     /// Its part in founding, as in `tidemill.toml`.
     pub founding: FoundingRecord,
+    /// Whether its backup store has backups, so that an empty directory must not bootstrap a cluster.
+    pub has_backups: bool,
     /// Whether it opens a peer port.
     pub has_peers: bool,
     /// Its `--zone`.
@@ -112,6 +114,7 @@ impl Site {
             topics: Vec::new(),
             joined: false,
             founding: FoundingRecord::of_founder(),
+            has_backups: false,
             has_peers: brokers > 1,
             zone: None,
             machine_count,
@@ -122,6 +125,11 @@ impl Site {
     /// The broker's number, from 1.
     pub fn node(&self) -> u32 {
         self.number as u32 + 1
+    }
+
+    /// Whether the data directory belongs to a cluster other than this one.
+    pub fn is_foreign(&self, cluster_id: u64) -> bool {
+        ![cluster_id, DEFAULT_CLUSTER_ID].contains(&self.cluster_id)
     }
 
     /// The partition map according to the data directory.

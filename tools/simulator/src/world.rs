@@ -175,6 +175,11 @@ impl World {
         (0..self.hosts.len()).filter(|host| self.hosts[*host].process.is_some()).collect()
     }
 
+    /// Whether a machine belongs to another cluster. The oracle does not observe it, and clients do not call it.
+    pub fn is_foreign(&self, host: usize) -> bool {
+        self.hosts[host].site.is_foreign(self.cluster_id)
+    }
+
     /// An `Io` on the network that belongs to no broker.
     pub fn foreign_io(&self) -> SimIo {
         let disk = SimDisk::with_time(1, self.time.clone());
@@ -183,7 +188,8 @@ impl World {
 
     /// The machine that leads a partition; if several claim it, the one with the latest term.
     pub fn leader_of(&self, partition: u32) -> Option<usize> {
-        let served = self.hosts.iter().enumerate().filter_map(|(number, host)| {
+        let members = self.hosts.iter().enumerate().filter(|(number, _)| !self.is_foreign(*number));
+        let served = members.filter_map(|(number, host)| {
             let shards = &host.process.as_ref()?.shards;
             let mut all = shards.iter().flat_map(|run| run.shard.app().partitions());
             let found = all.find(|one| one.id() == partition && one.is_serving())?;
@@ -295,9 +301,13 @@ impl World {
     }
 
     fn run_shard(&mut self, host: usize, shard: usize) -> Result<(), String> {
+        let is_foreign = self.is_foreign(host);
         let Host { process, disk, .. } = &mut self.hosts[host];
         let Some(process) = process else { return Ok(()) };
         let turned = process.turn(shard, self.now_ns, &mut self.rng);
+        if is_foreign {
+            return turned.or_else(|fatal| self.ended(host, &fatal));
+        }
         // Commits of its last turn may also have been sent.
         let oracle = &mut self.oracle;
         let (before, terms_before) = (oracle.entry_count(), oracle.term_count);
@@ -308,6 +318,7 @@ impl World {
         self.watch_steps(host, shard);
         let after = self.oracle.entry_count();
         if after != before {
+            self.oracle.note_commit_time(self.wall_ms(0));
             let numbers = [host as i64, shard as i64, after as i64];
             self.trace.event(self.now_ns, "commit", &numbers, String::new);
         }
@@ -403,6 +414,9 @@ impl World {
     /// # Errors
     /// A violation.
     pub fn check_start(&mut self, host: usize) -> Result<(), String> {
+        if self.is_foreign(host) {
+            return Ok(());
+        }
         let place = &mut self.hosts[host];
         let (oracle, Host { process, disk, .. }) = (&mut self.oracle, place);
         let process = process.as_mut().expect("it just started");

@@ -46,18 +46,29 @@ fn every_scenario_of_one_broker_runs_clean() {
     drop(std::panic::take_hook());
 }
 
+/// A run with an odd seed and without corruption always ends with all kinds of restores.
 #[test]
 fn backups_and_restores_are_clean_and_repeatable() {
     note_panics();
-    let plan = |seed| Plan { scenario: Some("backup-restore"), brokers: Some(3), ..Plan::of_seed(seed, 4) };
-    let is_complete =
-        |counts: &Counts| counts.restores_to_time.min(counts.adopted_ids).min(counts.repeated_restores) > 0;
-    let mut runs = (3..12).map(|seed| (seed, check_clean(&plan(seed))));
-    let (seed, first) =
-        runs.find(|(_, run)| is_complete(&run.counts)).expect("a run has all kinds of restores");
-    let second = check_clean(&plan(seed));
+    let plan = Plan { scenario: Some("backup-restore"), brokers: Some(3), ..Plan::of_seed(3, 4) };
+    let (first, second) = (check_clean(&plan), check_clean(&plan));
     drop(std::panic::take_hook());
     assert_eq!(first.trace_hash, second.trace_hash);
+    let Counts { restores_to_time, adopted_ids, repeated_restores, named, .. } = &first.counts;
+    assert!(*restores_to_time.min(adopted_ids).min(repeated_restores) > 0, "{:?}", first.counts);
+    assert!(named.contains_key("verified restorable times"), "{named:?}");
+}
+
+/// This seed has backups.
+#[test]
+fn a_careless_operator_is_survived_and_repeatable() {
+    let plan = Plan { scenario: Some("careless-operator"), ..Plan::of_seed(4, 10) };
+    let (first, second) = (check_clean(&plan), check_clean(&plan));
+    assert_eq!(first.trace_hash, second.trace_hash);
+    let changes = ["sink", "user", "setting"].map(|kind| format!("{kind} changes acknowledged"));
+    for event in changes.iter().map(String::as_str).chain(["verified restorable times"]) {
+        assert!(first.counts.named.contains_key(event), "{:?}", first.counts);
+    }
 }
 
 #[test]

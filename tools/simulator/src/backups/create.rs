@@ -100,6 +100,7 @@ impl Backups {
             self.complete.insert(id);
             self.started.insert(id, before);
             self.has_own_backup = true;
+            self.verify_restorable_time(world)?;
         }
         Ok(is_complete)
     }

@@ -6,6 +6,8 @@
 //! - it contains all that was committed before the backup started, or before the requested time;
 //! - no key is generated that any earlier cluster of the run has generated (`ledger.rs`).
 //!
+//! Each new time that the cluster reports as restorable is restored to a scratch disk, with the first two checks.
+//!
 //! The oracle then continues from the restored log, so all other invariants apply to the restored cluster.
 
 mod create;
@@ -17,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidemill_backup::log_archiver;
-use tidemill_backup::{BackupId, Location, Moment, Store, Wanted, delete};
+use tidemill_backup::{BackupId, Location, Moment, Store, Stored, Wanted, delete};
 use tidemill_core::metrics::Registry;
 use tidemill_sinks::SinkRunner;
 
@@ -43,8 +45,8 @@ pub struct Backups {
     has_own_backup: bool,
     /// The standby of the current cluster; empty until it is started.
     standby: Vec<standby::StandbyBroker>,
-    /// Samples of the committed state, by cluster id and epoch ms.
-    samples: BTreeMap<(u64, i64), Committed>,
+    /// The last restorable time that was verified, epoch ms.
+    verified_ms: Option<i64>,
     /// The committed logs of replaced clusters, by cluster id.
     replaced: BTreeMap<u64, Oracle>,
     /// The state that the current cluster was restored to.
@@ -72,16 +74,15 @@ impl Backups {
             started: BTreeMap::new(),
             has_own_backup: false,
             standby: Vec::new(),
-            samples: BTreeMap::new(),
+            verified_ms: None,
             replaced: BTreeMap::new(),
             origin: None,
             _folder: folder,
         })
     }
 
-    /// Has each running broker archive its log, as with `--backup-log`.
+    /// Has each running broker archive its log, as with `--backup-log`, and verifies the restorable time.
     pub fn archive_logs(&mut self, world: &mut World) -> Result<(), String> {
-        self.samples.insert((world.cluster_id, world.wall_ms(0)), committed(world));
         for (number, host) in world.hosts.iter_mut().enumerate() {
             let journals: Vec<_> =
                 host.replicas().map(|replica| (replica.id(), replica.journal().handle())).collect();
@@ -114,7 +115,12 @@ impl Backups {
                 }
             }
         }
-        Ok(())
+        self.verify_restorable_time(world)
+    }
+
+    /// The time that `tidemill status` reports as restorable, epoch ms.
+    pub fn restorable_ms(&self, world: &World) -> Result<Option<i64>, String> {
+        Stored::read(&self.store, world.cluster_id).map(|stored| stored.restorable_ms()).map_err(failed)
     }
 
     /// The time that `restore --to latest` would reach with archived log, epoch ms.
@@ -134,7 +140,9 @@ impl Backups {
         }
         self.complete.remove(&id);
         world.trace.event(world.now_ns, "backup deleted", &[id.get() as i64], String::new);
-        delete(&self.store, id, "the simulator").map(drop).map_err(failed)
+        delete(&self.store, id, "the simulator").map_err(failed)?;
+        self.verified_ms = None;
+        self.verify_restorable_time(world)
     }
 
     fn pick(&self, world: &mut World) -> Option<BackupId> {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use tidemill_backup::{Moment, Progress, Store, Wanted, find};
 use tidemill_core::io::Token;
+use tidemill_core::io::sim::SimDisk;
 use tidemill_core::limits::IO_DEPTH;
 use tidemill_journal::{Identity, Journal, Options};
 use tidemill_partition::snapshot::newest_on_disk;
@@ -44,6 +45,35 @@ impl Backups {
     /// Replaces the cluster by one with the newest state in the store.
     pub fn restore_latest(&mut self, world: &mut World) -> Result<(), String> {
         self.restore(world, Wanted::Latest)
+    }
+
+    /// Replaces the cluster by one with the state of a time.
+    pub fn restore_to(&mut self, world: &mut World, time_ms: i64) -> Result<(), String> {
+        self.restore(world, Wanted::Time(time_ms, None))
+    }
+
+    /// Restores the time that the cluster reports to a scratch disk, unless that was done before.
+    pub(super) fn verify_restorable_time(&mut self, world: &mut World) -> Result<(), String> {
+        let reported_ms = self.restorable_ms(world)?;
+        let Some(time_ms) = reported_ms.filter(|_| reported_ms != self.verified_ms) else { return Ok(()) };
+        self.verified_ms = reported_ms;
+        world.counts.add_named("verified restorable times", 1);
+        self.restore_to_scratch(world, time_ms)
+            .map_err(|what| format!("{time_ms} is reported as restorable, but {what}"))
+    }
+
+    fn restore_to_scratch(&self, world: &World, time_ms: i64) -> Result<(), String> {
+        let moment = Moment::find(&self.store, Wanted::Time(time_ms, None)).map_err(failed)?;
+        if moment.begun.cluster_id != world.cluster_id {
+            return Err(format!("a restore chooses backup {} of another cluster", moment.begun.id));
+        }
+        let disk = SimDisk::new(1);
+        for partition in 1..=world.swarm.partition_count {
+            let identity = Identity { cluster: world.cluster_id, partition };
+            restore_partition(&disk, (&self.store, &moment), identity)?;
+            self.check_partition((&disk, identity), &world.oracle, (&moment, Some(time_ms)))?;
+        }
+        Ok(())
     }
 
     /// The machine that was the seed of a partition loses its disk, and the operator restores it again with `--copy`.
@@ -101,7 +131,9 @@ impl Backups {
         }
         let (original, mut logs) = (&self.replaced[&moment.begun.cluster_id], Vec::new());
         for partition in 1..=world.swarm.partition_count {
-            let chains = self.check_partition(world, (moment, promised_ms), partition)?;
+            let seed = &world.hosts[world.hosts[0].site.map().members(partition)[0] as usize];
+            let identity = Identity { cluster: world.cluster_id, partition };
+            let chains = self.check_partition((&seed.disk, identity), original, (moment, promised_ms))?;
             logs.push(chains.into_iter().zip(original.entries(partition)));
         }
         // The checks across partitions need the original order. They also fail if the cut is inconsistent.
@@ -115,11 +147,7 @@ impl Backups {
     }
 
     /// Does to an empty disk what `tidemill backup restore` does.
-    fn restore_host(
-        host: &mut Host,
-        (store, moment): (&Store, &Moment),
-        cluster_id: u64,
-    ) -> Result<(), String> {
+    fn restore_host(host: &mut Host, source: (&Store, &Moment), cluster_id: u64) -> Result<(), String> {
         (host.site.cluster_id, host.site.founding) = (cluster_id, Default::default());
         host.site.placement.raise_level(tidemill_core::level::Level::LATEST);
         let (map, broker) = (host.site.map(), host.site.number as u32);
@@ -132,42 +160,31 @@ impl Backups {
                 host.with_replica(partition, |replica| replica.order_rejoin())?;
                 continue;
             }
-            let (io, identity) =
-                (Box::new(host.disk.io(IO_DEPTH)), Identity { cluster: cluster_id, partition });
-            moment
-                .restore_partition_on(io, store, identity, &directory_of(partition), &Progress::default())
-                .map_err(|error| format!("partition {partition} cannot be restored: {error}"))?;
+            restore_partition(&host.disk, source, Identity { cluster: cluster_id, partition })?;
             host.with_replica(partition, |replica| replica.order_restored(broker, &members))?;
         }
         host.disk.set_latency_ns(20_000, 200_000);
         Ok(())
     }
 
-    /// Checks a restored partition, and returns the chain values of its entries.
+    /// Compares a restored partition with the log of its original cluster, and returns the chain values of its entries.
     fn check_partition(
         &self,
-        world: &World,
+        (disk, identity): (&SimDisk, Identity),
+        original: &Oracle,
         (moment, promised_ms): (&Moment, Option<i64>),
-        partition: u32,
     ) -> Result<Vec<u64>, String> {
-        let seed = &world.hosts[world.hosts[0].site.map().members(partition)[0] as usize];
-        let log = seed.disk.inspect(|| read_log(seed, partition)).map_err(|error| error.to_string())?;
+        let partition = identity.partition;
+        let log = disk.inspect(|| read_log(disk, identity)).map_err(|error| error.to_string())?;
         let last = log.snapshot_index + log.entries.len() as u64;
-        let source = moment.begun.cluster_id;
-        let sample = promised_ms.and_then(|time_ms| {
-            self.samples.range((source, i64::MIN)..(source, time_ms - CLOCK_ERROR_MS)).next_back()
-        });
-        for required in
-            sample.map(|(_, committed)| committed).into_iter().chain([&self.started[&moment.begun.id]])
-        {
-            let required = required[partition as usize - 1];
-            if last < required {
-                return Err(format!(
-                    "partition {partition} is restored up to entry {last}, but {required} were committed"
-                ));
-            }
+        let promised = promised_ms.map_or(0, |ms| original.committed_before(partition, ms - CLOCK_ERROR_MS));
+        let required = promised.max(self.started[&moment.begun.id][partition as usize - 1]);
+        if last < required {
+            return Err(format!(
+                "partition {partition} is restored up to entry {last}, but {required} were committed"
+            ));
         }
-        let original = self.replaced[&source].entries(partition).get(..last as usize);
+        let original = original.entries(partition).get(..last as usize);
         let original =
             original.ok_or_else(|| format!("partition {partition}: entry {last} was never committed"))?;
         let (covered, later) = original.split_at(log.snapshot_index as usize);
@@ -186,9 +203,19 @@ impl Backups {
     }
 }
 
-fn read_log(host: &Host, partition: u32) -> Result<RestoredLog, Box<dyn std::error::Error>> {
-    let (files, directory) = (host.disk.files(), directory_of(partition));
-    let identity = Identity { cluster: host.site.cluster_id, partition };
+fn restore_partition(
+    disk: &SimDisk,
+    (store, moment): (&Store, &Moment),
+    identity: Identity,
+) -> Result<(), String> {
+    let (io, partition) = (Box::new(disk.io(IO_DEPTH)), identity.partition);
+    moment
+        .restore_partition_on(io, store, identity, &directory_of(partition), &Progress::default())
+        .map_err(|error| format!("partition {partition} cannot be restored: {error}"))
+}
+
+fn read_log(disk: &SimDisk, identity: Identity) -> Result<RestoredLog, Box<dyn std::error::Error>> {
+    let (files, directory) = (disk.files(), directory_of(identity.partition));
     let snapshot = newest_on_disk(&*files, &directory.join("snapshots"), identity)?;
     let (directory, options) = (directory.join("journal"), Options::new(identity, Token::new(0, 0)));
     let recovered = match &snapshot {

@@ -6,7 +6,7 @@
 
 mod aimed_faults;
 mod cancellation;
-mod expected;
+pub mod expected;
 pub mod failover;
 mod operations;
 mod operator;

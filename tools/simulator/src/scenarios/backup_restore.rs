@@ -36,10 +36,12 @@ pub fn run(plan: &Plan, trace: Trace) -> Outcome {
         swarm.faults.wipe = rng.pick(&[2, 4]) * SECOND_NS;
         swarm.faults.members = rng.pick(&[2, 4]) * SECOND_NS;
     }
-    run_world(World::new(plan.seed, swarm, trace), |world| world.run_with(operate))
+    let promotes = plan.seed.is_multiple_of(2);
+    run_world(World::new(plan.seed, swarm, trace), |world| world.run_with(|world| operate(world, promotes)))
 }
 
-fn operate(world: &mut World) -> Result<(), String> {
+/// `promotes` is whether the run ends with a promotion instead of a restore.
+fn operate(world: &mut World, promotes: bool) -> Result<(), String> {
     let mut backups = Backups::new()?;
     // A standby needs a cluster that lives long enough for several backups, so such runs have fewer restores.
     let weights = world.rng.pick(&[[6, 5, 3, 2, 1, 1], [12, 8, 1, 1, 3, 3]]);
@@ -71,12 +73,16 @@ fn operate(world: &mut World) -> Result<(), String> {
         // Commands between shards are otherwise lost and delayed until the end, which can make every deployment time out.
         (world.swarm.delay_permille, world.swarm.loss_permille) = (0, 0);
     }
-    restore_latest_and_replace_disk(world, &mut backups)
+    restore_latest_and_replace_disk(world, &mut backups, promotes)
 }
 
 /// Whatever happened before, the cluster can be backed up, archives its log, can be restored or replaced by its
 /// standby, and replaces a disk.
-fn restore_latest_and_replace_disk(world: &mut World, backups: &mut Backups) -> Result<(), String> {
+fn restore_latest_and_replace_disk(
+    world: &mut World,
+    backups: &mut Backups,
+    promotes: bool,
+) -> Result<(), String> {
     wait_until(world, "a complete cluster", |world| Ok(world.common.is_deployed && world.is_whole()))?;
     wait_until(world, "a backup", |world| {
         // A broker's log shipping begins with its start, and retains the log after the backup.
@@ -89,20 +95,23 @@ fn restore_latest_and_replace_disk(world: &mut World, backups: &mut Backups) -> 
         backups.archive_logs(world)?;
         Ok(backups.latest_ms()? >= Some(time_ms))
     })?;
-    if world.rng.permille(500) {
-        backups.restore_latest(world)?;
-    } else {
+    if promotes {
         wait_until(world, "the standby", |world| {
             backups.archive_logs(world)?;
             backups.follow(world)?;
             Ok(backups.standby_ms()? >= Some(time_ms) && backups.promote(world)?)
         })?;
+    } else {
+        backups.restore_latest(world)?;
     }
     watch_seeds(world)?;
     wait_until(world, "a complete restored cluster", |world| Ok(world.is_whole()))?;
     let host = world.rng.below(world.hosts.len());
     world.wipe(host);
-    wait_until(world, "the replaced disk", |world| Ok(world.is_whole()))?;
+    wait_until(world, "the replaced disk", |world| {
+        let mut processes = world.hosts.iter().filter_map(|host| host.process.as_ref());
+        Ok(world.is_whole() && processes.all(|process| process.stores_all(&world.oracle)))
+    })?;
     backups.restore_one_again(world)?;
     // Clients still start instances when the machine is back.
     world.run_until(world.now_ns + 2 * ACTION_NS)

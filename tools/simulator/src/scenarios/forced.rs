@@ -46,11 +46,7 @@ fn force_one(world: &mut World) -> Result<(), String> {
         return Ok(());
     }
     let survivor = fit[world.rng.below(fit.len())];
-    for survey in &all[survivor] {
-        world.hosts[survivor].with_replica(survey.partition, |it| it.order_force(survey))?;
-    }
-    world.counts.forced_machines += 1;
-    world.trace.event(world.now_ns, "forced", &[survivor as i64], String::new);
+    force(world, survivor)?;
     for host in 0..all.len() {
         if host != survivor && world.rng.permille(300) {
             world.replace_disk(host);
@@ -58,5 +54,15 @@ fn force_one(world: &mut World) -> Result<(), String> {
         let head_start_ns = if host == survivor { 0 } else { HEAD_START_NS };
         world.hosts[host].restart_ns = world.now_ns + MS_NS + head_start_ns;
     }
+    Ok(())
+}
+
+/// Does what `tidemill cluster force` does on a stopped machine that has a replica of every partition.
+pub fn force(world: &mut World, survivor: usize) -> Result<(), String> {
+    for partition in world.oracle.catalog.partitions() {
+        world.hosts[survivor].with_replica(partition, |it| it.order_force(&it.survey()?))?;
+    }
+    world.counts.forced_machines += 1;
+    world.trace.event(world.now_ns, "forced", &[survivor as i64], String::new);
     Ok(())
 }

@@ -58,7 +58,7 @@ pub const LOSS_SCENARIOS: [(&str, &str); 17] = [
     ("forgotten-votes", "replicas lose power directly after a vote, and restart at once"),
     (
         "careless-operator",
-        "wiped brokers restart while others are down, and foreign volumes are attached, while the metadata changes",
+        "brokers restart on wiped, stale and foreign volumes, while sinks, users and settings change and backups run",
     ),
 ];
 
@@ -132,11 +132,7 @@ pub fn run(name: &str, plan: &Plan, swarm: Swarm, trace: Trace) -> Option<Outcom
                 FaultTimes { transfer: SECOND_NS / 2, cut: 2 * SECOND_NS, kill: SECOND_NS, ..none };
             proof = |counts| counts.new_term_crashes;
         }
-        "careless-operator" => {
-            swarm.faults = FaultTimes { kill: 6 * SECOND_NS, transfer: 3 * SECOND_NS, ..none };
-            act = super::careless::operate;
-            proof = |counts| counts.adopted_ids;
-        }
+        "careless-operator" => return Some(crate::careless::run(plan, trace)),
         _ => return None,
     }
     let world = World::new(plan.seed, swarm, trace);

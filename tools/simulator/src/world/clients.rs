@@ -24,12 +24,16 @@ impl World {
         client.next_ns = self.now_ns + self.client_rng.around(think_ns);
         if client.call.is_none() && client.stream.is_none() && self.hosts.len() > 1 {
             // Any gateway can handle calls for any partition. Clients sometimes switch, and when their own is down.
-            let is_up = self.hosts[client.host].process.is_some();
+            let host = &self.hosts[client.host];
+            let is_up = host.process.is_some() && !host.site.is_foreign(self.cluster_id);
             if !is_up || self.client_rng.permille(50) {
                 client.host = self.client_rng.below(self.hosts.len());
             }
         }
-        let Some(process) = &mut self.hosts[client.host].process else { return };
+        let host = &mut self.hosts[client.host];
+        let Some(process) = host.process.as_mut().filter(|_| !host.site.is_foreign(self.cluster_id)) else {
+            return;
+        };
         if let Some((call, request)) = client.call.take() {
             // The call has timed out.
             process.gateway.forget(call);

@@ -1,0 +1,239 @@
+//! The mistakes of the operator. Each starts in a healthy cluster, and concerns a random machine.
+//!
+//! An old copy of a disk looks like a broker that was down, so it votes. If it forms a majority with another old copy, or
+//! with a replica that lacks entries which it had acknowledged, these entries are lost and no broker can notice it. A stale
+//! volume is therefore attached only when the other replicas have stored everything.
+
+use tidemill_cluster::Problem;
+use tidemill_cluster::founding::{FOUNDING_GRACE_NS, FoundingRecord};
+use tidemill_core::level::Level;
+
+use super::{BROKER_COUNT, Operator};
+use crate::scenarios::forced::force;
+use crate::swarm::{MS_NS, SECOND_NS};
+use crate::world::World;
+
+const FOREIGN_CLUSTER_ID: u64 = 1_000;
+/// Long enough for a leader to step down, and for the others to elect one if they can.
+const SHORT_NS: u64 = 3 * SECOND_NS;
+/// Longer than a broker with an empty disk waits for the initial members, even if it starts late.
+const LONG_NS: u64 = FOUNDING_GRACE_NS + 3 * SECOND_NS;
+/// The time after which no message of a stopped broker is in transit.
+const TRANSIT_NS: u64 = 100 * MS_NS;
+const STOP_ATTEMPT_COUNT_MAX: usize = 30;
+
+#[derive(Clone, Copy)]
+pub struct Mistake {
+    pub name: &'static str,
+    pub weight: u32,
+    pub make: fn(&mut Operator<'_>, usize) -> Result<(), String>,
+}
+
+pub const MISTAKES: [Mistake; 7] = [
+    Mistake { name: "wiped broker while others are down", weight: 3, make: wipe_while_others_are_down },
+    Mistake { name: "foreign volume", weight: 2, make: attach_foreign_volume },
+    Mistake { name: "stale volume", weight: 6, make: attach_stale_volume },
+    Mistake { name: "stale volume and wiped broker", weight: 3, make: attach_stale_volume_and_wipe },
+    Mistake { name: "wiped majority, survivor up", weight: 2, make: wipe_majority },
+    Mistake { name: "wiped majority, survivor down", weight: 2, make: wipe_majority_without_survivor },
+    Mistake { name: "isolated broker", weight: 3, make: isolate },
+];
+
+fn others(host: usize) -> [usize; 2] {
+    [1, 2].map(|distance| (host + distance) % BROKER_COUNT)
+}
+
+fn switch_off(world: &mut World, host: usize) {
+    if world.hosts[host].process.is_some() {
+        world.stop_process(host, false);
+    }
+    world.hosts[host].is_off = true;
+}
+
+fn switch_all_on(world: &mut World) {
+    for host in world.hosts.iter_mut().filter(|host| host.is_off) {
+        (host.is_off, host.restart_ns) = (false, world.now_ns + world.rng.between(MS_NS, 500 * MS_NS));
+    }
+}
+
+fn reports(world: &World, host: usize, problem: Problem) -> bool {
+    world.hosts[host].process.as_ref().is_some_and(|it| it.view.problems().list().contains_key(&problem))
+}
+
+fn wipe_while_others_are_down(operator: &mut Operator<'_>, host: usize) -> Result<(), String> {
+    let world = &mut *operator.world;
+    world.replace_disk(host);
+    let (count, time_ns) = (world.rng.pick(&[1, 2]), world.rng.pick(&[SHORT_NS, LONG_NS]));
+    others(host)[..count].iter().for_each(|other| switch_off(world, *other));
+    operator.expect_refusal(time_ns)?;
+    if operator.world.is_foreign(host) {
+        return Err(format!("machine {host} has bootstrapped a cluster alone"));
+    }
+    switch_all_on(operator.world);
+    Ok(())
+}
+
+fn attach_foreign_volume(operator: &mut Operator<'_>, host: usize) -> Result<(), String> {
+    operator.world.replace_disk(host);
+    let site = &mut operator.world.hosts[host].site;
+    (site.cluster_id, site.founding) = (FOREIGN_CLUSTER_ID, FoundingRecord::of_founder());
+    site.placement.raise_level(Level::LATEST);
+    operator.replace_foreign_volume(host)
+}
+
+/// The other brokers keep running, or restart with it, or one of them stays down.
+fn attach_stale_volume(operator: &mut Operator<'_>, host: usize) -> Result<(), String> {
+    operator.stop_redundant(host)?;
+    operator.volumes[host].attach(operator.world)?;
+    let variant = operator.world.rng.below(3);
+    others(host)[..variant].iter().for_each(|other| switch_off(operator.world, *other));
+    if variant == 1 {
+        operator.world.hosts[host].is_off = false;
+        operator.run_for(SHORT_NS)?;
+    }
+    switch_all_on(operator.world);
+    Ok(())
+}
+
+/// Without the survivor, the stale volume and the empty one must not elect a leader.
+fn attach_stale_volume_and_wipe(operator: &mut Operator<'_>, survivor: usize) -> Result<(), String> {
+    let [stale, wiped] = others(survivor);
+    if !operator.stop_majority(survivor)? {
+        return Ok(());
+    }
+    let world = &mut *operator.world;
+    operator.volumes[stale].attach(world)?;
+    world.replace_disk(wiped);
+    switch_all_on(world);
+    if world.rng.permille(600) {
+        switch_off(world, survivor);
+        operator.expect_refusal(SHORT_NS)?;
+        switch_all_on(operator.world);
+    }
+    if operator.volumes[stale].can_vote(operator.world) {
+        return Ok(());
+    }
+    // Some partition has lost its majority.
+    operator.run_for(SHORT_NS)?;
+    for _ in 0..STOP_ATTEMPT_COUNT_MAX {
+        if operator.stop_majority(survivor)? {
+            // Two old disks could continue without the survivor, so the manual forbids to start them together.
+            operator.world.replace_disk(wiped);
+            return operator.force_survivor(survivor);
+        }
+        operator.run_for(SECOND_NS)?;
+    }
+    Err(format!("the survivor never has all committed entries{}", operator.world.describe()))
+}
+
+fn wipe_majority(operator: &mut Operator<'_>, survivor: usize) -> Result<(), String> {
+    if !operator.stop_majority(survivor)? {
+        return Ok(());
+    }
+    others(survivor).into_iter().for_each(|host| operator.world.replace_disk(host));
+    switch_all_on(operator.world);
+    operator.expect_refusal(SHORT_NS)?;
+    operator.force_survivor(survivor)
+}
+
+/// The empty brokers cannot tell this from a first start, unless their backup store has backups. They bootstrap a new
+/// cluster, which must stay separate from the survivor.
+fn wipe_majority_without_survivor(operator: &mut Operator<'_>, survivor: usize) -> Result<(), String> {
+    let wiped = others(survivor);
+    if !operator.stop_majority(survivor)? {
+        return Ok(());
+    }
+    let world = &mut *operator.world;
+    wiped.into_iter().for_each(|host| world.replace_disk(host));
+    switch_all_on(world);
+    switch_off(world, survivor);
+    if world.hosts[survivor].site.has_backups {
+        operator.wait_until("a report of the empty directories", |it| {
+            wiped.into_iter().any(|host| reports(it.world, host, Problem::Founding))
+        })?;
+        operator.expect_refusal(SECOND_NS)?;
+        if wiped.into_iter().any(|host| operator.world.is_foreign(host)) {
+            return Err("a new cluster was bootstrapped although the store has backups".to_owned());
+        }
+    } else {
+        operator.wait_until("a new cluster", |it| wiped.into_iter().all(|host| it.world.is_foreign(host)))?;
+        switch_all_on(operator.world);
+        operator.wait_until("a report of the other cluster on all brokers", |it| {
+            (0..BROKER_COUNT).all(|host| reports(it.world, host, Problem::ForeignBrokers))
+        })?;
+        operator.expect_refusal(SECOND_NS)?;
+        wiped.into_iter().for_each(|host| operator.world.replace_disk(host));
+    }
+    operator.force_survivor(survivor)
+}
+
+/// The broker keeps its outdated copy of the configuration, and administrators keep using it.
+fn isolate(operator: &mut Operator<'_>, host: usize) -> Result<(), String> {
+    operator.world.cut_off(host, &others(host), true, true);
+    let time_ns = operator.world.rng.between(SECOND_NS / 2, SHORT_NS);
+    operator.run_for(time_ns)?;
+    operator.world.network.heal_all();
+    Ok(())
+}
+
+impl Operator<'_> {
+    /// Stops a machine, and waits until the remaining ones have stored every committed entry.
+    fn stop_redundant(&mut self, host: usize) -> Result<(), String> {
+        switch_off(self.world, host);
+        self.run_for(TRANSIT_NS)?;
+        self.wait_until("the other replicas", |it| have_everything(it.world))
+    }
+
+    /// Stops all machines but one, which cannot catch up afterward. If it lacks a committed entry, this starts the others
+    /// again and returns `false`.
+    fn stop_majority(&mut self, survivor: usize) -> Result<bool, String> {
+        others(survivor).into_iter().for_each(|host| switch_off(self.world, host));
+        self.run_for(TRANSIT_NS)?;
+        let is_complete = have_everything(self.world);
+        if !is_complete {
+            switch_all_on(self.world);
+        }
+        Ok(is_complete)
+    }
+
+    /// Checks that nothing is committed for a time, and that `tidemill status` then shows no leader on any member.
+    fn expect_refusal(&mut self, time_ns: u64) -> Result<(), String> {
+        self.run_for(TRANSIT_NS)?;
+        let entry_count = self.world.oracle.entry_count();
+        self.run_for(time_ns)?;
+        self.wait_until("a report that there is no leader", |Self { world, .. }| {
+            let members = (0..BROKER_COUNT).filter(|host| !world.is_foreign(*host));
+            members
+                .filter_map(|host| world.hosts[host].process.as_ref())
+                .all(|it| it.view.live_leaders().is_empty())
+        })?;
+        if self.world.oracle.entry_count() > entry_count {
+            return Err(format!("entries were committed without a majority{}", self.world.describe()));
+        }
+        Ok(())
+    }
+
+    fn force_survivor(&mut self, survivor: usize) -> Result<(), String> {
+        (0..BROKER_COUNT).for_each(|host| switch_off(self.world, host));
+        force(self.world, survivor)?;
+        switch_all_on(self.world);
+        Ok(())
+    }
+
+    /// Waits until both sides report the volume of another cluster, and then replaces it with an empty one.
+    pub(super) fn replace_foreign_volume(&mut self, host: usize) -> Result<(), String> {
+        self.wait_until("a report of the foreign volume", |it| {
+            let is_reported = |host| reports(it.world, host, Problem::ForeignBrokers);
+            is_reported(host) && others(host).into_iter().any(is_reported)
+        })?;
+        self.run_for(SECOND_NS / 2)?;
+        self.world.replace_disk(host);
+        Ok(())
+    }
+}
+
+/// Whether all machines that are switched on run, and have stored every committed entry.
+fn have_everything(world: &World) -> bool {
+    let mut processes = world.hosts_in_use().into_iter().map(|host| world.hosts[host].process.as_ref());
+    processes.all(|process| process.is_some_and(|it| it.stores_all(&world.oracle)))
+}
