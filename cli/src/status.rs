@@ -250,7 +250,7 @@ fn show(arguments: &Arguments, topics: &[Topic]) -> Result<(), CliError> {
     describe_memory(&health);
     warn_of_exposed_addresses(&health);
     let problems = json::items(&health["problems"]).iter().map(|it| output::cell(&it["message"]));
-    let problems = problems.chain(check_sinks(&sinks["sinks"]));
+    let problems = problems.chain(check_sinks(&sinks));
     let problems: Vec<String> = problems.map(|message| output::escaped(&message).to_string()).collect();
     let mut complaints = Vec::from_iter(complaint_about(topics));
     match arguments.wait {
@@ -298,9 +298,9 @@ fn describe_sinks(response: &Value) {
 }
 
 /// Warns of paused sinks, and returns a problem for each failing one.
-fn check_sinks(statuses: &Value) -> Vec<String> {
+fn check_sinks(response: &Value) -> Vec<String> {
     let mut stopped = BTreeMap::<(String, &str), Vec<&Value>>::new();
-    for status in json::items(statuses) {
+    for status in crate::sinks::all_statuses(response) {
         if let Some(state @ ("paused" | "failing")) = status["state"].as_str() {
             stopped.entry((output::cell(&status["sink"]), state)).or_default().push(status);
         }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -10,9 +9,9 @@ use serde::Serialize;
 use serde_json::Value;
 use tidemill_cluster::peer_rpc::PeerRpc;
 use tidemill_cluster::{ClusterView, MetadataError, MetadataWriter};
-use tidemill_core::background;
 use tidemill_core::io::RealFiles;
 use tidemill_core::level::Level;
+use tidemill_core::task::{Next, Task};
 use tidemill_core::time::Clock;
 use tidemill_history::{History, Masks};
 use tidemill_sinks::limits::SINK_PAUSE_MAX;
@@ -105,7 +104,6 @@ pub struct Exporters {
     started_ms: i64,
     /// It is locked while sinks are changed. `None` after the broker has stopped.
     running: Mutex<Option<BTreeMap<String, Running>>>,
-    stop: SyncSender<()>,
 }
 
 impl Exporters {
@@ -138,39 +136,37 @@ impl Exporters {
             dead_letters,
         });
         let history_sinks = HistorySinks::attach(Arc::clone(&broker));
-        let (stop, stopped) = sync_channel(1);
         let exporters = Arc::new(Self {
             settings,
             broker,
             history_sinks,
             started_ms,
             running: Mutex::new(Some(BTreeMap::new())),
-            stop,
         });
         exporters.reconcile(&mut exporters.lock());
-        let shared = Arc::clone(&exporters);
-        let synchronize = move || {
-            let mut last_error = None;
-            while stopped.recv_timeout(SYNC_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                let error = shared.broker.state.save().err();
+        let (mut last_error, mut is_due) = (None, false);
+        let task = Task::start_for("exporters", &exporters, move |exporters| {
+            if exporters.lock().is_none() {
+                return Next::Done;
+            }
+            if std::mem::replace(&mut is_due, true) {
+                let error = exporters.broker.state.save().err();
                 if let Some(error) = error.as_ref().filter(|_| error != last_error) {
-                    tracing::error!(
-                        "{error}; the log is retained until the positions of the sinks can be saved"
-                    );
+                    tracing::error!("{error}; the log is retained until the positions of the sinks can be saved");
                 }
                 last_error = error;
-                shared.reconcile(&mut shared.lock());
-                shared.broker.peers.push();
-                shared.import();
+                exporters.reconcile(&mut exporters.lock());
+                exporters.broker.peers.push();
+                exporters.import();
             }
-        };
-        background::spawn("exporters", synchronize).map_err(no_thread)?;
+            Next::After(SYNC_INTERVAL)
+        });
+        task.map_err(no_thread)?;
         Ok(exporters)
     }
 
     /// Stops all sinks, and saves their last positions.
     pub fn stop(&self) {
-        let _ = self.stop.try_send(());
         self.lock().take();
         self.broker.sinks.stop();
         if let Err(error) = self.broker.state.save() {

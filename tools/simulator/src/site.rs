@@ -15,7 +15,7 @@ use tidemill_net::{Discovery, Handoff, HubSettings, ListenerSettings, PeerHub, P
 
 use super::swarm::Swarm;
 use tidemill_cluster::founding::FoundingRecord;
-use tidemill_cluster::{
+use tidemill_cluster::{SettingValues, 
     ClusterView, Distribution, GossipSettings, HostNames, HubMetrics, PartitionMap, Release,
     ReplicaPlacement, Topic,
 };
@@ -55,6 +55,8 @@ pub struct Site {
     pub founding: FoundingRecord,
     /// Whether its backup store has backups, so that an empty directory must not bootstrap a cluster.
     pub has_backups: bool,
+    /// Its flags that must be the same on all brokers. Only runs that change the cluster have any.
+    pub settings: SettingValues,
     /// Whether it opens a peer port.
     pub has_peers: bool,
     /// Its `--zone`.
@@ -91,6 +93,9 @@ pub struct Membership {
     pub view: Arc<ClusterView>,
 }
 
+/// One setting that only a restart can change, and one that can have an override.
+const SETTINGS: [(&str, &str); 2] = [("auth", "none"), ("time-zone", "UTC")];
+
 /// The address of a machine's peer port.
 pub fn address(number: usize) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::new(10, 0, 0, number as u8 + 1), 26_502))
@@ -115,6 +120,7 @@ impl Site {
             joined: false,
             founding: FoundingRecord::of_founder(),
             has_backups: false,
+            settings: SETTINGS.iter().filter(|_| swarm.has_changes).map(|(name, value)| (name.to_string(), value.to_string())).collect(),
             has_peers: brokers > 1,
             zone: None,
             machine_count,
@@ -144,6 +150,7 @@ impl Site {
     pub fn view(&self) -> Arc<ClusterView> {
         let view = ClusterView::new(self.node(), format!("broker-{}:26500", self.number), self.map());
         view.catalog().learn(self.topics.iter().cloned());
+        view.settings().set_own(self.settings.clone());
         view.set_ready(true);
         Arc::new(
             view.with_cluster_id(self.cluster_id, Discovery::new(DEFAULT_CLUSTER_ID))

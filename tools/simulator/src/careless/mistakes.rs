@@ -4,9 +4,10 @@
 //! with a replica that lacks entries which it had acknowledged, these entries are lost and no broker can notice it. A stale
 //! volume is therefore attached only when the other replicas have stored everything.
 
-use tidemill_cluster::Problem;
+use tidemill_cluster::{OnlineSetting, Problem};
 use tidemill_cluster::founding::{FOUNDING_GRACE_NS, FoundingRecord};
 use tidemill_core::level::Level;
+use tidemill_shard::ShardOrder;
 
 use super::{BROKER_COUNT, Operator};
 use crate::scenarios::forced::force;
@@ -29,7 +30,7 @@ pub struct Mistake {
     pub make: fn(&mut Operator<'_>, usize) -> Result<(), String>,
 }
 
-pub const MISTAKES: [Mistake; 7] = [
+pub const MISTAKES: [Mistake; 8] = [
     Mistake { name: "wiped broker while others are down", weight: 3, make: wipe_while_others_are_down },
     Mistake { name: "foreign volume", weight: 2, make: attach_foreign_volume },
     Mistake { name: "stale volume", weight: 6, make: attach_stale_volume },
@@ -37,6 +38,7 @@ pub const MISTAKES: [Mistake; 7] = [
     Mistake { name: "wiped majority, survivor up", weight: 2, make: wipe_majority },
     Mistake { name: "wiped majority, survivor down", weight: 2, make: wipe_majority_without_survivor },
     Mistake { name: "isolated broker", weight: 3, make: isolate },
+    Mistake { name: "different setting", weight: 3, make: change_setting },
 ];
 
 fn others(host: usize) -> [usize; 2] {
@@ -176,7 +178,76 @@ fn isolate(operator: &mut Operator<'_>, host: usize) -> Result<(), String> {
     Ok(())
 }
 
+/// All brokers must report a different flag, even while its broker is down. Either the right flag or an override ends that.
+fn change_setting(operator: &mut Operator<'_>, host: usize) -> Result<(), String> {
+    let world = &mut *operator.world;
+    let (original, is_online) = (world.hosts[host].site.settings.clone(), world.rng.permille(500));
+    let (name, value) = if is_online { ("time-zone", "+02:00") } else { ("auth", "basic") };
+    world.hosts[host].site.settings.insert(name.to_owned(), value.to_owned());
+    restart(world, host);
+    operator.wait_for_settings(&[0, 1, 2], true)?;
+    switch_off(operator.world, host);
+    let [first, second] = others(host);
+    switch_off(operator.world, first);
+    operator.world.hosts[first].is_off = false;
+    operator.wait_for_settings(&[first, second], true)?;
+    switch_all_on(operator.world);
+    if is_online {
+        operator.override_zone("+05:00")?;
+        operator.wait_for_settings(&[0, 1, 2], false)?;
+        // Without a quorum, a broker has only its own copy.
+        operator.wait_until("the copy of the override", |it| it.world.hosts[host].site.founding.overrides.contains_key(name))?;
+        (0..BROKER_COUNT).for_each(|other| switch_off(operator.world, other));
+        operator.world.hosts[host].is_off = false;
+        operator.wait_until("the restart", |it| it.world.hosts[host].process.is_some())?;
+        if zone_of(operator.world, host).as_deref() != Some("+05:00") {
+            return Err(format!("machine {host} has forgotten the override"));
+        }
+        switch_all_on(operator.world);
+        operator.override_zone("")?;
+        operator.wait_for_settings(&[0, 1, 2], true)?;
+    }
+    operator.world.hosts[host].site.settings = original;
+    restart(operator.world, host);
+    operator.wait_for_settings(&[0, 1, 2], false)
+}
+
+fn restart(world: &mut World, host: usize) {
+    switch_off(world, host);
+    switch_all_on(world);
+}
+
+fn zone_of(world: &World, host: usize) -> Option<String> {
+    world.hosts[host].process.as_ref()?.view.settings().override_of(OnlineSetting::TimeZone)
+}
+
 impl Operator<'_> {
+    fn wait_for_settings(&mut self, hosts: &[usize], is_reported: bool) -> Result<(), String> {
+        self.wait_until(if is_reported { "a report of the settings" } else { "equal settings" }, |Self { world, .. }| {
+            let is_running = |host: usize| world.hosts[host].process.as_ref().is_some_and(|it| it.view.catalog().has_metadata());
+            hosts.iter().all(|host| is_running(*host) && reports(world, *host, Problem::Settings) == is_reported)
+        })
+    }
+
+    /// Repeats the change through random brokers until all of them have it. An empty zone removes the override.
+    fn override_zone(&mut self, zone: &str) -> Result<(), String> {
+        self.wait_until("the override on all brokers", |Self { world, .. }| {
+            let is_current = |host: usize| world.hosts[host].process.is_some() && zone_of(world, host).unwrap_or_default() == zone;
+            if (0..BROKER_COUNT).all(is_current) {
+                return true;
+            }
+            let (host, now_ns) = (world.rng.below(BROKER_COUNT), world.now_ns);
+            let is_outdated = zone_of(world, host).unwrap_or_default() != zone;
+            if let Some(process) = world.hosts[host].process.as_mut().filter(|_| is_outdated) {
+                let command = process.view.catalog().metadata().put_command(&OnlineSetting::TimeZone.entry(), zone);
+                let run = &mut process.shards[process.view.map().shard_of(1)];
+                run.next_ns = run.next_ns.min(now_ns);
+                run.orders.send(ShardOrder::PutMetadata(command)).expect("the shard runs");
+            }
+            false
+        })
+    }
+
     /// Stops a machine, and waits until the remaining ones have stored every committed entry.
     fn stop_redundant(&mut self, host: usize) -> Result<(), String> {
         switch_off(self.world, host);
