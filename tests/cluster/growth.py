@@ -178,7 +178,7 @@ for count in (1, 3):
         lambda count=count: founder_without_join(count))
 
 
-@suite.check("a founder that has rejoined with --join takes part in founding a new topic")
+@suite.check("a founder that has rejoined with --join takes part in bootstrapping a new topic")
 def founder_with_join():
     with Cluster(3, partitions=1, start=False) as cluster:
         first, second, _ = cluster.brokers

@@ -75,7 +75,7 @@ def foreign_volume():
         cluster.start()
         cluster.wait_until_healthy()
         cluster_id = first.health()["cluster_id"]
-        expect(cluster_id != earlier_id, "two foundings have the same ID")
+        expect(cluster_id != earlier_id, "two bootstraps have the same ID")
         first.run("deploy", PROCESS)
         key = create(first)
 
@@ -93,7 +93,7 @@ def foreign_volume():
         expect(third.is_active(key), "the instance is lost")
 
 
-@suite.check("any majority starts a topic, and an empty disk never founds it again")
+@suite.check("any majority starts a topic, and an empty disk never bootstraps it again")
 def topics():
     with Cluster(partitions=1) as cluster:
         first = cluster.brokers[0]
@@ -115,7 +115,7 @@ def topics():
         cluster.wait_until_healthy()
 
 
-@suite.check("a backup store keeps an empty majority from founding a new cluster")
+@suite.check("a backup store keeps an empty majority from bootstrapping a new cluster")
 def empty_majority():
     with temporary_directory() as store, Cluster(partitions=1, flags=["--backup-store", f"file://{store}"]) as cluster:
         *lost, survivor = cluster.brokers
@@ -126,7 +126,7 @@ def empty_majority():
         survivor.kill()
         wipe(*lost)
         cluster.start(lost)
-        wait_for_problems(lost[0], "founding")
+        wait_for_problems(lost[0], "bootstrap")
         same(lost[0].health()["cluster_id"], None)
         survivor.run("cluster", "force", "--data-dir", survivor.data_dir, "--lost", "0,1", "--yes")
         survivor.start()

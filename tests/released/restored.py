@@ -1,4 +1,4 @@
-"""Opens the data of a restored broker of release 0.4. It has a founding record, metadata entries and a jump of positions.
+"""Opens the data of a restored broker of release 0.4. It has a bootstrap record, metadata entries and a jump of positions.
 With --record, replaces the archive."""
 
 import json

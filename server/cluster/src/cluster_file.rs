@@ -19,7 +19,7 @@ struct Contents {
     change: Vec<ClusterRow>,
 }
 
-/// Loads the placement of a cluster with `founder_count` founding brokers.
+/// Loads the placement of a cluster with `founder_count` initial brokers.
 ///
 /// # Errors
 /// The file exists but cannot be read. Without it, a moved partition could be taken for one that never moved.

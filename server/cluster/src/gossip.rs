@@ -11,8 +11,8 @@ use tidemill_net::gossip::{
 };
 use tidemill_net::limits::CONTACT_NODE_FIRST;
 
+use super::bootstrap::Announcement;
 use super::foreign_brokers::ForeignBrokers;
-use super::founding::Announcement;
 use super::peer_frames::PeerFrameKind;
 use super::{BROKER_COUNT_MAX, ClusterView, HostNames, Peer};
 
@@ -195,7 +195,7 @@ impl GossipDriver {
             self.next_addresses_ms = now_ms + ADDRESSES_MS;
             self.update_peers(hub);
         }
-        if self.has_unsaved_members && self.view.founded_id() == Some(self.cluster_id) {
+        if self.has_unsaved_members && self.view.member_of() == Some(self.cluster_id) {
             self.has_unsaved_members = false;
             let me = self.gossip.node();
             let others = self.gossip.members().map(|(member, _)| member);

@@ -1,7 +1,7 @@
 //! The cluster as one broker sees it: members, replica placement, leaders and topics.
 //!
 //! [`Distribution`] computes the initial placement of partitions, and the [`Catalog`] records topics, later
-//! placement changes and all other [`Metadata`]. The [`founding`] module decides a cluster's ID. [`ClusterView`] holds
+//! placement changes and all other [`Metadata`]. The [`bootstrap`] module decides a cluster's ID. [`ClusterView`] holds
 //! the status of all brokers, and [`Leaders`] holds the current leader of each partition.
 //! The [`peer_rpc`] module sends typed requests to other brokers.
 //!
@@ -9,6 +9,7 @@
 //! other brokers, and the gateway reads both. This crate does not depend on the contents of partitions or on clients.
 
 pub mod admission;
+pub mod bootstrap;
 mod broker_id;
 mod cancellation;
 mod catalog;
@@ -18,7 +19,6 @@ pub mod cut;
 mod distribution;
 mod following;
 mod foreign_brokers;
-pub mod founding;
 mod gossip;
 mod growth;
 mod host_names;

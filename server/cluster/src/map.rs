@@ -177,7 +177,7 @@ impl PartitionMap {
         self.partitions().map(|partition| (partition, self.factor(partition)))
     }
 
-    /// The founding brokers of a partition.
+    /// The initial brokers of a partition.
     pub fn founders(&self, partition: u32) -> Vec<u32> {
         self.placement().founders(partition, self.factor(partition))
     }

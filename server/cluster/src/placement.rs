@@ -276,7 +276,7 @@ impl ReplicaPlacement {
         self.rosters.iter().rev().find(|roster| roster.first_partition <= partition)
     }
 
-    /// The founding brokers of a partition. They never change. Here and below, `factor` is the replication factor that
+    /// The initial brokers of a partition. They never change. Here and below, `factor` is the replication factor that
     /// the partition was created with.
     pub fn founders(&self, partition: u32, factor: u32) -> Vec<u32> {
         match self.roster_of(partition) {

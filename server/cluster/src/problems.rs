@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Problem {
     /// The broker belongs to no cluster yet.
-    Founding,
+    Bootstrap,
     /// Brokers with the same settings belong to another cluster.
     ForeignBrokers,
     /// The only replica of a partition has lost its files.
@@ -25,7 +25,7 @@ pub enum Problem {
 impl Problem {
     /// All kinds.
     pub const ALL: [Self; 7] = [
-        Self::Founding,
+        Self::Bootstrap,
         Self::ForeignBrokers,
         Self::LostPartitions,
         Self::Settings,
@@ -37,7 +37,7 @@ impl Problem {
     /// The name in JSON and in metric labels.
     pub fn name(self) -> &'static str {
         match self {
-            Self::Founding => "founding",
+            Self::Bootstrap => "bootstrap",
             Self::ForeignBrokers => "foreign-brokers",
             Self::LostPartitions => "lost-partitions",
             Self::Settings => "settings",

@@ -7,7 +7,7 @@ use tidemill_core::level::Level;
 use tidemill_net::gossip::Member;
 use tidemill_record::value::is_zone_name;
 
-use crate::founding::Announcement;
+use crate::bootstrap::Announcement;
 
 /// What a broker runs.
 #[derive(Clone, Debug, PartialEq, Eq)]

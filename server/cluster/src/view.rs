@@ -14,7 +14,7 @@ use tidemill_core::limits::{PARTITION_COUNT_MAX, PARTITIONS_PER_SHARD_MAX};
 use tidemill_net::Discovery;
 use tidemill_net::gossip::{DiskHealth, Member, MemberState, PartitionRole, RoleKind, Status};
 
-use super::founding::Announcement;
+use super::bootstrap::Announcement;
 use super::{Catalog, LaggingReplica, Leaders, Lineage, PartitionMap, Problems, Release, SharedSettings};
 
 /// Maximum number of partitions of one shard.
@@ -152,7 +152,8 @@ impl ClusterView {
         Self { cluster_id: AtomicU64::new(id), discovery, ..self }
     }
 
-    /// The ID in the cluster's logs and connections. It changes at most once, when a candidate founds or joins a cluster, before any replica is open.
+    /// The ID in the cluster's logs and connections. It changes at most once, when a candidate bootstraps or joins a
+    /// cluster, before any replica is open.
     pub fn cluster_id(&self) -> u64 {
         self.cluster_id.load(Ordering::Acquire)
     }
@@ -181,14 +182,14 @@ impl ClusterView {
     }
 
     /// The cluster's ID, unless this broker is a candidate.
-    pub fn founded_id(&self) -> Option<u64> {
+    pub fn member_of(&self) -> Option<u64> {
         self.candidate().is_none().then(|| self.cluster_id())
     }
 
     /// The identity of the cluster, unless this broker is a candidate.
     pub fn lineage(&self) -> Option<Lineage> {
         let stored = self.lineage.lock().unwrap_or_else(std::sync::PoisonError::into_inner).clone();
-        self.founded_id().map(|id| stored.unwrap_or_else(|| Lineage::of_log(id, false)))
+        self.member_of().map(|id| stored.unwrap_or_else(|| Lineage::of_log(id, false)))
     }
 
     /// Sets the identity that the data directory has recorded.
@@ -279,7 +280,7 @@ impl ClusterView {
     /// Replaces the list with brokers that connect with this cluster ID. Their formats and leaders count only if that is
     /// this broker's cluster.
     pub(crate) fn set_peers_of(&self, cluster_id: u64, peers: Vec<Peer>) {
-        let members = if self.founded_id() == Some(cluster_id) { &peers[..] } else { &[] };
+        let members = if self.member_of() == Some(cluster_id) { &peers[..] } else { &[] };
         if let Some(agreed) = members.iter().map(|peer| Release::of(&peer.member).agreed).max() {
             self.catalog.raise_level(agreed);
         }
@@ -436,7 +437,7 @@ impl TopologySource for ViewTopology {
             partition_count: view.topic_directory.topics()[0].partitions().count() as u32,
             replication_factor: placement.layout().factor(1, distribution.replication_factor()),
             cluster_id: view
-                .founded_id()
+                .member_of()
                 .filter(|id| *id != 0)
                 .map(|id| format!("{id:016x}"))
                 .unwrap_or_default(),

@@ -3,7 +3,7 @@
 //! ```text
 //! <data-dir>/lock            held by the running broker (flock)
 //!            tidemill.toml   formats, cluster id, partition count, the broker's place in its cluster: written at the
-//!                            first start, while the cluster and its partitions are founded, and for newer formats
+//!                            first start, while the cluster and its partitions are bootstrapped, and for newer formats
 //!            cluster.toml    how brokers and the places of partitions have changed since
 //!            topics.toml     the topics beside the default one that were brought up
 //!            io-method.toml  the durable step that calibration chose (journal)
@@ -27,7 +27,7 @@ use thiserror::Error;
 use tidemill_shard::partition_path;
 
 use tidemill_cluster::Topic;
-use tidemill_cluster::founding::{FoundingRecord, storable};
+use tidemill_cluster::bootstrap::{BootstrapRecord, storable};
 use tidemill_core::io::{RealFiles, disable_copy_on_write, replace_file};
 use tidemill_core::level::Level;
 
@@ -169,7 +169,7 @@ pub struct Identity {
     /// The cluster's name; empty when it was never given one.
     #[serde(default)]
     pub cluster_name: String,
-    /// It was added to a cluster that ran: nothing was founded with this directory.
+    /// It was added to a cluster that ran: nothing was bootstrapped with this directory.
     #[serde(default)]
     pub joined: bool,
     /// The cluster was restored from a backup.
@@ -178,9 +178,9 @@ pub struct Identity {
     /// The directory has replaced that of a promoted standby, so `--standby-of` has no effect.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub promoted: bool,
-    /// Its part in founding. Releases up to 0.3 do not write this.
+    /// The facts that the broker needs before it has the catalog. Releases up to 0.3 do not write this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub founding: Option<FoundingRecord>,
+    pub bootstrap: Option<BootstrapRecord>,
 }
 
 fn one() -> u32 {
@@ -201,9 +201,9 @@ impl Identity {
         let unnamed = if cluster_size > 1 { CLUSTER_NAME_DEFAULT } else { "" };
         let cluster_name = wanted.cluster_name.clone().unwrap_or_else(|| unnamed.to_owned());
         // A broker with peers may have lost its disk, and its cluster may use the formats of any release.
-        let (level, cluster_id, founding) = match is_one_of_several || wanted.accepts_peers {
-            true => (Level::RELEASE_0_1, cluster_id_of(&cluster_name), FoundingRecord::of_candidate(random)),
-            false => (Level::LATEST, storable(random), FoundingRecord::of_founder()),
+        let (level, cluster_id, bootstrap) = match is_one_of_several || wanted.accepts_peers {
+            true => (Level::RELEASE_0_1, cluster_id_of(&cluster_name), BootstrapRecord::of_candidate(random)),
+            false => (Level::LATEST, storable(random), BootstrapRecord::of_initial_member()),
         };
         let identity = Self {
             level,
@@ -216,7 +216,7 @@ impl Identity {
             joined: wanted.joins,
             restored: false,
             promoted: wanted.promoted,
-            founding: Some(founding),
+            bootstrap: Some(bootstrap),
         };
         identity.check()?;
         Ok(identity)
@@ -237,7 +237,7 @@ impl Identity {
 
     /// Whether the directory belongs to no cluster yet.
     pub fn is_candidate(&self) -> bool {
-        self.founding.as_ref().is_some_and(|it| it.candidate.is_some())
+        self.bootstrap.as_ref().is_some_and(|it| it.candidate.is_some())
     }
 
     /// Which brokers hold which partitions.
@@ -408,14 +408,14 @@ impl DataDirectory {
         let mut identity: Identity =
             toml::from_str(text).map_err(|error| damaged(error.message().to_owned()))?;
         identity.check().map_err(|error| damaged(error.to_string()))?;
-        let lineage = identity.founding.as_ref().and_then(|it| it.lineage.as_ref());
+        let lineage = identity.bootstrap.as_ref().and_then(|it| it.lineage.as_ref());
         if lineage.is_some_and(|it| it.log_id != identity.cluster_id || identity.is_candidate()) {
             return Err(damaged("its lineage is that of another cluster".to_owned()));
         }
         // Release 0.2 has no flag for this, but only a restore gave its clusters an ID other than that of their name.
         let (name, cluster_id) = (&identity.cluster_name, identity.cluster_id);
         identity.restored |=
-            identity.founding.is_none() && !name.is_empty() && cluster_id != cluster_id_of(name);
+            identity.bootstrap.is_none() && !name.is_empty() && cluster_id != cluster_id_of(name);
         Ok(identity)
     }
 

@@ -24,7 +24,7 @@ fn identity(cluster_id: u64, partitions: u32) -> Identity {
         joined: false,
         restored: false,
         promoted: false,
-        founding: Some(FoundingRecord::of_founder()),
+        bootstrap: Some(BootstrapRecord::of_initial_member()),
     }
 }
 
@@ -158,7 +158,7 @@ fn directories_of_before_are_clusters_of_one() {
     let path = folder("before");
     fs::create_dir_all(&path).unwrap();
     fs::write(path.join("tidemill.toml"), "format = 1\ncluster-id = 7\npartitions = 2\n").unwrap();
-    let of_before = Identity { level: Level::RELEASE_0_1, cluster_id: 7, founding: None, ..identity(7, 2) };
+    let of_before = Identity { level: Level::RELEASE_0_1, cluster_id: 7, bootstrap: None, ..identity(7, 2) };
     assert_eq!(open(&path, None, 1, 8).unwrap().identity(), &of_before);
     fs::remove_dir_all(&path).unwrap();
 }

@@ -152,7 +152,9 @@ impl Exporters {
             if std::mem::replace(&mut is_due, true) {
                 let error = exporters.broker.state.save().err();
                 if let Some(error) = error.as_ref().filter(|_| error != last_error) {
-                    tracing::error!("{error}; the log is retained until the positions of the sinks can be saved");
+                    tracing::error!(
+                        "{error}; the log is retained until the positions of the sinks can be saved"
+                    );
                 }
                 last_error = error;
                 exporters.reconcile(&mut exporters.lock());

@@ -18,7 +18,7 @@ use tidemill_backup::standby::Layout;
 use tidemill_backup::{
     BackupId, Begun, KeptTopic, Location, Moment, Progress, Store, Verified, Wanted, join_copy, restore_token,
 };
-use tidemill_cluster::founding::FoundingRecord;
+use tidemill_cluster::bootstrap::BootstrapRecord;
 use tidemill_cluster::{
     ClusterRow, Lineage, PartitionMap, Policy, ReplicaPlacement, Topic, cluster_file, topics_file,
 };
@@ -163,7 +163,7 @@ impl Restore {
             joined: !begun.changes.is_empty() && self.node_id >= cluster_size,
             restored: true,
             promoted: false,
-            founding: None,
+            bootstrap: None,
         };
         identity.check().map_err(|error| error.to_string())?;
         // After a change, the backup's own placement applies.
@@ -264,8 +264,8 @@ impl Restore {
         let token = take_empty(path)?;
         let copy = self.name(&mut identity, (store, &moment), token)?;
         let lineage = begun.lineage().child(identity.cluster_id, begun.id.get(), standby_of);
-        identity.founding =
-            Some(FoundingRecord { lineage: Some(lineage.clone()), ..FoundingRecord::default() });
+        identity.bootstrap =
+            Some(BootstrapRecord { lineage: Some(lineage.clone()), ..BootstrapRecord::default() });
         if !begun.changes.is_empty() {
             cluster_file::save(path, &placement(begun)?).map_err(told(path))?;
         }

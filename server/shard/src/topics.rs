@@ -280,7 +280,7 @@ impl BrokerShard {
     pub(super) fn on_topics(&mut self, from: u32, partition: u32, body: &[u8]) {
         let catalog = self.view.catalog();
         let connected_id = self.outbound.remote().map(|remote| remote.hub.settings().cluster_id);
-        if self.view.founded_id() != connected_id {
+        if self.view.member_of() != connected_id {
             return;
         }
         match Catalog::decode(body) {

@@ -33,7 +33,7 @@ pub use process::{Process, ShardRun};
 use tidemill_partition::snapshot::{Helper, LoadAhead, SnapshotSettings};
 use tidemill_partition::{ComparisonMetrics, LagMetrics, PartitionSettings, QueryMetrics, StoppedReplica};
 use tidemill_shard::disk_space::DiskSpace;
-use tidemill_shard::reconciler::{Founding, Reconciler, ReplicaSpec, obsolete_partitions};
+use tidemill_shard::reconciler::{Bootstrap, Reconciler, ReplicaSpec, obsolete_partitions};
 use tidemill_shard::wiring::wire_to;
 use tidemill_shard::{BrokerShard, Outbound};
 
@@ -122,7 +122,7 @@ impl Host {
             files: self.disk.files(),
             directory: &directory_of(partition),
             identity: Identity { cluster: self.site.cluster_id, partition },
-            founders: Founding::default().consensus(&self.site.view(), partition).founders,
+            founders: Bootstrap::default().consensus(&self.site.view(), partition).founders,
         })
     }
 
@@ -142,8 +142,8 @@ impl Host {
         obsolete_partitions(view.map()).into_iter().for_each(|it| remove_replica(&self.disk, it));
         let paths = self.disk.paths();
         let has_files = |partition: &u32| paths.iter().any(|path| path.starts_with(directory_of(*partition)));
-        let founding = Founding {
-            record: self.site.founding.clone(),
+        let bootstrap = Bootstrap {
+            record: self.site.bootstrap.clone(),
             joined: self.site.joined,
             restored: false,
             existing: view.map().partitions().filter(has_files).collect(),
@@ -151,7 +151,7 @@ impl Host {
             default_id: DEFAULT_CLUSTER_ID,
             refusal: self.site.has_backups.then(|| "its backup store has backups".to_owned()),
         };
-        let (reconciler, mut replicas) = Reconciler::start(view.clone(), founding);
+        let (reconciler, mut replicas) = Reconciler::start(view.clone(), bootstrap);
         if self.site.has_peers {
             let (joined, all) =
                 self.site.join(view.clone(), &self.disk, self.known.clone(), wall_ms as u64, seed);

@@ -14,10 +14,10 @@ use tidemill_net::gossip::{Member, MemberState};
 use tidemill_net::{Discovery, Handoff, HubSettings, ListenerSettings, PeerHub, PeerListener};
 
 use super::swarm::Swarm;
-use tidemill_cluster::founding::FoundingRecord;
-use tidemill_cluster::{SettingValues, 
+use tidemill_cluster::bootstrap::BootstrapRecord;
+use tidemill_cluster::{
     ClusterView, Distribution, GossipSettings, HostNames, HubMetrics, PartitionMap, Release,
-    ReplicaPlacement, Topic,
+    ReplicaPlacement, SettingValues, Topic,
 };
 use tidemill_shard::{ClusterRequest, PeerRouting, ShardClusterState};
 
@@ -51,8 +51,8 @@ pub struct Site {
     pub topics: Vec<Topic>,
     /// Whether its data directory was created with `--join`.
     pub joined: bool,
-    /// Its part in founding, as in `tidemill.toml`.
-    pub founding: FoundingRecord,
+    /// Its part in bootstrapping, as in `tidemill.toml`.
+    pub bootstrap: BootstrapRecord,
     /// Whether its backup store has backups, so that an empty directory must not bootstrap a cluster.
     pub has_backups: bool,
     /// Its flags that must be the same on all brokers. Only runs that change the cluster have any.
@@ -118,9 +118,13 @@ impl Site {
             placement: placement.clone(),
             topics: Vec::new(),
             joined: false,
-            founding: FoundingRecord::of_founder(),
+            bootstrap: BootstrapRecord::of_initial_member(),
             has_backups: false,
-            settings: SETTINGS.iter().filter(|_| swarm.has_changes).map(|(name, value)| (name.to_string(), value.to_string())).collect(),
+            settings: SETTINGS
+                .iter()
+                .filter(|_| swarm.has_changes)
+                .map(|(name, value)| (name.to_string(), value.to_string()))
+                .collect(),
             has_peers: brokers > 1,
             zone: None,
             machine_count,
@@ -162,7 +166,7 @@ impl Site {
     pub fn empty_directory(&mut self, random: u64) {
         self.placement = ReplicaPlacement::founded_by(self.distribution.broker_count());
         self.topics.clear();
-        (self.cluster_id, self.founding) = (DEFAULT_CLUSTER_ID, FoundingRecord::of_candidate(random));
+        (self.cluster_id, self.bootstrap) = (DEFAULT_CLUSTER_ID, BootstrapRecord::of_candidate(random));
     }
 
     /// Connects a process to the others, and creates the parts for each of its shards.

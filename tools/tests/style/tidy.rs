@@ -146,8 +146,8 @@ fn clocks_and_leftovers_stay_out() {
 
 #[test]
 fn threads_are_supervised_and_files_are_replaced_in_one_way() {
-    // Threads from `thread::Builder` are joined by a caller that handles their panic. The last ones rename files that are not the broker's
-    // small state files.
+    // Threads from `thread::Builder` are joined by a caller that handles their panic. The last ones rename files that are
+    // not the broker's small state files.
     let rules: [(&str, &str, &[&str]); 4] = [
         (
             "background::spawn",
@@ -156,7 +156,7 @@ fn threads_are_supervised_and_files_are_replaced_in_one_way() {
                 "core/src/io/helper.rs",
                 "core/src/task.rs",
                 "net/src/listener/thread.rs",
-                "server/broker/src/start/founding.rs",
+                "server/broker/src/start/bootstrap.rs",
                 "server/cluster/src/host_names.rs",
                 "server/cluster/src/members_file.rs",
                 "server/cluster/src/peer_rpc.rs",
@@ -165,8 +165,8 @@ fn threads_are_supervised_and_files_are_replaced_in_one_way() {
                 "server/identity/src/identity.rs",
                 "server/identity/src/oidc/provider.rs",
                 "server/recovery/src/coordinator/history.rs",
-                "server/recovery/src/coordinator/maker.rs",
-                "server/recovery/src/coordinator/part.rs",
+                "server/recovery/src/coordinator/creation.rs",
+                "server/recovery/src/coordinator/participant.rs",
                 "server/sinks/src/registry.rs",
             ],
         ),

@@ -6,21 +6,24 @@ use serde_json::{Value, json};
 use tidemill_auth::declare::*;
 use tidemill_backup::{BackupId, Overview, State};
 use tidemill_feel::temporal::LocalDateTime;
-use tidemill_recovery::coordinator::{Maker, Refused};
+use tidemill_recovery::coordinator::{Coordinator, Refused};
 use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
 
 /// Declares the routes.
-pub fn declare(routes: &mut Routes, maker: &Arc<Maker>) {
-    let with = |handler: fn(&Arc<Maker>, &AdminRequest) -> HttpResult| {
-        let maker = maker.clone();
-        move |request: &AdminRequest| handler(&maker, request)
+pub fn declare(routes: &mut Routes, coordinator: &Arc<Coordinator>) {
+    let with = |handler: fn(&Arc<Coordinator>, &AdminRequest) -> HttpResult| {
+        let coordinator = coordinator.clone();
+        move |request: &AdminRequest| handler(&coordinator, request)
     };
-    let details =
-        with(|maker, _| Ok(HttpResponse::json(&json!({ "backups": maker.list().map_err(refusal)? }))));
+    let details = with(|coordinator, _| {
+        Ok(HttpResponse::json(&json!({ "backups": coordinator.list().map_err(refusal)? })))
+    });
     routes.add_blocking("GET /backups", Full(SystemRead), details, "List backups with their details");
     for root in ["/actuator/backups", "/actuator/backupRuntime"] {
-        let list = with(|maker, _| {
-            Ok(HttpResponse::json(&Value::from_iter(maker.list().map_err(refusal)?.iter().map(described))))
+        let list = with(|coordinator, _| {
+            Ok(HttpResponse::json(&Value::from_iter(
+                coordinator.list().map_err(refusal)?.iter().map(described),
+            )))
         });
         routes.add_blocking(&format!("GET {root}"), Full(SystemRead), list, "List backups");
         routes.add_blocking(
@@ -92,23 +95,23 @@ fn requested_id(body: &[u8]) -> Result<BackupId, String> {
     id.parse()
 }
 
-fn create(maker: &Arc<Maker>, request: &AdminRequest) -> HttpResult {
+fn create(coordinator: &Arc<Coordinator>, request: &AdminRequest) -> HttpResult {
     let id = requested_id(&request.body).map_err(|text| message(400, text))?;
-    maker.start(id).map_err(refusal)?;
+    coordinator.start(id).map_err(refusal)?;
     Ok(message(202, format!("backup {id} has started; poll GET /actuator/backups/{id} for its state")))
 }
 
-fn find(maker: &Arc<Maker>, request: &AdminRequest) -> HttpResult {
+fn find(coordinator: &Arc<Coordinator>, request: &AdminRequest) -> HttpResult {
     let id = request.parameter.parse().map_err(|text| message(400, text))?;
-    let backup = maker
+    let backup = coordinator
         .find(id)
         .map_err(refusal)?
         .ok_or_else(|| message(404, format!("backup {id} does not exist")))?;
     Ok(HttpResponse::json(&described(&backup)))
 }
 
-fn delete(maker: &Arc<Maker>, request: &AdminRequest) -> HttpResult {
-    maker.delete(request.parameter.parse().map_err(|text| message(400, text))?).map_err(refusal)?;
+fn delete(coordinator: &Arc<Coordinator>, request: &AdminRequest) -> HttpResult {
+    coordinator.delete(request.parameter.parse().map_err(|text| message(400, text))?).map_err(refusal)?;
     Ok(HttpResponse::no_content())
 }
 

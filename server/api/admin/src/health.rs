@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tidemill_cluster::topology::TopologySource;
 use tidemill_cluster::{ClusterView, OnlineSetting, Problem, ViewTopology};
 use tidemill_core::metrics::Registry;
-use tidemill_recovery::coordinator::Maker;
+use tidemill_recovery::coordinator::Coordinator;
 use tidemill_rest::{HealthStatus, TextSource};
 use tidemill_shard::disk_space::{DiskGauges, journal_lacks_space};
 use tidemill_shard::memory::MemoryGauges;
@@ -69,7 +69,7 @@ pub fn health(
     topology: ViewTopology,
     registry: Registry,
     loading: impl Fn() -> Vec<(u32, u64)> + Send + Sync + 'static,
-    (history, maker): (Option<tidemill_history::History>, Arc<Maker>),
+    (history, coordinator): (Option<tidemill_history::History>, Arc<Coordinator>),
 ) -> TextSource<HealthStatus> {
     let (disk, memory) = (DiskGauges::register(&registry), MemoryGauges::register(&registry));
     Arc::new(move |out| {
@@ -110,7 +110,7 @@ pub fn health(
             "memory_budget_bytes": memory.budget.get(), "memory_use_bytes": memory.uses().collect::<BTreeMap<_, _>>(),
             "rows_on_disk_bytes": memory.cold().collect::<BTreeMap<_, _>>(),
             "cluster_id": lineage.map(|it| format!("{:016x}", it.id)), "cluster_ancestors": ancestors,
-            "problems": problems, "backups": maker.recoverability(),
+            "problems": problems, "backups": coordinator.recoverability(),
         });
         for (name, value) in fields.as_object().into_iter().flatten() {
             json[name] = value.clone();

@@ -11,7 +11,7 @@ use tidemill_core::wake::Sleeper;
 use tidemill_directory::DataDirectory;
 
 use super::running::Running;
-use super::{advertised_address, founding, logging, machine};
+use super::{advertised_address, bootstrap, logging, machine};
 use crate::config::{Config, Settings};
 
 /// The visiting broker, and the rings to and from its only shard.
@@ -38,7 +38,7 @@ impl BenchClient {
         let config: Config = settings.resolve().map_err(|error| bad(error.to_string()))?;
         logging::install(&config.log, config.log_format).map_err(bad)?;
         let directory =
-            DataDirectory::open(&config.data_dir, &config.directory_settings(), 1, founding::random())
+            DataDirectory::open(&config.data_dir, &config.directory_settings(), 1, bootstrap::random())
                 .map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
         if !directory.hosted().is_empty() {
             return Err(bad(

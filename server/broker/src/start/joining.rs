@@ -4,7 +4,7 @@ use std::net::ToSocketAddrs;
 use std::time::Duration;
 
 use tidemill_cluster::admission::{Admission, AdmissionResponse, inquiry};
-use tidemill_cluster::founding::FOUNDING_GRACE_NS;
+use tidemill_cluster::bootstrap::CANDIDATE_GRACE_NS;
 use tidemill_core::background::Backoff;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::signal::StopSignals;
@@ -132,7 +132,7 @@ pub(super) fn join_if_new(
             };
         must_join |= has_cluster;
         let elapsed_ns = clock.monotonic_ns() - start_ns;
-        if !must_join && elapsed_ns >= FOUNDING_GRACE_NS {
+        if !must_join && elapsed_ns >= CANDIDATE_GRACE_NS {
             tracing::warn!(
                 "no contact point has responded, so this broker starts alone; --join makes it wait ({reason})"
             );

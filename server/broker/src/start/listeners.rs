@@ -17,7 +17,7 @@ use tidemill_directory::{DataDirectory, STANDBY};
 use tidemill_gateway::{
     Gateway, GatewayConfig, GatewayHandle, GatewayThread, HttpParts, RestAddress, ShardLink,
 };
-use tidemill_recovery::coordinator::{BrokerPart, Maker};
+use tidemill_recovery::coordinator::{Coordinator, Participant};
 use tidemill_recovery::documents::MaybeDocuments;
 use tidemill_rest::{Backends, Routes};
 use tidemill_search::scatter::{AuditSearch, HistorySearch};
@@ -91,7 +91,7 @@ fn wanted_addresses(config: &Config) -> Vec<(&'static str, SocketAddr)> {
 }
 
 /// The backends of routes and searches.
-type Parts = (Records, Following, Option<Arc<PeerRpc>>, Arc<BrokerPart>, MaybeDocuments);
+type Parts = (Records, Following, Option<Arc<PeerRpc>>, Arc<Participant>, MaybeDocuments);
 
 /// Opens the endpoints.
 ///
@@ -147,16 +147,16 @@ pub fn open(
     let settings =
         ClusterSettings::start(config.given.clone(), (view.clone(), rpc.clone()), following.metadata.clone())
             .map_err(|error| no_thread("settings", &error))?;
-    let maker = Maker::new(backup, view.clone(), rpc.clone(), registry);
+    let coordinator = Coordinator::new(backup, view.clone(), rpc.clone(), registry);
     if config.backup.is_some() {
-        maker
+        coordinator
             .start_automatic(following.archive_gaps.clone())
-            .and_then(|()| maker.start_monitor(registry))
+            .and_then(|()| coordinator.start_monitor(registry))
             .map_err(|error| no_thread("backup", &error))?;
     }
     let mut routes = Routes::default();
     cluster.declare(&mut routes);
-    backups::declare(&mut routes, &maker);
+    backups::declare(&mut routes, &coordinator);
     standby::declare_if_promoted(&mut routes, config.data_dir.join(STANDBY), view, clock)
         .map_err(unusable)?;
     loggers::declare(&mut routes);
@@ -182,7 +182,7 @@ pub fn open(
             topology.clone(),
             registry.clone(),
             move || loading.percents(),
-            (copying, maker),
+            (copying, coordinator),
         ),
         records: Arc::new(records),
         documents,

@@ -7,12 +7,12 @@
 
 mod advertised_address;
 mod bench_client;
+mod bootstrap;
 mod clustering;
 mod connectors;
 mod documents;
 mod endpoints;
 mod errors;
-mod founding;
 mod joining;
 mod listeners;
 mod loading;
@@ -109,11 +109,11 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
     let joined =
         joined.map_or_else(|| joining::join_if_new(config, &signals, &supervisor), |it| Ok(Some(it)))?;
     if joined.is_none() {
-        founding::check_new_standalone(config)?;
+        bootstrap::check_new_standalone(config)?;
     }
     let wanted = joined.map_or_else(|| config.directory_settings(), |Joined(wanted)| wanted);
     let fallback = core_count().min(tidemill_core::limits::PARTITION_COUNT_MAX) as u32;
-    let directory = DataDirectory::open(&config.data_dir, &wanted, fallback, founding::random())
+    let directory = DataDirectory::open(&config.data_dir, &wanted, fallback, bootstrap::random())
         .map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
     // Before anything else can fail: the next start would not know that the directory is new.
     sinks::history_mode(config, &directory)?;

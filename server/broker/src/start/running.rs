@@ -22,7 +22,7 @@ use tidemill_net::ListenerThread;
 use tidemill_partition::JobTypes;
 use tidemill_partition::snapshot::Helper;
 use tidemill_recovery::HistoryPeers;
-use tidemill_recovery::coordinator::{BrokerPart, HistoryBackup};
+use tidemill_recovery::coordinator::{HistoryBackup, Participant};
 use tidemill_shard::OrderSender;
 use tidemill_shard::disk_space::{DiskGauges, DiskSpace};
 use tidemill_shard::memory::{MemoryBudget, MemoryWatch};
@@ -39,7 +39,7 @@ use super::plan::{Plan, settings};
 use super::sinks::Following;
 use super::supervisor::Pulse;
 use super::topics::start_reconciler;
-use super::{founding, listeners};
+use super::{bootstrap, listeners};
 use crate::config::{Config, core_count};
 
 /// All threads of a broker.
@@ -73,7 +73,7 @@ pub(super) struct Inside {
     following: Following,
     rpc: Option<Arc<PeerRpc>>,
     loading: Loading,
-    backup: Arc<BrokerPart>,
+    backup: Arc<Participant>,
     documents: tidemill_recovery::documents::MaybeDocuments,
 }
 
@@ -112,7 +112,7 @@ impl Running {
         let (mut running, inside) = Self::start_inside(config, directory, machine)?;
         let Inside { gateways, routes, clock, registry, records, following, rpc, loading, backup, documents } =
             inside;
-        founding::wait_for_sole_founder(directory, &running.view, &clock);
+        bootstrap::wait_for_sole_member(directory, &running.view, &clock);
         let common = (&clock, &registry);
         let endpoints = listeners::open(
             config,
@@ -136,7 +136,7 @@ impl Running {
         directory: &Arc<DataDirectory>,
         machine: &Arc<Machine>,
     ) -> Result<(Self, Inside), Fatal> {
-        let (shard_count, founding) = (shard_count(config), founding::examine(config, directory)?);
+        let (shard_count, bootstrap) = (shard_count(config), bootstrap::examine(config, directory)?);
         let (clock, registry) = (Clock::system(), Registry::with_aliases(ALIASES));
         let (gateways, shard_sides) = wire(config.gateway_threads, shard_count)?;
         let mut clustering = Clustering::new(config, directory, &shard_sides, (&clock, &registry))?;
@@ -153,7 +153,7 @@ impl Running {
             memory: MemoryBudget::new(config.memory_bytes, shard_count, &registry),
             job_types: JobTypes::default(),
         };
-        let (reconciler, replicas) = Reconciler::start(view.clone(), founding);
+        let (reconciler, replicas) = Reconciler::start(view.clone(), bootstrap);
         let partitions: Vec<_> = replicas.into_iter().map(|it| (it.shard, settings(&plan, it))).collect();
         let (mut shards, mut orders) = (Vec::new(), Vec::new());
         for (number, side) in shard_sides.into_iter().enumerate() {
@@ -178,7 +178,7 @@ impl Running {
         loading.wait_for_small()?;
         let (journals, documents) =
             (records.clone(), super::documents::start(config, directory, &view, (&clock, &registry))?);
-        let backup = BrokerPart::new(
+        let backup = Participant::new(
             config.backup.clone(),
             orders,
             (directory.clone(), view.clone()),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidemill_cluster::founding::FoundingRecord;
+use tidemill_cluster::bootstrap::BootstrapRecord;
 use tidemill_cluster::{ReplicaPlacement, Topic, cluster_file, topics_file};
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::level::Level;
@@ -61,7 +61,7 @@ impl Environment for Broker {
     }
 
     fn random(&mut self) -> u64 {
-        super::founding::random()
+        super::bootstrap::random()
     }
 
     fn stop(&mut self, reason: String) {
@@ -71,12 +71,12 @@ impl Environment for Broker {
     fn save_membership(&mut self, membership: &Membership) -> Result<(), String> {
         let Membership { cluster_id, level, joined, record } = membership.clone();
         self.update(|it| {
-            (it.cluster_id, it.level, it.joined, it.founding) = (cluster_id, level, joined, Some(record))
+            (it.cluster_id, it.level, it.joined, it.bootstrap) = (cluster_id, level, joined, Some(record))
         })
     }
 
-    fn save_founding(&mut self, record: &FoundingRecord) -> Result<(), String> {
-        self.update(|identity| identity.founding = Some(record.clone()))
+    fn save_bootstrap(&mut self, record: &BootstrapRecord) -> Result<(), String> {
+        self.update(|identity| identity.bootstrap = Some(record.clone()))
     }
 
     fn save_level(&mut self, level: Level) -> Result<(), String> {

@@ -14,7 +14,7 @@ use tidemill_core::background::Backoff;
 use tidemill_core::task::{Next, Task};
 use tidemill_shard::reconciler::is_recovered;
 
-use super::{Maker, Refused};
+use super::{Coordinator, Refused};
 
 /// The leader of this partition makes the scheduled backups.
 const CATALOG_PARTITION: u32 = 1;
@@ -61,7 +61,7 @@ impl Schedule {
     }
 }
 
-impl Maker {
+impl Coordinator {
     /// Starts the task for automatic backups.
     ///
     /// # Errors
@@ -69,7 +69,9 @@ impl Maker {
     pub fn start_automatic(self: &Arc<Self>, gaps: ArchiveGaps) -> std::io::Result<()> {
         let (view, backoff) = (Arc::clone(&self.view), Backoff::new(2 * POLL_INTERVAL, RETRY_PAUSE_MAX));
         let mut schedule = Schedule { view, backoff, gaps, may_lack_base: true, newest_ms: 0, expired: None };
-        Task::start_for("backup-auto", self, move |maker| Next::After(maker.follow(&mut schedule)))
+        Task::start_for("backup-auto", self, move |coordinator| {
+            Next::After(coordinator.follow(&mut schedule))
+        })
     }
 
     /// Does the work that is due, and returns the pause before the next check.

@@ -2,27 +2,27 @@
 //!
 //! ```text
 //! coordinator ── Hold, Mark, Release ──▶ all brokers: make one consistent cut (tidemill_backup::cut)
-//!             ── Take ────────────────▶ partition leaders: upload the files that the store is missing (part.rs)
-//!             ── Look ────────────────▶ partition leaders: poll until the backup is complete (maker.rs)
+//!             ── Take ────────────────▶ partition leaders: upload the files that the store is missing (participant.rs)
+//!             ── Look ────────────────▶ partition leaders: poll until the backup is complete (creation.rs)
 //! ```
 //!
-//! With `--backup-log` each leader also archives the log since the last backup (archiving.rs). A cluster
-//! starts backups by itself after a restore or a gap, and with `--backup-interval-seconds` (automatic.rs). Each broker reports what
-//! the store can restore (monitor.rs).
+//! With `--backup-log` each leader also archives the log since the last backup (archiving.rs). A cluster starts backups
+//! by itself after a restore or a gap, and with `--backup-interval-seconds` (automatic.rs). Each broker reports what the
+//! store can restore (monitor.rs).
 //!
 //! `docs/internals/backup.md` says why the cut is consistent.
 
 mod archiving;
 mod automatic;
+mod creation;
 mod history;
-mod maker;
 mod messages;
 mod monitor;
-mod part;
+mod participant;
 
 pub use archiving::Archiving;
+pub use creation::{Coordinator, Refused};
 pub use history::HistoryBackup;
 pub(crate) use history::restore_history;
-pub use maker::{Maker, Refused};
 pub use monitor::Recoverability;
-pub use part::{BrokerPart, Journals};
+pub use participant::{Journals, Participant};

@@ -11,7 +11,7 @@ use tidemill_cluster::{OnlineSetting, Problem};
 use tidemill_core::metrics::{Counter, Registry};
 use tidemill_core::task::{Next, Task};
 
-use super::Maker;
+use super::Coordinator;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The time between two reads of the store.
@@ -83,7 +83,7 @@ struct Expectation {
     read_ms: i64,
 }
 
-impl Maker {
+impl Coordinator {
     /// The backups that this broker last found in the store; `None` if it has no store.
     pub fn recoverability(&self) -> Option<Recoverability> {
         self.part.settings.as_ref().map(|_| self.monitor.recoverability())
@@ -108,16 +108,16 @@ impl Maker {
         ];
         let (mut expectation, mut read_ms) =
             (Expectation { archiving_ms: i64::MAX, since_ms: i64::MAX, read_ms: 0 }, 0);
-        Task::start_for("backup-monitor", self, move |maker| {
-            let now_ms = maker.part.clock.wall().ms();
+        Task::start_for("backup-monitor", self, move |coordinator| {
+            let now_ms = coordinator.part.clock.wall().ms();
             let is_due = || {
-                maker.monitor.is_outdated.swap(false, Ordering::Relaxed)
+                coordinator.monitor.is_outdated.swap(false, Ordering::Relaxed)
                     || now_ms.abs_diff(read_ms) >= REFRESH_MS as u64
             };
-            if maker.view.candidate().is_none() && is_due() {
+            if coordinator.view.candidate().is_none() && is_due() {
                 (read_ms, expectation.since_ms) = (now_ms, expectation.since_ms.min(now_ms));
-                maker.refresh(&mut expectation, now_ms);
-                let found = maker.monitor.recoverability();
+                coordinator.refresh(&mut expectation, now_ms);
+                let found = coordinator.monitor.recoverability();
                 for (gauge, ms) in gauges.iter().zip([found.last_backup_ms, found.restorable_ms]) {
                     gauge.set(ms.unwrap_or(0) / 1000);
                 }

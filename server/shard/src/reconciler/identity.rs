@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use tidemill_cluster::founding::{Candidacy, Decision, FOUNDING_GRACE_NS, FoundingRecord};
+use tidemill_cluster::bootstrap::{BootstrapRecord, CANDIDATE_GRACE_NS, Candidacy, Decision};
 use tidemill_cluster::{ClusterView, Problem, Release, joined};
 use tidemill_core::level::Level;
 
 use super::registration::NOT_UPGRADED_TAG;
-use super::{Environment, Founding, Progress, Reconciler};
+use super::{Bootstrap, Environment, Progress, Reconciler};
 
 /// How long a broker of another cluster is reported after its last connection attempt.
 const FOREIGN_NS_MAX: u64 = 10_000_000_000;
@@ -19,34 +19,35 @@ const CONFLICT_NS_MAX: u64 = 300_000_000_000;
 /// Brokers (from 0) of other clusters, each with its cluster ID and the time of its last connection attempt.
 pub(super) type ForeignBrokers = BTreeMap<u32, (u64, u64)>;
 
-/// The cluster that a candidate has founded or joined.
+/// The cluster that a candidate has bootstrapped or joined.
 #[derive(Clone, Debug)]
 pub struct Membership {
     /// Its ID.
     pub cluster_id: u64,
     /// The formats that it is known to use.
     pub level: Level,
-    /// See [`Founding::joined`].
+    /// See [`Bootstrap::joined`].
     pub joined: bool,
     /// The directory's new record.
-    pub record: FoundingRecord,
+    pub record: BootstrapRecord,
 }
 
-/// The message of a broker that has founded a cluster although it belonged to an earlier one.
+/// The message of a broker that has bootstrapped a cluster although it belonged to an earlier one.
 pub fn conflict_message(cluster_id: u64) -> String {
     format!(
-        "this broker founded a new cluster with an empty data directory, but other brokers expect it in cluster \
+        "this broker bootstrapped a new cluster with an empty data directory, but other brokers expect it in cluster \
          {cluster_id:016x}; to rejoin them, start it with an empty data directory; to keep its new data instead, stop those \
          brokers and remove `conflict` from tidemill.toml"
     )
 }
 
 /// Starts the candidacy of a directory that belongs to no cluster yet.
-pub(super) fn start_candidacy(view: &ClusterView, founding: &Founding) -> Option<Candidacy> {
-    let candidate = founding.record.candidate.as_ref()?;
+pub(super) fn start_candidacy(view: &ClusterView, bootstrap: &Bootstrap) -> Option<Candidacy> {
+    let candidate = bootstrap.record.candidate.as_ref()?;
     let joining = "it was started with --join, and no broker of a running cluster has responded; check --contact-points";
-    let refusal = if founding.joined { Some(joining.to_owned()) } else { founding.refusal.clone() };
-    let candidacy = Candidacy::new(view.node() - 1, *view.map().distribution(), founding.default_id, refusal);
+    let refusal = if bootstrap.joined { Some(joining.to_owned()) } else { bootstrap.refusal.clone() };
+    let candidacy =
+        Candidacy::new(view.node() - 1, *view.map().distribution(), bootstrap.default_id, refusal);
     view.announce(candidacy.announcement(candidate));
     Some(candidacy)
 }
@@ -58,68 +59,69 @@ impl Reconciler {
         for (node, cluster_id) in view.discovery().take_seen() {
             candidacy.note_cluster(node - 1, cluster_id);
         }
-        let candidate = self.founding.record.candidate.as_ref().expect("the directory is a candidate");
+        let candidate = self.bootstrap.record.candidate.as_ref().expect("the directory is a candidate");
         let membership = match candidacy.decide(candidate, &view.announcements(), elapsed_ns) {
             Decision::Wait(reason) => {
-                if elapsed_ns >= FOUNDING_GRACE_NS {
+                if elapsed_ns >= CANDIDATE_GRACE_NS {
                     let message =
                         format!("this broker has an empty data directory and no cluster yet: {reason}");
-                    view.problems().set(Problem::Founding, Some(message));
+                    view.problems().set(Problem::Bootstrap, Some(message));
                 }
                 return Ok(Progress::Waiting);
             }
             Decision::Propose(candidate) => {
                 let announcement = candidacy.announcement(&candidate);
-                let record = FoundingRecord { candidate: Some(candidate), ..FoundingRecord::default() };
-                self.store_founding(record, environment)?;
+                let record = BootstrapRecord { candidate: Some(candidate), ..BootstrapRecord::default() };
+                self.store_bootstrap(record, environment)?;
                 view.announce(announcement);
                 return Ok(Progress::Advanced);
             }
-            Decision::Found(cluster_id) => Membership {
+            Decision::Bootstrap(cluster_id) => Membership {
                 cluster_id,
                 level: Level::LATEST,
                 joined: false,
-                record: FoundingRecord::of_founder(),
+                record: BootstrapRecord::of_initial_member(),
             },
             Decision::Join(cluster_id) => self.membership_in(cluster_id),
         };
         environment.save_membership(&membership)?;
         let Membership { cluster_id, level, joined, record } = membership;
-        let action = if record.is_founder { "founded a new cluster" } else { "joined an existing cluster" };
+        let action =
+            if record.is_initial { "bootstrapped a new cluster" } else { "joined an existing cluster" };
         tracing::info!(cluster_id = format_args!("{cluster_id:016x}"), "{action}");
-        self.founded_ns = record.is_founder.then(|| environment.now_ns());
-        (self.founding.joined, self.founding.record, self.candidacy) = (joined, record, None);
+        self.bootstrapped_ns = record.is_initial.then(|| environment.now_ns());
+        (self.bootstrap.joined, self.bootstrap.record, self.candidacy) = (joined, record, None);
         self.placement.raise_level(level);
         view.catalog().raise_level(level);
         view.level().raise(level);
         view.map().set_placement(self.placement.clone());
         view.adopt_cluster_id(cluster_id);
         self.publish_lineage();
-        view.problems().set(Problem::Founding, None);
+        view.problems().set(Problem::Bootstrap, None);
         // The shards reconnect with the new ID as soon as they wake up.
         self.has_changed_replicas = true;
         self.announce_replicas(environment)?;
         Ok(Progress::Advanced)
     }
 
-    /// Brokers of earlier releases may still be founding a cluster with the default ID, and may need this broker for it.
+    /// Brokers of earlier releases may still be bootstrapping a cluster with the default ID, and may need this broker for it.
     fn membership_in(&self, cluster_id: u64) -> Membership {
-        let is_default = cluster_id == self.founding.default_id;
+        let is_default = cluster_id == self.bootstrap.default_id;
         let peers = if is_default { self.view.peers() } else { Vec::new() };
         let level =
             peers.iter().map(|peer| Release::of(&peer.member).agreed).max().unwrap_or(Level::RELEASE_0_1);
         let is_alone = self.view.map().distribution().broker_count() == 1;
-        let joined = self.founding.joined || !is_default || is_alone || level >= Level::RELEASE_0_4;
-        Membership { cluster_id, level, joined, record: FoundingRecord::default() }
+        let joined = self.bootstrap.joined || !is_default || is_alone || level >= Level::RELEASE_0_4;
+        Membership { cluster_id, level, joined, record: BootstrapRecord::default() }
     }
 
-    /// Reports the brokers of other clusters, and stops this broker if it should never have founded its own.
+    /// Reports the brokers of other clusters, and stops this broker if it should never have bootstrapped its own.
     pub(super) fn watch_foreign_brokers(&mut self, environment: &mut impl Environment) -> Result<(), String> {
         let (view, now_ns) = (self.view.clone(), environment.now_ns());
         // Candidates connect with the default ID.
-        let is_foreign = |id: u64| id != view.cluster_id() && id != self.founding.default_id;
+        let is_foreign = |id: u64| id != view.cluster_id() && id != self.bootstrap.default_id;
         let seen = view.discovery().take_seen().into_iter().filter(|(_, id)| is_foreign(*id));
-        let id_of = |id: u64| if id == NOT_UPGRADED_TAG { self.founding.default_id } else { id };
+        let id_of = |id: u64| if id == NOT_UPGRADED_TAG { self.bootstrap.default_id } else { id };
         self.foreign.extend(seen.map(|(node, id)| (node - 1, (id_of(id), now_ns))));
         self.foreign.retain(|_, (_, seen_ns)| now_ns - *seen_ns < FOREIGN_NS_MAX);
         let message = self.foreign.values().next().map(|(other, _)| {
@@ -135,9 +137,9 @@ impl Reconciler {
         let added = || self.foreign.range(view.map().distribution().broker_count()..).map(|(_, (id, _))| *id);
         let conflict =
             added().find(|id| added().filter(|other| other == id).count() >= CONFLICT_BROKER_COUNT);
-        let is_new = self.founded_ns.is_some_and(|ns| now_ns - ns < CONFLICT_NS_MAX);
+        let is_new = self.bootstrapped_ns.is_some_and(|ns| now_ns - ns < CONFLICT_NS_MAX);
         if let Some(cluster_id) = conflict.filter(|_| is_new && view.catalog().change() == 0) {
-            self.store_founding(FoundingRecord { conflict, ..self.founding.record.clone() }, environment)?;
+            self.store_bootstrap(BootstrapRecord { conflict, ..self.bootstrap.record.clone() }, environment)?;
             environment.stop(conflict_message(cluster_id));
         }
         Ok(())

@@ -7,8 +7,8 @@
 //! Invariant: a change is durable in the data directory before the broker acts on it. Every step can be repeated, and
 //! the catalog is learned again after a restart, so the next process finishes what a crash interrupts.
 
+mod bootstrap;
 mod deletion;
-mod founding;
 mod identity;
 mod registration;
 
@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError, channel};
 use std::time::Duration;
 
-use tidemill_cluster::founding::{Candidacy, FOUNDING_GRACE_NS, FoundingRecord};
+use tidemill_cluster::bootstrap::{BootstrapRecord, CANDIDATE_GRACE_NS, Candidacy};
 use tidemill_cluster::{ClusterView, PartitionMap, ReplicaPlacement, SHARD_PARTITION_COUNT_MAX, Topic};
 use tidemill_core::exit::Fatal;
 use tidemill_core::ids::Term;
@@ -28,7 +28,7 @@ use tidemill_partition::{ConsensusSettings, PartitionSettings};
 use tidemill_raft::generation_of;
 
 use crate::{OpenedLog, ShardOrder};
-pub use founding::Founding;
+pub use bootstrap::Bootstrap;
 pub use identity::{Membership, conflict_message};
 
 /// The time between two checks for brokers of other clusters.
@@ -45,8 +45,8 @@ pub trait Environment {
     fn stop(&mut self, reason: String);
     /// Durably and atomically records the cluster of a former candidate.
     fn save_membership(&mut self, membership: &Membership) -> Result<(), String>;
-    /// Durably records the directory's part in founding.
-    fn save_founding(&mut self, record: &FoundingRecord) -> Result<(), String>;
+    /// Durably records the facts that the broker needs before it has the catalog.
+    fn save_bootstrap(&mut self, record: &BootstrapRecord) -> Result<(), String>;
     /// Durably records the formats in use, after which earlier releases refuse the data directory.
     fn save_level(&mut self, level: Level) -> Result<(), String>;
     /// Durably records the brokers and the placement of partitions.
@@ -75,7 +75,7 @@ pub struct ReplicaSpec {
     pub shard: usize,
     /// Distinguishes the replica's I/O tokens from the others of its shard.
     pub tenant: u8,
-    /// Its founders and members, with default timeouts and without a random seed.
+    /// Its initial members and members, with default timeouts and without a random seed.
     pub consensus: ConsensusSettings,
     /// Its topic and the agreed formats, with defaults for everything else.
     pub engine: EngineConfig,
@@ -95,13 +95,13 @@ pub enum Progress {
 /// The state of one broker process.
 pub struct Reconciler {
     view: Arc<ClusterView>,
-    founding: Founding,
+    bootstrap: Bootstrap,
     /// Present until the directory belongs to a cluster.
     candidacy: Option<Candidacy>,
     foreign: identity::ForeignBrokers,
     started_ns: Option<u64>,
-    /// When this process founded the cluster.
-    founded_ns: Option<u64>,
+    /// When this process bootstrapped the cluster.
+    bootstrapped_ns: Option<u64>,
     /// When a metadata command may be sent again.
     next_put_ns: u64,
     /// Whether the catalog was confirmed at the start of the last step.
@@ -147,18 +147,18 @@ pub fn obsolete_partitions(map: &PartitionMap) -> Vec<u32> {
 impl Reconciler {
     /// Call this before the shards start, with a view that contains exactly what the data directory stores. Returns the
     /// replicas that the caller must open as part of its startup; those without files before the first step.
-    pub fn start(view: Arc<ClusterView>, founding: Founding) -> (Self, Vec<ReplicaSpec>) {
+    pub fn start(view: Arc<ClusterView>, bootstrap: Bootstrap) -> (Self, Vec<ReplicaSpec>) {
         let map = view.map();
         let tenants: Vec<Vec<u32>> = (0..map.shard_count()).map(|shard| map.held_by_shard(shard)).collect();
-        let open = tenants.iter().flatten().copied().filter(|it| founding.may_open(&view, *it)).collect();
-        view.topic_directory().set_complete(!founding.has_peers);
+        let open = tenants.iter().flatten().copied().filter(|it| bootstrap.may_open(&view, *it)).collect();
+        view.topic_directory().set_complete(!bootstrap.has_peers);
         let mut reconciler = Self {
             view: view.clone(),
-            candidacy: identity::start_candidacy(&view, &founding),
-            founding,
+            candidacy: identity::start_candidacy(&view, &bootstrap),
+            bootstrap,
             foreign: BTreeMap::new(),
             started_ns: None,
-            founded_ns: None,
+            bootstrapped_ns: None,
             next_put_ns: 0,
             is_confirmed: false,
             metadata_revision: 0,
@@ -171,11 +171,11 @@ impl Reconciler {
             tenants,
             has_changed_replicas: false,
         };
-        view.settings().set_overrides(reconciler.founding.record.overrides.clone());
+        view.settings().set_overrides(reconciler.bootstrap.record.overrides.clone());
         reconciler.publish_lineage();
         reconciler.publish_topics(reconciler.topics.len());
         let replicas = reconciler.open.iter().map(|it| reconciler.spec(*it)).collect();
-        reconciler.founding.existing.extend(&reconciler.open);
+        reconciler.bootstrap.existing.extend(&reconciler.open);
         (reconciler, replicas)
     }
 
@@ -192,7 +192,7 @@ impl Reconciler {
         if !self.opening.is_empty() {
             return Ok(Progress::Waiting);
         }
-        // Read in this order, the placement and the metadata are at least as recent as the topics, whose founders they
+        // Read in this order, the placement and the metadata are at least as recent as the topics, whose initial members they
         // determine.
         let catalog = self.view.catalog();
         self.is_confirmed = catalog.is_confirmed();
@@ -222,17 +222,17 @@ impl Reconciler {
         if self.published_count < self.topics.len() {
             self.publish_topics(self.topics.len());
         }
-        // All replicas have files now, so a claim must not let them be founded again.
+        // All replicas have files now, so a claim must not let them be bootstrapped again.
         let next = topics.get(self.topics.len());
         let last_stored = self.topics.last().map_or(1, |range| range.first_partition);
-        let claim = self.founding.record.claim.filter(|it| it.first_partition > last_stored);
+        let claim = self.bootstrap.record.claim.filter(|it| it.first_partition > last_stored);
         self.store_claim(claim, environment)?;
         let Some(next) = next else {
             if self.is_confirmed || self.has_leader_without_broadcasts() {
                 self.view.topic_directory().set_complete(true);
             }
             // A broker with peers checks again after `WATCH_INTERVAL` anyway.
-            let is_registered = self.register(&metadata, environment)? || self.founding.has_peers;
+            let is_registered = self.register(&metadata, environment)? || self.bootstrap.has_peers;
             return Ok(if is_registered && self.deleting.is_empty() {
                 Progress::Idle
             } else {
@@ -253,7 +253,7 @@ impl Reconciler {
 
     /// Blocks after [`Progress::Idle`] until there may be more to do. Returns `false` if the broker stops instead.
     pub fn wait(&self) -> bool {
-        let time = if self.founding.has_peers { WATCH_INTERVAL } else { Duration::MAX };
+        let time = if self.bootstrap.has_peers { WATCH_INTERVAL } else { Duration::MAX };
         self.view.catalog().wait_for_change(
             (&self.topics, &self.placement, (self.is_confirmed, self.metadata_revision)),
             time,
@@ -318,15 +318,17 @@ impl Reconciler {
             }
         }
         for &partition in &wanted {
-            if !self.open.contains(&partition) && self.founding.may_open(&view, partition) {
+            if !self.open.contains(&partition) && self.bootstrap.may_open(&view, partition) {
                 self.has_changed_replicas = true;
                 map.hold(partition, true);
                 self.start_opening(partition, environment)?;
             }
         }
-        let lost = Vec::from_iter(wanted.iter().copied().filter(|it| self.founding.is_lost(&view, *it)));
+        let lost = Vec::from_iter(wanted.iter().copied().filter(|it| self.bootstrap.is_lost(&view, *it)));
         // The catalog may still show that they have gained replicas.
-        if self.is_confirmed || !self.founding.has_peers || self.elapsed_ns(environment) >= FOUNDING_GRACE_NS
+        if self.is_confirmed
+            || !self.bootstrap.has_peers
+            || self.elapsed_ns(environment) >= CANDIDATE_GRACE_NS
         {
             self.report_lost(&lost);
         }
@@ -363,7 +365,7 @@ impl Reconciler {
             partition,
             shard,
             tenant: tenant.and_then(|it| u8::try_from(it).ok()).expect("partitions per shard are bounded"),
-            consensus: self.founding.consensus(&self.view, partition),
+            consensus: self.bootstrap.consensus(&self.view, partition),
             engine: engine_config(&self.view, partition),
         }
     }
@@ -379,7 +381,7 @@ impl Reconciler {
             let OpenedLog { journal, hold } =
                 opened.map_err(|reason| format!("cannot open partition {partition}: {reason}"))?;
             self.open.insert(partition);
-            self.founding.existing.insert(partition);
+            self.bootstrap.existing.insert(partition);
             environment.attach(partition, journal);
             drop(hold);
         }

@@ -1,6 +1,6 @@
 //! Writes this broker's facts to the metadata store, and copies those that it needs at its next start from there.
 
-use tidemill_cluster::founding::{FoundingRecord, storable};
+use tidemill_cluster::bootstrap::{BootstrapRecord, storable};
 use tidemill_cluster::{LINEAGE_ENTRY, Lineage, METADATA_RESEND_INTERVAL, Metadata, Problem, Release};
 use tidemill_core::level::Level;
 
@@ -28,8 +28,8 @@ impl Reconciler {
 
     /// The directory's lineage, unless it is merely the cluster ID.
     fn stored_lineage(&self) -> Option<Lineage> {
-        let unknown = || self.founding.restored.then(|| Lineage::of_log(self.view.cluster_id(), true));
-        self.founding.record.lineage.clone().or_else(unknown)
+        let unknown = || self.bootstrap.restored.then(|| Lineage::of_log(self.view.cluster_id(), true));
+        self.bootstrap.record.lineage.clone().or_else(unknown)
     }
 
     /// The entry of a restored cluster is that of its parent at first.
@@ -40,9 +40,9 @@ impl Reconciler {
 
     pub(super) fn publish_lineage(&self) {
         let (view, lineage) = (&self.view, self.stored_lineage());
-        if view.founded_id() == Some(self.founding.default_id) {
+        if view.member_of() == Some(self.bootstrap.default_id) {
             let is_upgraded = view.level().get() >= Level::RELEASE_0_4;
-            let id = lineage.as_ref().map(|it| it.id).filter(|id| *id != self.founding.default_id);
+            let id = lineage.as_ref().map(|it| it.id).filter(|id| *id != self.bootstrap.default_id);
             view.discovery().set_tag(id.unwrap_or(if is_upgraded { 0 } else { NOT_UPGRADED_TAG }));
         }
         lineage.into_iter().for_each(|it| view.set_lineage(it));
@@ -57,10 +57,10 @@ impl Reconciler {
         if !self.view.catalog().has_metadata() {
             return Ok(());
         }
-        let record = self.founding.record.clone();
+        let record = self.bootstrap.record.clone();
         let (lineage, overrides) =
             (self.committed_lineage(metadata).or(record.lineage), self.view.settings().overrides());
-        self.store_founding(FoundingRecord { lineage, overrides, ..record }, environment)?;
+        self.store_bootstrap(BootstrapRecord { lineage, overrides, ..record }, environment)?;
         self.publish_lineage();
         let names = Vec::from_iter(self.view.differing_settings()).join(", ");
         let message = format!(
@@ -90,7 +90,7 @@ impl Reconciler {
         let put = |it: Lineage| {
             metadata.put_command(LINEAGE_ENTRY, &serde_json::to_string(&it).expect("plain data"))
         };
-        let settings = || self.view.register_settings(metadata).filter(|_| self.founding.has_peers);
+        let settings = || self.view.register_settings(metadata).filter(|_| self.bootstrap.has_peers);
         match lineage.map(put).or_else(settings) {
             Some(command) => self.put_metadata(command, environment).map(|()| false),
             None => Ok(true),
@@ -100,7 +100,7 @@ impl Reconciler {
     /// Whether the cluster has only the ID of its name, and all members have stored the formats of release 0.4.
     fn needs_random_id(&self) -> bool {
         let view = &self.view;
-        if view.cluster_id() != self.founding.default_id || self.founding.record.lineage.is_some() {
+        if view.cluster_id() != self.bootstrap.default_id || self.bootstrap.record.lineage.is_some() {
             return false;
         }
         let peers = view.peers();

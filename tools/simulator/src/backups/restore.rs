@@ -148,7 +148,7 @@ impl Backups {
 
     /// Does to an empty disk what `tidemill backup restore` does.
     fn restore_host(host: &mut Host, source: (&Store, &Moment), cluster_id: u64) -> Result<(), String> {
-        (host.site.cluster_id, host.site.founding) = (cluster_id, Default::default());
+        (host.site.cluster_id, host.site.bootstrap) = (cluster_id, Default::default());
         host.site.placement.raise_level(tidemill_core::level::Level::LATEST);
         let (map, broker) = (host.site.map(), host.site.number as u32);
         // A full or slow disk would only make the operator repeat the command, or wait.

@@ -4,8 +4,8 @@
 //! with a replica that lacks entries which it had acknowledged, these entries are lost and no broker can notice it. A stale
 //! volume is therefore attached only when the other replicas have stored everything.
 
+use tidemill_cluster::bootstrap::{BootstrapRecord, CANDIDATE_GRACE_NS};
 use tidemill_cluster::{OnlineSetting, Problem};
-use tidemill_cluster::founding::{FOUNDING_GRACE_NS, FoundingRecord};
 use tidemill_core::level::Level;
 use tidemill_shard::ShardOrder;
 
@@ -18,7 +18,7 @@ const FOREIGN_CLUSTER_ID: u64 = 1_000;
 /// Long enough for a leader to step down, and for the others to elect one if they can.
 const SHORT_NS: u64 = 3 * SECOND_NS;
 /// Longer than a broker with an empty disk waits for the initial members, even if it starts late.
-const LONG_NS: u64 = FOUNDING_GRACE_NS + 3 * SECOND_NS;
+const LONG_NS: u64 = CANDIDATE_GRACE_NS + 3 * SECOND_NS;
 /// The time after which no message of a stopped broker is in transit.
 const TRANSIT_NS: u64 = 100 * MS_NS;
 const STOP_ATTEMPT_COUNT_MAX: usize = 30;
@@ -78,7 +78,7 @@ fn wipe_while_others_are_down(operator: &mut Operator<'_>, host: usize) -> Resul
 fn attach_foreign_volume(operator: &mut Operator<'_>, host: usize) -> Result<(), String> {
     operator.world.replace_disk(host);
     let site = &mut operator.world.hosts[host].site;
-    (site.cluster_id, site.founding) = (FOREIGN_CLUSTER_ID, FoundingRecord::of_founder());
+    (site.cluster_id, site.bootstrap) = (FOREIGN_CLUSTER_ID, BootstrapRecord::of_initial_member());
     site.placement.raise_level(Level::LATEST);
     operator.replace_foreign_volume(host)
 }
@@ -151,7 +151,7 @@ fn wipe_majority_without_survivor(operator: &mut Operator<'_>, survivor: usize) 
     switch_off(world, survivor);
     if world.hosts[survivor].site.has_backups {
         operator.wait_until("a report of the empty directories", |it| {
-            wiped.into_iter().any(|host| reports(it.world, host, Problem::Founding))
+            wiped.into_iter().any(|host| reports(it.world, host, Problem::Bootstrap))
         })?;
         operator.expect_refusal(SECOND_NS)?;
         if wiped.into_iter().any(|host| operator.world.is_foreign(host)) {
@@ -196,7 +196,9 @@ fn change_setting(operator: &mut Operator<'_>, host: usize) -> Result<(), String
         operator.override_zone("+05:00")?;
         operator.wait_for_settings(&[0, 1, 2], false)?;
         // Without a quorum, a broker has only its own copy.
-        operator.wait_until("the copy of the override", |it| it.world.hosts[host].site.founding.overrides.contains_key(name))?;
+        operator.wait_until("the copy of the override", |it| {
+            it.world.hosts[host].site.bootstrap.overrides.contains_key(name)
+        })?;
         (0..BROKER_COUNT).for_each(|other| switch_off(operator.world, other));
         operator.world.hosts[host].is_off = false;
         operator.wait_until("the restart", |it| it.world.hosts[host].process.is_some())?;
@@ -223,23 +225,33 @@ fn zone_of(world: &World, host: usize) -> Option<String> {
 
 impl Operator<'_> {
     fn wait_for_settings(&mut self, hosts: &[usize], is_reported: bool) -> Result<(), String> {
-        self.wait_until(if is_reported { "a report of the settings" } else { "equal settings" }, |Self { world, .. }| {
-            let is_running = |host: usize| world.hosts[host].process.as_ref().is_some_and(|it| it.view.catalog().has_metadata());
-            hosts.iter().all(|host| is_running(*host) && reports(world, *host, Problem::Settings) == is_reported)
-        })
+        self.wait_until(
+            if is_reported { "a report of the settings" } else { "equal settings" },
+            |Self { world, .. }| {
+                let is_running = |host: usize| {
+                    world.hosts[host].process.as_ref().is_some_and(|it| it.view.catalog().has_metadata())
+                };
+                hosts
+                    .iter()
+                    .all(|host| is_running(*host) && reports(world, *host, Problem::Settings) == is_reported)
+            },
+        )
     }
 
     /// Repeats the change through random brokers until all of them have it. An empty zone removes the override.
     fn override_zone(&mut self, zone: &str) -> Result<(), String> {
         self.wait_until("the override on all brokers", |Self { world, .. }| {
-            let is_current = |host: usize| world.hosts[host].process.is_some() && zone_of(world, host).unwrap_or_default() == zone;
+            let is_current = |host: usize| {
+                world.hosts[host].process.is_some() && zone_of(world, host).unwrap_or_default() == zone
+            };
             if (0..BROKER_COUNT).all(is_current) {
                 return true;
             }
             let (host, now_ns) = (world.rng.below(BROKER_COUNT), world.now_ns);
             let is_outdated = zone_of(world, host).unwrap_or_default() != zone;
             if let Some(process) = world.hosts[host].process.as_mut().filter(|_| is_outdated) {
-                let command = process.view.catalog().metadata().put_command(&OnlineSetting::TimeZone.entry(), zone);
+                let command =
+                    process.view.catalog().metadata().put_command(&OnlineSetting::TimeZone.entry(), zone);
                 let run = &mut process.shards[process.view.map().shard_of(1)];
                 run.next_ns = run.next_ns.min(now_ns);
                 run.orders.send(ShardOrder::PutMetadata(command)).expect("the shard runs");

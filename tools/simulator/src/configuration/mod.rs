@@ -166,7 +166,7 @@ impl Configuration {
     fn update_members(&mut self, world: &mut World) -> Result<(), String> {
         for host in 0..world.hosts.len() {
             let view = world.hosts[host].process.as_ref().map(|process| Arc::clone(&process.view));
-            let view = view.filter(|view| view.founded_id() == Some(world.cluster_id));
+            let view = view.filter(|view| view.member_of() == Some(world.cluster_id));
             let known = self.members.get(&host).map(|member| &member.broker.view);
             if known.map(Arc::as_ptr) == view.as_ref().map(Arc::as_ptr) {
                 continue;

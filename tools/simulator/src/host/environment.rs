@@ -1,6 +1,6 @@
 //! Drives the broker's reconciler on a simulated machine.
 
-use tidemill_cluster::founding::FoundingRecord;
+use tidemill_cluster::bootstrap::BootstrapRecord;
 use tidemill_cluster::{ReplicaPlacement, Topic};
 use tidemill_core::io::sim::SimDisk;
 use tidemill_core::level::Level;
@@ -87,13 +87,13 @@ impl Environment for Machine<'_> {
 
     fn save_membership(&mut self, membership: &Membership) -> Result<(), String> {
         let Membership { cluster_id, level, joined, record } = membership.clone();
-        (self.site.cluster_id, self.site.joined, self.site.founding) = (cluster_id, joined, record);
+        (self.site.cluster_id, self.site.joined, self.site.bootstrap) = (cluster_id, joined, record);
         self.steps.push((ADOPTED, 0));
         self.save_level(level)
     }
 
-    fn save_founding(&mut self, record: &FoundingRecord) -> Result<(), String> {
-        self.site.founding = record.clone();
+    fn save_bootstrap(&mut self, record: &BootstrapRecord) -> Result<(), String> {
+        self.site.bootstrap = record.clone();
         if let Some(claim) = record.claim {
             self.steps.push(("claim stored", claim.first_partition));
         }

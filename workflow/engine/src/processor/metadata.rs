@@ -3,7 +3,7 @@
 
 use tidemill_core::level::Level;
 use tidemill_record::limits::{METADATA_ENTRY_BYTES_MAX, METADATA_STORE_BYTES_MAX};
-use tidemill_record::value::{MetadataValue, RECOVERY_ENTRY, founders_entry};
+use tidemill_record::value::{MetadataValue, RECOVERY_ENTRY, claims_entry};
 use tidemill_record::{MetadataIntent, RejectionType, ValueType};
 
 use super::cluster_change::{CATALOG_PARTITION, catalog_error};
@@ -37,10 +37,10 @@ fn store(context: &mut Context<'_, '_, '_>, value: MetadataValue<'_>) {
     context.event(-1, ValueType::Metadata, MetadataIntent::Stored, &value);
 }
 
-/// Lets each founder of a new partition range claim its replicas once.
-pub(super) fn invite_founders(context: &mut Context<'_, '_, '_>, first_partition: u32) {
+/// Lets each initial member of a new partition range claim its replicas once.
+pub(super) fn invite_claims(context: &mut Context<'_, '_, '_>, first_partition: u32) {
     if context.level >= Level::RELEASE_0_4 {
-        let (name, revision) = (founders_entry(first_partition), context.state.metadata_revision() + 1);
+        let (name, revision) = (claims_entry(first_partition), context.state.metadata_revision() + 1);
         store(context, MetadataValue { name: &name, revision, content: "invited" });
     }
 }

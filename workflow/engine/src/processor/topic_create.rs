@@ -73,7 +73,7 @@ pub(super) fn allocate(
         );
         context.reject(RejectionType::InvalidState, &reason, body)?;
     }
-    super::metadata::invite_founders(context, first);
+    super::metadata::invite_claims(context, first);
     Ok(first as i32)
 }
 

@@ -5,9 +5,9 @@ use super::record_value;
 /// The entry with the time of the last restore or forced recovery of partition 1, in epoch milliseconds.
 pub const RECOVERY_ENTRY: &str = "recovery";
 
-/// The entry that exists if the founders of a partition range must claim their replicas. Their claims are below it.
-pub fn founders_entry(first_partition: u32) -> String {
-    format!("founders/{first_partition}")
+/// The entry that exists if the initial members of a partition range must claim their replicas. Their claims are below it.
+pub fn claims_entry(first_partition: u32) -> String {
+    format!("claims/{first_partition}")
 }
 
 record_value! {

@@ -75,7 +75,7 @@ pub use message::{
     MessageBatchValue, MessageCorrelationValue, MessageStartEventSubscriptionValue, MessageSubscriptionValue,
     MessageValue, ProcessMessageSubscriptionValue,
 };
-pub use metadata::{MetadataValue, RECOVERY_ENTRY, founders_entry};
+pub use metadata::{MetadataValue, RECOVERY_ENTRY, claims_entry};
 pub use process_instance::{
     ElementKind, ElementTemplate, ProcessEventValue, ProcessInstanceBatchValue, ProcessInstanceCreationValue,
     ProcessInstanceResultValue, ProcessInstanceValue, StartInstruction,

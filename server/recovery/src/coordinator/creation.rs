@@ -13,7 +13,7 @@ use tidemill_core::background;
 use tidemill_core::metrics::Registry;
 use tidemill_shard::reconciler::is_recovered;
 
-use super::BrokerPart;
+use super::Participant;
 use super::messages::{BackupRequest, BackupResponse};
 use super::monitor::Monitor;
 use crate::restore::kept_topic;
@@ -59,8 +59,8 @@ impl From<BackupError> for Refused {
 }
 
 /// Makes backups, one at a time.
-pub struct Maker {
-    pub(super) part: Arc<BrokerPart>,
+pub struct Coordinator {
+    pub(super) part: Arc<Participant>,
     pub(super) view: Arc<ClusterView>,
     /// `None` for a standalone broker.
     rpc: Option<Arc<PeerRpc>>,
@@ -70,7 +70,7 @@ pub struct Maker {
 }
 
 /// Until it is dropped, this broker does nothing else to the store.
-struct Turn(Arc<Maker>);
+struct Turn(Arc<Coordinator>);
 
 impl Drop for Turn {
     fn drop(&mut self) {
@@ -78,7 +78,7 @@ impl Drop for Turn {
     }
 }
 
-impl Brokers for &Maker {
+impl Brokers for &Coordinator {
     fn view(&self) -> &ClusterView {
         &self.view
     }
@@ -101,10 +101,10 @@ impl Brokers for &Maker {
     }
 }
 
-impl Maker {
+impl Coordinator {
     /// `rpc` is `None` for a standalone broker.
     pub fn new(
-        part: Arc<BrokerPart>,
+        part: Arc<Participant>,
         view: Arc<ClusterView>,
         rpc: Option<Arc<PeerRpc>>,
         registry: &Registry,
@@ -218,13 +218,13 @@ impl Maker {
     pub(super) fn try_start(self: &Arc<Self>, id: BackupId) -> Result<(), Refused> {
         let turn = self.turn(format!("creating backup {id}"))?;
         let (begun, told) = sync_channel(1);
-        let maker = Arc::clone(self);
-        let thread = background::spawn("backup-maker", move || {
-            let made = maker.make(id, &begun);
+        let coordinator = Arc::clone(self);
+        let thread = background::spawn("backup-create", move || {
+            let made = coordinator.make(id, &begun);
             drop(turn);
             if let Err(error) = made {
                 if !matches!(error, BackupError::Locked(_) | BackupError::Unusable(_)) {
-                    maker.monitor.note_failure(maker.part.clock.wall().ms(), error.to_string());
+                    coordinator.monitor.note_failure(coordinator.part.clock.wall().ms(), error.to_string());
                 }
                 if matches!(error, BackupError::Locked(_)) {
                     tracing::info!(backup = id.get(), "the backup was not started: {error}");
@@ -234,7 +234,7 @@ impl Maker {
                 // Who asked hears of it, unless it was begun before.
                 let _ = begun.try_send(Err(error.into()));
             }
-            maker.monitor.request_refresh();
+            coordinator.monitor.request_refresh();
         });
         thread.map_err(|error| Refused::Failed(format!("cannot start the backup thread: {error}")))?;
         match told.recv_timeout(BEGIN_TIME_MAX) {

@@ -1,14 +1,14 @@
 //! Decides which cluster an empty data directory belongs to. Until then, its broker is a *candidate* without replicas.
 //!
-//! A candidate joins any existing cluster that it hears of. Otherwise the initial brokers found one in two phases:
+//! A candidate joins any existing cluster that it hears of. Otherwise the initial brokers bootstrap one in two phases:
 //!
 //! 1. Each candidate announces a random token. When it sees enough of them, it stores their hash as its *proposal*.
 //! 2. When all these candidates announce the same proposal, that becomes the cluster ID.
 //!
-//! A broker that has founded the cluster refuses the connections of the others, which tells them the ID. A disk is a founder
-//! if and only if it has stored that ID as a proposal, so a replacement disk never is.
+//! A broker that has bootstrapped the cluster refuses the connections of the others, which tells them the ID. A disk
+//! counts as initial if and only if it has stored that ID as a proposal, so a replacement disk never does.
 //!
-//! A candidate never drops a broker from its proposal without hearing from it, because that broker may have founded the
+//! A candidate never drops a broker from its proposal without hearing from it, because that broker may have bootstrapped the
 //! cluster already.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,25 +20,25 @@ use tidemill_net::limits::{BACK_OFF_NS_MAX, CONNECT_NS_MAX, SILENCE_NS_MAX};
 use crate::{ClusterView, Distribution, Lineage, Release, SettingValues, joined};
 
 /// How long a majority waits for the other initial brokers, any of which may have the data of an existing cluster.
-pub const FOUNDING_GRACE_NS: u64 = 10_000_000_000;
-/// How long a sole founder listens for the brokers of a cluster that has grown from it.
-pub const FOUNDING_LISTEN_NS: u64 = BACK_OFF_NS_MAX + 500_000_000;
+pub const CANDIDATE_GRACE_NS: u64 = 10_000_000_000;
+/// How long a sole initial member listens for the brokers of a cluster that has grown from it.
+pub const CANDIDATE_LISTEN_NS: u64 = BACK_OFF_NS_MAX + 500_000_000;
 /// How long a candidate listens for other clusters before it joins one that only a minority has reported.
 const CHOICE_NS: u64 = 1_000_000_000;
 /// The number of proposals that a candidate remembers.
 const PROPOSAL_COUNT_MAX: usize = 16;
 
 const _: () = assert!(
-    FOUNDING_GRACE_NS > SILENCE_NS_MAX + CONNECT_NS_MAX + BACK_OFF_NS_MAX,
-    "a running broker is heard before a cluster is founded without it"
+    CANDIDATE_GRACE_NS > SILENCE_NS_MAX + CONNECT_NS_MAX + BACK_OFF_NS_MAX,
+    "a running broker is heard before a cluster is bootstrapped without it"
 );
 
 /// The facts about its cluster that a broker needs before it has the catalog.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
-pub struct FoundingRecord {
-    /// Whether the cluster was founded with this directory, by release 0.4 or later.
-    pub is_founder: bool,
+pub struct BootstrapRecord {
+    /// Whether the cluster was bootstrapped with this directory, by release 0.4 or later.
+    pub is_initial: bool,
     /// The ID of an earlier cluster that turned out to expect this broker.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub conflict: Option<u64>,
@@ -56,17 +56,17 @@ pub struct FoundingRecord {
     pub overrides: SettingValues,
 }
 
-impl FoundingRecord {
+impl BootstrapRecord {
     /// The record of a new directory. `random` must differ for each directory.
     pub fn of_candidate(random: u64) -> Self {
         let candidate = Candidate { token: storable(random), ..Candidate::default() };
         Self { candidate: Some(candidate), ..Self::default() }
     }
 
-    /// The record of a directory that has just founded a cluster, and may therefore create its initial replicas.
-    pub fn of_founder() -> Self {
+    /// The record of a directory that has just bootstrapped a cluster, and may therefore create its initial replicas.
+    pub fn of_initial_member() -> Self {
         let claim = Claim { first_partition: 1, token: 0, is_granted: true };
-        Self { is_founder: true, claim: Some(claim), ..Self::default() }
+        Self { is_initial: true, claim: Some(claim), ..Self::default() }
     }
 }
 
@@ -93,10 +93,10 @@ pub struct Candidate {
     proposals: Vec<u64>,
 }
 
-/// What a candidate announces through gossip.
+/// The state that a candidate announces through gossip.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Announcement {
-    /// Its token; 0 if it must not found a cluster.
+    /// Its token; 0 if it must not bootstrap a cluster.
     pub token: u64,
     /// Its last proposal; 0 for none.
     pub proposal: u64,
@@ -110,7 +110,7 @@ pub enum Decision {
     /// Store this state, and then announce it.
     Propose(Candidate),
     /// Create the initial replicas of the cluster with this ID.
-    Found(u64),
+    Bootstrap(u64),
     /// Join the existing cluster with this ID.
     Join(u64),
 }
@@ -135,9 +135,9 @@ pub struct Candidacy {
     broker: u32,
     initial: Distribution,
     /// The ID that follows from the cluster's name. Candidates connect with it, and so do the clusters that releases up to
-    /// 0.3 have founded.
+    /// 0.3 have bootstrapped.
     default_id: u64,
-    /// Why this broker must not found a cluster.
+    /// Why this broker must not bootstrap a cluster.
     refusal: Option<String>,
     /// The cluster ID of each broker (from 0) that has refused a connection.
     refused_by: BTreeMap<u32, u64>,
@@ -147,7 +147,10 @@ pub struct Candidacy {
 impl Candidacy {
     /// Starts without knowledge of any other broker. With a `refusal`, the broker can only join a cluster.
     pub fn new(broker: u32, initial: Distribution, default_id: u64, refusal: Option<String>) -> Self {
-        assert!(refusal.is_some() || broker < initial.broker_count(), "only initial brokers found a cluster");
+        assert!(
+            refusal.is_some() || broker < initial.broker_count(),
+            "only initial brokers bootstrap a cluster"
+        );
         Self { broker, initial, default_id, refusal, refused_by: BTreeMap::new(), first_heard_ns: None }
     }
 
@@ -170,7 +173,7 @@ impl Candidacy {
         elapsed_ns: u64,
     ) -> Decision {
         if let Some(cluster_id) = self.refused_by.values().find(|id| candidate.proposals.contains(id)) {
-            return Decision::Found(*cluster_id);
+            return Decision::Bootstrap(*cluster_id);
         }
         let members = peers.iter().filter(|(_, announcement)| announcement.is_none());
         let mut clusters: BTreeMap<u32, u64> =
@@ -220,9 +223,9 @@ impl Candidacy {
         let missing: Vec<u32> = (0..count).filter(|broker| !brokers.contains(broker)).collect();
         let is_silent = |broker: &u32| *broker != self.broker && !peers.contains_key(broker);
         let may_proceed = if missing.is_empty() {
-            count > 1 || elapsed_ns >= FOUNDING_LISTEN_NS
+            count > 1 || elapsed_ns >= CANDIDATE_LISTEN_NS
         } else {
-            elapsed_ns >= FOUNDING_GRACE_NS
+            elapsed_ns >= CANDIDATE_GRACE_NS
                 && self.is_quorum(&brokers)
                 && !candidate.brokers.iter().any(is_silent)
         };
@@ -244,7 +247,7 @@ impl Candidacy {
             Some((broker, _)) => {
                 Decision::Wait(format!("broker {broker} does not see the same initial brokers"))
             }
-            None => Decision::Found(proposal),
+            None => Decision::Bootstrap(proposal),
         }
     }
 

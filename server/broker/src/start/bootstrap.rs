@@ -1,16 +1,16 @@
-//! What a broker checks before it founds a cluster or a partition.
+//! The checks of a broker before it bootstraps a cluster or a partition.
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
-use tidemill_cluster::founding::FOUNDING_LISTEN_NS;
+use tidemill_cluster::bootstrap::CANDIDATE_LISTEN_NS;
 use tidemill_cluster::{ClusterView, cluster_id_of};
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::time::Clock;
 use tidemill_core::{background, signal};
 use tidemill_directory::DataDirectory;
-use tidemill_shard::reconciler::{Founding, conflict_message};
+use tidemill_shard::reconciler::{Bootstrap, conflict_message};
 
 use crate::config::Config;
 
@@ -23,7 +23,7 @@ pub(super) fn random() -> u64 {
     RandomState::new().hash_one(std::process::id())
 }
 
-/// Why no cluster may be founded: the backup store shows that one existed, whose disks may have been lost.
+/// Why no cluster may be bootstrapped: the backup store shows that one existed, whose disks may have been lost.
 fn refusal(config: &Config) -> Option<String> {
     let settings = config.backup.clone()?;
     let (location, (sender, receiver)) = (settings.location.clone(), sync_channel(1));
@@ -34,7 +34,7 @@ fn refusal(config: &Config) -> Option<String> {
     let (cluster_id, backup) =
         clusters.into_iter().map(|(it, backup)| (it.id, backup)).max_by_key(|it| it.1)?;
     Some(format!(
-        "the backup store {location} belongs to cluster {cluster_id:016x} (backup {backup}), so no new cluster is founded; \
+        "the backup store {location} belongs to cluster {cluster_id:016x} (backup {backup}), so no new cluster is bootstrapped; \
          bring back that cluster's data directory, run `tidemill backup restore`, or choose another --backup-store"
     ))
 }
@@ -51,9 +51,9 @@ pub(super) fn check_new_standalone(config: &Config) -> Result<(), Fatal> {
 }
 
 /// Examines a data directory before any replica is opened.
-pub(super) fn examine(config: &Config, directory: &DataDirectory) -> Result<Founding, Fatal> {
+pub(super) fn examine(config: &Config, directory: &DataDirectory) -> Result<Bootstrap, Fatal> {
     let (identity, has_peers) = (directory.identity(), directory.has_peers());
-    let record = identity.founding.clone().unwrap_or_default();
+    let record = identity.bootstrap.clone().unwrap_or_default();
     if let Some(cluster_id) = record.conflict {
         return Err(Fatal::new(ExitCode::DataDirectory, conflict_message(cluster_id)));
     }
@@ -65,7 +65,7 @@ pub(super) fn examine(config: &Config, directory: &DataDirectory) -> Result<Foun
     };
     let entries = std::fs::read_dir(directory.path().join("partitions")).into_iter().flatten().flatten();
     let partitions = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    Ok(Founding {
+    Ok(Bootstrap {
         refusal: (identity.is_candidate() && !identity.joined).then(|| refusal(config)).flatten(),
         record,
         joined: identity.joined,
@@ -78,12 +78,12 @@ pub(super) fn examine(config: &Config, directory: &DataDirectory) -> Result<Foun
 }
 
 /// A new single broker listens for an existing cluster first. Its clients expect it to serve them once its ports are open.
-pub(super) fn wait_for_sole_founder(directory: &DataDirectory, view: &ClusterView, clock: &Clock) {
+pub(super) fn wait_for_sole_member(directory: &DataDirectory, view: &ClusterView, clock: &Clock) {
     let identity = directory.identity();
     if !identity.is_candidate() || identity.cluster_size > 1 || identity.joined {
         return;
     }
-    let deadline_ns = clock.monotonic_ns() + 2 * FOUNDING_LISTEN_NS;
+    let deadline_ns = clock.monotonic_ns() + 2 * CANDIDATE_LISTEN_NS;
     let is_serving = || view.live_leaders().len() == view.map().partitions().count();
     while !is_serving() && clock.monotonic_ns() < deadline_ns && signal::received().is_none() {
         std::thread::sleep(POLL_INTERVAL);

@@ -1,27 +1,27 @@
-//! Decides whether a replica without files founds its group, or must wait until a leader adds it.
+//! Decides whether a replica without files bootstraps its group, or must wait until a leader adds it.
 //!
-//! A broker's replicas of a partition range are founded once, by one disk. For the initial range, that is the disk with
-//! which the cluster was founded. For a later range, it is the disk whose claim the metadata store has committed. No replica
-//! has to ask another one, so a majority of them can start the partition.
+//! A broker's replicas of a partition range are bootstrapped once, by one disk. For the initial range, that is the disk
+//! with which the cluster was bootstrapped. For a later range, it is the disk whose claim the metadata store has
+//! committed. No replica has to ask another one, so a majority of them can start the partition.
 //!
 //! Until a cluster uses the formats of release 0.4, replicas ask each other instead (`EmptyReplica::Asks`).
 
 use std::collections::BTreeSet;
 
-use tidemill_cluster::founding::{Claim, FoundingRecord, storable};
+use tidemill_cluster::bootstrap::{BootstrapRecord, Claim, storable};
 use tidemill_cluster::{ClusterView, Metadata, Problem, Release, Topic, joined};
 use tidemill_core::level::Level;
 use tidemill_partition::{ConsensusSettings, EmptyReplica};
 use tidemill_raft::NodeId;
-use tidemill_record::value::{RECOVERY_ENTRY, founders_entry};
+use tidemill_record::value::{RECOVERY_ENTRY, claims_entry};
 
 use super::{Environment, Reconciler};
 
-/// The history of a data directory, as far as it matters for founding.
+/// The history of a data directory, as far as it matters for bootstrapping.
 #[derive(Clone, Debug, Default)]
-pub struct Founding {
+pub struct Bootstrap {
     /// The record in the directory.
-    pub record: FoundingRecord,
+    pub record: BootstrapRecord,
     /// The directory was created for a cluster that already existed.
     pub joined: bool,
     /// The directory was created by a restore.
@@ -32,11 +32,11 @@ pub struct Founding {
     pub has_peers: bool,
     /// The cluster ID that follows from the cluster's name.
     pub default_id: u64,
-    /// Why a candidate must not found a cluster, although it was not started with `--join`.
+    /// Why a candidate must not bootstrap a cluster, although it was not started with `--join`.
     pub refusal: Option<String>,
 }
 
-impl Founding {
+impl Bootstrap {
     fn if_empty(&self, view: &ClusterView, partition: u32) -> EmptyReplica {
         let catalog = view.catalog();
         let is_initial = partition <= view.map().distribution().partition_count();
@@ -71,8 +71,8 @@ impl Founding {
             && (self.if_empty(view, partition) != EmptyReplica::Asks || self.may_ask(view, partition))
     }
 
-    /// A sole founder has nobody to ask. With an empty directory, it therefore waits until it has either stored the changes
-    /// of the cluster, or heard of a majority of the initial brokers and of no change.
+    /// A sole initial member has nobody to ask. With an empty directory, it therefore waits until it has either stored
+    /// the changes of the cluster, or heard of a majority of the initial brokers and of no change.
     fn may_ask(&self, view: &ClusterView, partition: u32) -> bool {
         let (map, initial) = (view.map(), view.map().distribution());
         let is_sole_founder =
@@ -87,7 +87,7 @@ impl Founding {
             && !peers.iter().any(|peer| Release::of(&peer.member).has_changes)
     }
 
-    /// The founders and members that a replica opens with. The caller sets the random seed and the timeouts.
+    /// The initial members and members that a replica opens with. The caller sets the random seed and the timeouts.
     pub fn consensus(&self, view: &ClusterView, partition: u32) -> ConsensusSettings {
         let node = |broker: u32| NodeId::new(u64::from(broker) + 1);
         let map = view.map();
@@ -97,8 +97,8 @@ impl Founding {
             if_empty: self.if_empty(view, partition),
             ..ConsensusSettings::new(node(view.node() - 1), &founders, 0)
         };
-        // Only the initial partitions are opened without the catalog. A broker that has joined is still a founder of later
-        // ones.
+        // Only the initial partitions are opened without the catalog. A broker that has joined is still an initial member
+        // of later ones.
         let may_have_moved = self.joined && partition <= map.distribution().partition_count();
         let has_moved = may_have_moved || map.placement().has_moved(partition);
         if has_moved { settings.moved_to(&members) } else { settings }
@@ -106,14 +106,14 @@ impl Founding {
 }
 
 impl Reconciler {
-    pub(super) fn store_founding(
+    pub(super) fn store_bootstrap(
         &mut self,
-        record: FoundingRecord,
+        record: BootstrapRecord,
         environment: &mut impl Environment,
     ) -> Result<(), String> {
-        if record != self.founding.record {
-            environment.save_founding(&record)?;
-            self.founding.record = record;
+        if record != self.bootstrap.record {
+            environment.save_bootstrap(&record)?;
+            self.bootstrap.record = record;
         }
         Ok(())
     }
@@ -123,7 +123,7 @@ impl Reconciler {
         claim: Option<Claim>,
         environment: &mut impl Environment,
     ) -> Result<(), String> {
-        self.store_founding(FoundingRecord { claim, ..self.founding.record.clone() }, environment)
+        self.store_bootstrap(BootstrapRecord { claim, ..self.bootstrap.record.clone() }, environment)
     }
 
     /// Claims this broker's replicas of a new range. Returns `false` until it is known whether the claim was granted.
@@ -134,13 +134,13 @@ impl Reconciler {
         environment: &mut impl Environment,
     ) -> Result<bool, String> {
         let (first_partition, broker) = (range.first_partition, self.view.node() - 1);
-        let invitation = founders_entry(first_partition);
+        let invitation = claims_entry(first_partition);
         let is_founder = |it: u32| self.placement.founders(it, range.replication_factor).contains(&broker);
         if range.is_deleted() || metadata.get(&invitation).is_none() || !range.range().any(is_founder) {
             return Ok(true);
         }
         let name = format!("{invitation}/{broker}");
-        let own = self.founding.record.claim.filter(|claim| claim.first_partition == first_partition);
+        let own = self.bootstrap.record.claim.filter(|claim| claim.first_partition == first_partition);
         if let Some(token) = metadata.get(&name) {
             let granted = own.filter(|claim| claim.token.to_string() == token);
             self.next_put_ns = 0;

@@ -43,7 +43,7 @@ struct Upload {
 }
 
 /// This broker's part in backups.
-pub struct BrokerPart {
+pub struct Participant {
     /// `None`: this broker has no store.
     pub(super) settings: Option<StoreSettings>,
     shards: Vec<OrderSender>,
@@ -58,7 +58,7 @@ pub struct BrokerPart {
     upload: Mutex<Option<Arc<Upload>>>,
 }
 
-impl BrokerPart {
+impl Participant {
     /// # Errors
     /// File I/O cannot be initialized.
     pub fn new(

@@ -9,7 +9,7 @@ const STEP_NS: u64 = 100_000_000;
 
 enum Disk {
     Candidate(Candidate),
-    Member { cluster_id: u64, is_founder: bool },
+    Member { cluster_id: u64, is_initial: bool },
 }
 
 struct Process {
@@ -23,7 +23,7 @@ struct World {
     disks: Vec<Disk>,
     processes: Vec<Option<Process>>,
     random: SimRandom,
-    /// Each cluster ID and broker with which a disk has become a founder.
+    /// Each cluster ID and broker with which a disk has become an initial member.
     founders: BTreeSet<(u64, usize)>,
 }
 
@@ -40,7 +40,7 @@ impl World {
     }
 
     fn wipe(&mut self, broker: usize) {
-        let record = FoundingRecord::of_candidate(self.random.below(u64::MAX));
+        let record = BootstrapRecord::of_candidate(self.random.below(u64::MAX));
         (self.disks[broker], self.processes[broker]) = (Disk::Candidate(record.candidate.unwrap()), None);
     }
 
@@ -70,10 +70,13 @@ impl World {
         self.disks[broker] = match process.candidacy.decide(candidate, &process.peers, process.elapsed_ns) {
             Decision::Wait(_) => return,
             Decision::Propose(candidate) => Disk::Candidate(candidate),
-            Decision::Join(cluster_id) => Disk::Member { cluster_id, is_founder: false },
-            Decision::Found(cluster_id) => {
-                assert!(self.founders.insert((cluster_id, broker)), "a second disk of {broker} is a founder");
-                Disk::Member { cluster_id, is_founder: true }
+            Decision::Join(cluster_id) => Disk::Member { cluster_id, is_initial: false },
+            Decision::Bootstrap(cluster_id) => {
+                assert!(
+                    self.founders.insert((cluster_id, broker)),
+                    "a second disk of {broker} is an initial member"
+                );
+                Disk::Member { cluster_id, is_initial: true }
             }
         };
     }
@@ -89,7 +92,7 @@ impl World {
     fn member(&self, broker: usize) -> Option<(u64, bool)> {
         match self.disks[broker] {
             Disk::Candidate(_) => None,
-            Disk::Member { cluster_id, is_founder } => Some((cluster_id, is_founder)),
+            Disk::Member { cluster_id, is_initial } => Some((cluster_id, is_initial)),
         }
     }
 }
@@ -112,7 +115,7 @@ fn restarts_and_outdated_gossip_never_found_two_clusters() {
             }
         }
         let all = Vec::from_iter(0..count as usize);
-        world.run(&all, 2 * FOUNDING_GRACE_NS);
+        world.run(&all, 2 * CANDIDATE_GRACE_NS);
         if !loses_disks {
             let members = Vec::from_iter(all.iter().map(|broker| world.member(*broker).expect("a member")));
             assert!(members.iter().all(|(id, _)| *id == members[0].0), "seed {seed}: {members:?}");
@@ -120,7 +123,7 @@ fn restarts_and_outdated_gossip_never_found_two_clusters() {
             majority_count += u32::from(world.founders.len() < all.len());
         }
     }
-    assert!(majority_count > 20, "only {majority_count} clusters were founded without a broker");
+    assert!(majority_count > 20, "only {majority_count} clusters were bootstrapped without a broker");
 }
 
 #[test]
@@ -138,7 +141,7 @@ fn empty_disks_join_a_single_survivor() {
 fn any_majority_founds_a_cluster_after_the_grace_period_if_all_partitions_can_start() {
     for (factor, is_founded) in [(3, true), (2, false), (1, false)] {
         let mut world = World::new(3, factor, 1);
-        world.run(&[0, 2], FOUNDING_GRACE_NS - STEP_NS);
+        world.run(&[0, 2], CANDIDATE_GRACE_NS - STEP_NS);
         assert_eq!(world.member(0), None);
         world.run(&[0, 2], 4 * STEP_NS);
         assert_eq!(world.member(0).is_some(), is_founded, "factor {factor}");
@@ -149,7 +152,7 @@ fn any_majority_founds_a_cluster_after_the_grace_period_if_all_partitions_can_st
 
 #[test]
 fn a_leftover_volume_does_not_attract_an_empty_disk() {
-    let candidate = FoundingRecord::of_candidate(9).candidate.unwrap();
+    let candidate = BootstrapRecord::of_candidate(9).candidate.unwrap();
     let mut candidacy = Candidacy::new(0, Distribution::new(5, 1, 3).unwrap(), DEFAULT_ID, None);
     let peers = BTreeMap::from([(4, None)]);
     assert!(matches!(candidacy.decide(&candidate, &peers, 0), Decision::Wait(_)));
