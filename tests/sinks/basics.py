@@ -92,7 +92,11 @@ def configured():
         for name in ("out", "now", "recent"):
             wait_until_exported(broker, name, 1)
         check_documents(out.read(), expected_documents(broker.records()))
-        check_documents(Directory(directory / "now").read(), expected_documents(it for it in broker.records() if it["position"] > position))
+        # The records with which the sink is added may precede its start.
+        documents = Directory(directory / "now").read()
+        start = documents[0]["position"]
+        expect(start > position and documents[0]["valueType"] == "METADATA", documents[0])
+        check_documents(documents, expected_documents(it for it in broker.records() if it["position"] >= start))
         expect(len(out.files()) > 5 and all(path.stat().st_size < 9000 for path in out.files()), "the files rotate")
         expect([it["position"] for it in recent.read()] == [it["position"] for it in out.read()[-4:]], "old files are deleted")
         rewritten = tomllib.loads(broker.run("init", "-", "--config", directory / "tidemill.toml").stdout)
