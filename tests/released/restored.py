@@ -1,4 +1,4 @@
-"""Opens the data of a restored broker of release 0.4. It has a bootstrap record, metadata entries and a jump of positions.
+"""Opens the data of a restored broker of release 0.4. It has a lineage, metadata entries and a jump of positions.
 With --record, replaces the archive."""
 
 import json
@@ -28,6 +28,7 @@ def record():
         broker.run("config", "set", RETENTION, 4_000_000_000)
         keys = {topic: create(broker, topic) for topic in ("default", "before")}
         broker.run("backup", "create", 1)
+        parent_id = broker.health()["cluster_id"]
         broker.kill()
         broker.data_dir = broker.directory / "restored"
         broker.run("backup", "restore", 1, *store, "--data-dir", broker.data_dir)
@@ -36,7 +37,7 @@ def record():
         broker.run("sinks", "add", "own", "--type", "file", "--path", "own")
         keys["after"] = create(broker, "after")
         broker.run("backup", "create", 2)
-        expected = {"keys": keys, "cluster_id": broker.health()["cluster_id"]}
+        expected = {"keys": keys, "cluster_id": broker.health()["cluster_id"], "parent_id": parent_id}
         broker.kill()
         (broker.directory / "expected.json").write_text(json.dumps(expected))
         with tarfile.open(HERE / f"{ARCHIVE}.tar.xz", "w:xz") as archive:
@@ -69,6 +70,7 @@ def continues():
         broker.data_dir = broker.directory / "again"
         broker.run("backup", "restore", 2, "--backup-store", f"file://{broker.directory}/backups", "--data-dir", broker.data_dir)
         check(broker, expected["keys"], {"inherited": "paused", "own": "paused"})
+        same(broker.health()["cluster_ancestors"], [expected["cluster_id"], expected["parent_id"]])
 
 
 if __name__ == "__main__":

@@ -218,6 +218,7 @@ def compatibility() -> Iterator[Step]:
     yield suite("compat/failed-over", "released.failed_over", cores=0.3)
     yield suite("compat/grown", "released.grown", cores=0.3)
     yield suite("compat/restored", "released.restored", cores=0.3)
+    yield suite("compat/joined", "released.joined", cores=0.3)
     yield shared("compat/data", "compat/check.py")
     yield shared("compat/stores", "compat/stores.py")
     for release, commit in RELEASES.items():
