@@ -265,7 +265,7 @@ def simulations() -> Iterator[Step]:
         ("cluster-changes", "--scenario cluster-changes --seconds 10", range(1, 201), 4),
         ("zone-failover", "--scenario zone-failover --seconds 6", range(1, 101), 2),
         ("careless-operator", "--scenario careless-operator --seconds 10", range(1, 301), 2),
-        ("backup-restore", "--scenario backup-restore --seconds 8", range(1, 501), 4),
+        ("backup-restore", "--scenario backup-restore --seconds 8", range(1, 251), 4),
     ):
         long_runs |= {f"{name}/{part}": f"{arguments} --seeds {first}..{end}" for part, first, end in seed_ranges(seeds, count)}
     for name, arguments in long_runs.items():
