@@ -1,3 +1,5 @@
+//! Tests of exporters on two brokers that are connected by hand.
+
 use serde_json::json;
 use tidemill_cluster::peer_frames::PeerFrameKind;
 use tidemill_cluster::peer_rpc::PeerRpcPort;

@@ -1,3 +1,5 @@
+//! Tests of the metadata store on a simulated broker.
+
 use tidemill_cluster::{MetadataError, MetadataUpdate};
 use tidemill_record::limits::{METADATA_ENTRY_BYTES_MAX, METADATA_STORE_BYTES_MAX};
 
