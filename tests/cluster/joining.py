@@ -5,12 +5,13 @@
 WORDs select checks by title.
 """
 
+import itertools
 import socket
 import sys
 
-from tests.broker.standby import Site, catch_up, command, documented_clusters
+from tests.broker.standby import Site, catch_up, command, documented_clusters, expect_refusal
 from tests.cluster.metadata import PROCESS, create, wipe
-from tests.harness import DISCONNECTED, Cluster, Suite, eventually, expect, same
+from tests.harness import DISCONNECTED, Cluster, Suite, eventually, expect, free_address, same
 
 suite = Suite("joining")
 
@@ -30,7 +31,8 @@ def assigned():
     with Cluster(5, initial_size=3, partitions=5) as cluster:
         first, joiners = cluster.brokers[0], cluster.brokers[3:]
         strip(joiners[0])
-        strip(joiners[1], "--join")
+        # This one has the configuration of an initial member, except for its node ID.
+        del joiners[1].membership["--node-id"]
         first.run("deploy", PROCESS)
         keys = [create(first) for _ in range(5)]
         cluster.start(joiners)
@@ -148,6 +150,38 @@ def promoted():
         standby.transfer(1, first)
         same([it for it in (key, later) if not first.is_active(it)], [])
         eventually("the ancestry", lambda: first.health()["cluster_ancestors"] == [primary_id], retry_on=DISCONNECTED)
+
+        # A new broker shares the configuration, including --standby-of.
+        added = site.broker(*first.flags, partitions=None)
+        at = added.flags.index("--node-id")
+        added.flags[at : at + 2] = ["--peer-addr", free_address()]
+        added.start()
+        eventually("the admission", lambda: added.request("GET", "/cluster").status == 200, retry_on=DISCONNECTED)
+        same(node_id(added), 3)
+
+
+@suite.check("a promoted single broker that loses its disk is not promoted to the older state again")
+def promoted_alone():
+    with Site() as site:
+        primary = site.primary()
+        primary.run("backup", "create", 1)
+        standby = site.standby("--backup-store", f"{site.store}-dr")
+        catch_up([standby])
+        primary.kill()
+        command([standby], "promote", "--force")
+        create(standby)
+
+        def backup(number):
+            standby.run("backup", "create", number)
+            return standby.get("/backups")["backups"][-1]["beganMs"]
+
+        # The restorable time allows for a second of clock skew.
+        first_ms, numbers = backup(1), itertools.count(2)
+        eventually("a later backup", lambda: backup(next(numbers)) > first_ms + 2000)
+        wipe(standby)
+        standby.start()
+        eventually("the problem", lambda: any("already promoted" in it for it in standby.get("/standby")["problems"]))
+        expect_refusal(command([standby], "promote", check=False), "already promoted")
 
 
 if __name__ == "__main__":

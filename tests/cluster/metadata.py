@@ -8,12 +8,14 @@ WORDs select checks by title.
 import shutil
 import sys
 import tarfile
+import time
 
 from tests.broker.documents import Documents
 from tests.cluster.partitions import MESSAGE_WAIT
 from tests.harness import (
     PASSWORD,
     PROCESSES,
+    UNAVAILABLE,
     Broker,
     Cluster,
     Suite,
@@ -237,7 +239,7 @@ def stores():
         for backup in (1, 2):
             with Broker(partitions=1, flags=backups + documents, start=False) as restored:
                 restore = ["backup", "restore", backup, *backups, "--data-dir", restored.data_dir]
-                restored.fails("The document store belongs to cluster", *restore, *foreign[2:])
+                restored.fails("other-documents belongs to cluster", *restore, *foreign[2:])
                 restored.run(*restore, *documents)
                 restored.start()
                 Documents(restored).has(reference, b"invoice")
@@ -413,7 +415,7 @@ def global_listeners():
         first.kill()
         cluster.start()
         cluster.wait_until_healthy()
-        eventually("the listeners in the topic", lambda: listeners("orders") == ["new"])
+        eventually("the listeners in the topic", lambda: listeners("orders") == ["new"], retry_on=UNAVAILABLE)
         first.run("topic", "create", "later", "--partitions", 2)
         same(listeners("later"), ["new"])
 

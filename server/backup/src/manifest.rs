@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tidemill_cluster::Lineage;
+use tidemill_cluster::{Lineage, SettingValues};
 use tidemill_feel::temporal::LocalDateTime;
 use tidemill_record::TopicStage;
 
@@ -147,6 +147,9 @@ pub struct Begun {
     /// The cluster and its ancestors. Releases up to 0.3 do not record this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lineage: Option<Lineage>,
+    /// The overrides of its settings. A restored broker uses them until it has the catalog.
+    #[serde(default, skip_serializing_if = "SettingValues::is_empty")]
+    pub overrides: SettingValues,
     /// The cluster's name; empty when it has none.
     pub cluster_name: String,
     /// Partitions of the default topic.

@@ -124,6 +124,7 @@ pub fn describe(id: BackupId, nonce: u64, (cut, began_ms): (Cut, i64)) -> Begun 
         covered_ms: Some(began_ms),
         cluster_id: CLUSTER,
         lineage: None,
+        overrides: Default::default(),
         cluster_name: String::new(),
         partition_count: 1,
         replication_factor: 1,

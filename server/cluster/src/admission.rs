@@ -42,10 +42,22 @@ fn hash_of(peer_address: &str) -> u64 {
     twox_hash::XxHash3_64::oneshot(peer_address.as_bytes()).max(1)
 }
 
-/// The inquiry of a broker. It requests a node ID if it has a `peer_address`.
-pub fn inquiry(peer_address: Option<&str>) -> Inquiry {
+/// A request for a node ID.
+#[derive(Clone, Copy, Debug)]
+pub struct NodeIdRequest<'a> {
+    /// The address that the broker advertises.
+    pub peer_address: &'a str,
+    /// Whether the broker replaces broker 0, unless that is running. Releases up to 0.3 read its command line this way.
+    pub defaults_to_first: bool,
+}
+
+/// The inquiry of a broker.
+pub fn inquiry(request: Option<NodeIdRequest<'_>>) -> Inquiry {
     let mut inquiry = Inquiry::default();
-    inquiry[..8].copy_from_slice(&peer_address.map_or(0, hash_of).to_le_bytes());
+    if let Some(NodeIdRequest { peer_address, defaults_to_first }) = request {
+        inquiry[..8].copy_from_slice(&hash_of(peer_address).to_le_bytes());
+        inquiry[8] = defaults_to_first.into();
+    }
     inquiry
 }
 
@@ -64,7 +76,9 @@ impl ClusterView {
         let address = u64::from_le_bytes(*inquiry.first_chunk().expect("an inquiry has 32 bytes"));
         let (map, initial) = (self.map(), self.map().distribution());
         Ok(Admission {
-            node_id: (address != 0).then(|| self.assign_node_id(address, submit)).transpose()?,
+            node_id: (address != 0)
+                .then(|| self.assign_node_id(address, inquiry[8] == 1, submit))
+                .transpose()?,
             cluster_name: cluster_name.to_owned(),
             cluster_size: initial.broker_count(),
             partitions: initial.partition_count(),
@@ -74,27 +88,39 @@ impl ClusterView {
         })
     }
 
-    fn assign_node_id(&self, address: u64, submit: impl FnOnce(Vec<u8>)) -> Result<u32, String> {
+    fn assign_node_id(
+        &self,
+        address: u64,
+        defaults_to_first: bool,
+        submit: impl FnOnce(Vec<u8>),
+    ) -> Result<u32, String> {
         let (catalog, peers) = (self.catalog(), self.peers());
+        let peer = |id: u32| peers.iter().find(|peer| peer.member.node == id + 1);
+        let is_running = |id: u32| {
+            id + 1 == self.node() || peer(id).is_some_and(|it| it.member.state == MemberState::Alive)
+        };
         if let Some(peer) = peers.iter().find(|peer| hash_of(&peer.member.peer_address) == address) {
-            return Ok(peer.member.node - 1);
-        }
-        if !catalog.has_metadata() {
-            return Err("it assigns node IDs only while partition 1 has a leader, and after `tidemill cluster upgrade \
-                        --finish`; or set --node-id"
-                .to_owned());
+            let id = peer.member.node - 1;
+            return match is_running(id) {
+                true => Err(format!("broker {id} is still running with this broker's peer address")),
+                false => Ok(id),
+            };
         }
         let (metadata, placement) = (catalog.metadata(), catalog.placement());
         let mut assigned: BTreeMap<u32, u64> =
             serde_json::from_str(metadata.get(NODE_IDS_ENTRY).unwrap_or("{}"))
                 .map_err(|error| format!("the assigned node IDs are malformed: {error}"))?;
-        let peer = |id: u32| peers.iter().find(|peer| peer.member.node == id + 1);
         // A broker may have moved, and left its address to a new one.
-        let is_running = |id: u32| {
-            id + 1 == self.node() || peer(id).is_some_and(|it| it.member.state == MemberState::Alive)
-        };
         if let Some((id, _)) = assigned.iter().find(|(id, other)| **other == address && !is_running(**id)) {
             return Ok(*id);
+        }
+        if defaults_to_first && !is_running(0) {
+            return Ok(0);
+        }
+        if !catalog.has_metadata() {
+            return Err("it assigns node IDs only while partition 1 has a leader, and after `tidemill cluster upgrade \
+                        --finish`; or set --node-id"
+                .to_owned());
         }
         let is_free = |id: &u32| {
             !placement.has_had(*id) && !is_running(*id) && peer(*id).is_none() && !assigned.contains_key(id)
@@ -133,10 +159,13 @@ mod tests {
             let metadata = Some(Metadata::new(revision, [MetadataValue { revision, ..value }]));
             view.catalog().learn_contents(CatalogContents { metadata, ..CatalogContents::default() });
         };
-        let request =
-            |address| view.admit(&inquiry(Some(address)), "", commit).ok().and_then(|it| it.node_id);
+        let request = |peer_address| {
+            let inquiry = inquiry(Some(NodeIdRequest { peer_address, defaults_to_first: true }));
+            view.admit(&inquiry, "", commit).ok().and_then(|it| it.node_id)
+        };
         assert_eq!([request("wiped:1"), request("a:1"), request("a:1")], [Some(1), None, None]);
         view.catalog().confirm(true);
+        assert_eq!(["joined:1", "joined:1"].map(request), [None, None], "it is running");
         assert_eq!(["a:1", "b:1", "b:1", "a:1"].map(request), [None, None, Some(5), Some(4)]);
         view.set_peers(vec![peer(4, MemberState::Alive, "joined:1"), peer(5, MemberState::Alive, "moved:1")]);
         assert_eq!(["a:1", "a:1"].map(request), [None, Some(6)]);

@@ -11,7 +11,11 @@ use tidemill_cluster::Lineage;
 use crate::{DocumentError, DocumentStore};
 
 impl DocumentStore {
-    fn users(&self) -> Result<Vec<Lineage>, DocumentError> {
+    /// The clusters that have used this store.
+    ///
+    /// # Errors
+    /// The store fails.
+    pub fn users(&self) -> Result<Vec<Lineage>, DocumentError> {
         let mut users: Vec<Lineage> = Vec::new();
         for object in self.objects.list("clusters")? {
             users.extend(self.objects.read(&object.name)?.and_then(|it| serde_json::from_slice(&it).ok()));
@@ -28,7 +32,7 @@ impl DocumentStore {
     ///
     /// # Errors
     /// The store belongs to another cluster, or fails.
-    pub fn claim(&self, lineage: &Lineage) -> Result<(), DocumentError> {
+    pub(crate) fn claim(&self, lineage: &Lineage) -> Result<(), DocumentError> {
         let users = self.users()?;
         if let Some(owner) = lineage.foreign_owner(&users) {
             return Err(DocumentError::Foreign { owner, own: lineage.id });

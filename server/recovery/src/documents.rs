@@ -54,7 +54,15 @@ pub(crate) fn restore(
     import.finish().map_err(failed)
 }
 
-/// Fails if a shared store belongs to a cluster that is unrelated to the restored one.
-pub(crate) fn claim(target: &Location, lineage: &Lineage) -> Result<(), String> {
-    DocumentStore::open(target).and_then(|store| store.claim(lineage)).map_err(|error| error.to_string())
+/// Fails if a shared store belongs to a cluster that is unrelated to the one in the backup. Errors of the store itself are
+/// left to the broker that writes the documents.
+pub(crate) fn check_owner(target: &Location, original: &Lineage) -> Result<(), String> {
+    let users = DocumentStore::open(target).and_then(|store| store.users()).unwrap_or_default();
+    // The restored cluster has no ID yet.
+    match original.child(0, 0, None).foreign_owner(&users) {
+        Some(owner) => Err(format!(
+            "the document store {target} belongs to cluster {owner:016x}; choose another --document-store"
+        )),
+        None => Ok(()),
+    }
 }

@@ -20,7 +20,7 @@ use tidemill_backup::{
 };
 use tidemill_cluster::bootstrap::BootstrapRecord;
 use tidemill_cluster::{
-    ClusterRow, Lineage, PartitionMap, Policy, ReplicaPlacement, Topic, cluster_file, topics_file,
+    ClusterRow, PartitionMap, Policy, ReplicaPlacement, Topic, cluster_file, topics_file,
 };
 use tidemill_core::level::Level;
 use tidemill_directory::{
@@ -247,6 +247,9 @@ impl Restore {
                     .to_owned(),
             );
         }
+        if let Some(target) = self.document_store.as_ref().filter(|_| has_documents) {
+            documents::check_owner(target, &begun.lineage())?;
+        }
         layout(&identity, begun)
     }
 
@@ -264,8 +267,9 @@ impl Restore {
         let token = take_empty(path)?;
         let copy = self.name(&mut identity, (store, &moment), token)?;
         let lineage = begun.lineage().child(identity.cluster_id, begun.id.get(), standby_of);
+        let overrides = begun.overrides.clone();
         identity.bootstrap =
-            Some(BootstrapRecord { lineage: Some(lineage.clone()), ..BootstrapRecord::default() });
+            Some(BootstrapRecord { lineage: Some(lineage), overrides, ..BootstrapRecord::default() });
         if !begun.changes.is_empty() {
             cluster_file::save(path, &placement(begun)?).map_err(told(path))?;
         }
@@ -278,9 +282,8 @@ impl Restore {
         let (with_data, without_data) = self.write(directory, store, &moment, progress)?;
         // One broker restores them for the whole cluster.
         let restores_documents = has_documents && with_data.contains(&1);
-        let documents = restores_documents
-            .then(|| self.write_documents((store, &moment), &lineage, progress))
-            .transpose()?;
+        let documents =
+            restores_documents.then(|| self.write_documents(store, &moment, progress)).transpose()?;
         store_mode(path, HistoryChoice::Full).map_err(told(path))?;
         let marker = path.join(RESTORING);
         fs::remove_file(&marker).map_err(told(&marker))?;
@@ -304,11 +307,10 @@ impl Restore {
 
     fn write_documents(
         &self,
-        (store, moment): (&Store, &Moment),
-        lineage: &Lineage,
+        store: &Store,
+        moment: &Moment,
         progress: &Progress,
     ) -> Result<(u64, Location), String> {
-        self.document_store.iter().try_for_each(|target| documents::claim(target, lineage))?;
         let target =
             self.document_store.clone().map_or_else(|| documents::default_location(&self.data_dir), Ok)?;
         let count = documents::restore((store, moment), &target, progress);

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tidemill_backup::standby::{Layout, Mirror, Promotion, RecoveryPoint, Status, Updater};
-use tidemill_backup::{BackupError, Location, Moment, Progress, Store, time_text};
+use tidemill_backup::{BackupError, Location, Moment, Progress, Store, Stored, time_text};
 use tidemill_core::background::Backoff;
 use tidemill_core::task::{Next, Task};
 use tidemill_core::time::Clock;
@@ -28,6 +28,8 @@ const CHECK_INTERVAL_NS: u64 = 30_000_000_000;
 pub struct StandbySettings {
     /// The primary's backup store.
     pub source: StoreSettings,
+    /// The backup store that the broker uses after the promotion.
+    pub own_store: Option<StoreSettings>,
     /// Why the broker cannot be one of several.
     pub cluster_refusal: Option<String>,
     pub data_dir: PathBuf,
@@ -49,6 +51,8 @@ pub struct Standby {
     failure: Mutex<Option<String>>,
     /// The brokers of the last successful periodic check.
     required_brokers: Mutex<Vec<u32>>,
+    /// The latest time, in epoch ms, to which its own store can restore an earlier promotion from the same source.
+    promoted_ms: Mutex<Option<i64>>,
 }
 
 impl Standby {
@@ -61,6 +65,7 @@ impl Standby {
             progress: Progress::default(),
             failure: Mutex::default(),
             required_brokers: Mutex::default(),
+            promoted_ms: Mutex::default(),
         }
     }
 
@@ -76,7 +81,41 @@ impl Standby {
         status.problems.extend(self.failure.lock().unwrap_or_else(PoisonError::into_inner).clone());
         status.required_brokers =
             self.required_brokers.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let promoted_ms = *self.promoted_ms.lock().unwrap_or_else(PoisonError::into_inner);
+        // After a drill, the running primary soon overtakes the promoted copy.
+        if let Some(time_ms) =
+            promoted_ms.filter(|ms| status.latest().is_none_or(|point| point.time_ms < *ms))
+        {
+            status.problems.push(format!(
+                "this standby was already promoted, and its --backup-store has the newer state of {}; unless other \
+                 brokers of that cluster are intact, run `tidemill backup restore` instead of another promotion",
+                time_text(time_ms)
+            ));
+        }
         status
+    }
+
+    /// Starts the task that searches the broker's own backup store for an earlier promotion, whose disks were lost.
+    ///
+    /// # Errors
+    /// Its thread cannot be started.
+    pub fn watch_own_store(self: &Arc<Self>) -> io::Result<()> {
+        let Some(settings) = self.settings.own_store.clone() else { return Ok(()) };
+        let source = Some(self.settings.source.location.to_string());
+        let read = move || -> Result<Option<i64>, BackupError> {
+            let store = settings.open()?;
+            let promoted =
+                tidemill_backup::clusters(&store)?.into_iter().filter(|(it, _)| it.standby_of == source);
+            let times =
+                promoted.map(|(it, _)| Stored::read(&store, it.log_id).map(|stored| stored.restorable_ms()));
+            Ok(times.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().max())
+        };
+        Task::start_for("standby-store", self, move |standby| {
+            if let Ok(time_ms) = read() {
+                *standby.promoted_ms.lock().unwrap_or_else(PoisonError::into_inner) = time_ms;
+            }
+            Next::After(Duration::from_nanos(CHECK_INTERVAL_NS))
+        })
     }
 
     fn set_failure(&self, failure: Option<String>) {

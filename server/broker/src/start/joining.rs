@@ -1,9 +1,9 @@
 //! Requests the cluster's settings and a node ID from the contact points, before a new data directory is created.
 
-use std::net::ToSocketAddrs;
+use std::net::{TcpListener, ToSocketAddrs};
 use std::time::Duration;
 
-use tidemill_cluster::admission::{Admission, AdmissionResponse, inquiry};
+use tidemill_cluster::admission::{Admission, AdmissionResponse, NodeIdRequest, inquiry};
 use tidemill_cluster::bootstrap::CANDIDATE_GRACE_NS;
 use tidemill_core::background::Backoff;
 use tidemill_core::exit::{ExitCode, Fatal};
@@ -41,8 +41,9 @@ pub(super) fn request_admission(
         settle_peer(&mut cluster, std::iter::empty())
             .map_err(|it| NotAdmitted { reason: it.reason, has_cluster })?;
     }
-    let (inquiry, mut reasons) =
-        (inquiry(needs_node_id.then_some(&cluster.advertised_peer_addr)), Vec::new());
+    let (peer_address, defaults_to_first) = (&cluster.advertised_peer_addr, cluster.cluster_size.is_some());
+    let inquiry = inquiry(needs_node_id.then_some(NodeIdRequest { peer_address, defaults_to_first }));
+    let mut reasons = Vec::new();
     for contact in cluster.other_contact_points() {
         let mut reason = "the name cannot be resolved".to_owned();
         for address in contact.to_socket_addrs().into_iter().flatten() {
@@ -83,7 +84,18 @@ pub(super) fn accept(config: &Config, admission: Admission) -> Result<Wanted, Fa
     ] {
         differs(flag, given.map(|it| it.to_string()), actual.to_string())?;
     }
-    let node_id = given.node_id.or(node_id).unwrap_or(0);
+    let node_id = given
+        .node_id
+        .or(node_id)
+        .ok_or_else(|| Fatal::new(ExitCode::Configuration, "no node ID was assigned; set --node-id"))?;
+    // The node ID belongs to the address, so the directory must not be created with a wrong one.
+    let address = config.cluster.peer_addr;
+    TcpListener::bind(address).map_err(|error| {
+        Fatal::new(
+            ExitCode::Port,
+            format!("cannot listen on {address}: {error}; choose another address with --peer-addr"),
+        )
+    })?;
     config.cluster.peer_tls.iter().try_for_each(|files| files.check(node_id + 1))?;
     tracing::info!(
         broker = node_id,
@@ -109,8 +121,9 @@ pub(super) fn join_if_new(
     supervisor: &Supervisor,
 ) -> Result<Option<Joined>, Fatal> {
     let cluster = &config.cluster;
+    let has_settings = cluster.cluster_size.and(config.partitions).is_some();
     let is_described = match cluster.joins {
-        true => cluster.cluster_size.and(config.partitions).is_some(),
+        true => has_settings && cluster.node_id.is_some(),
         false => cluster.cluster_size.is_some() || cluster.accepts_peers,
     };
     if is_described
@@ -121,8 +134,9 @@ pub(super) fn join_if_new(
     }
     let (tls, clock) = (cluster.peer_tls.as_ref().map(PeerTlsFiles::read).transpose()?, Clock::system());
     let (start_ns, mut backoff) = (clock.monotonic_ns(), Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX));
-    // Releases up to 0.3 started a standalone broker with the other command lines.
-    let (mut must_join, mut logged) = (cluster.joins || cluster.node_id > Some(0), String::new());
+    // Releases up to 0.3 accepted the other command lines, and started broker 0 with them.
+    let (mut must_join, mut logged) =
+        (cluster.joins && !has_settings || cluster.node_id > Some(0), String::new());
     supervisor.status("waiting for a broker at --contact-points");
     loop {
         let NotAdmitted { reason, has_cluster } =
@@ -133,9 +147,9 @@ pub(super) fn join_if_new(
         must_join |= has_cluster;
         let elapsed_ns = clock.monotonic_ns() - start_ns;
         if !must_join && elapsed_ns >= CANDIDATE_GRACE_NS {
-            tracing::warn!(
-                "no contact point has responded, so this broker starts alone; --join makes it wait ({reason})"
-            );
+            let outcome =
+                if cluster.joins { "uses the node ID 0" } else { "starts alone; --join makes it wait" };
+            tracing::warn!("no contact point has responded, so this broker {outcome} ({reason})");
             return Ok(None);
         }
         if reason != logged && elapsed_ns >= RETRY_PAUSE_MAX.as_nanos() as u64 {

@@ -120,6 +120,7 @@ pub(super) fn run_until_promoted(
     // These tasks are not awaited after a signal: they may be waiting for the store, and they tolerate a crash.
     let following =
         Arc::clone(&standby).start_following().map_err(|error| no_thread("standby-follow", &error))?;
+    standby.watch_own_store().map_err(|error| no_thread("standby-store", &error))?;
     let (inquiries, admissions) = watch_contact_points(config, source)?;
     tracing::info!(store = %source.location, http = %config.http_addr, "running as a standby");
     supervisor.ready(&format!("standby of {}", source.location));
@@ -162,6 +163,7 @@ fn settings(config: &Config, source: &StoreSettings) -> StandbySettings {
     let cluster = &config.cluster;
     StandbySettings {
         source: source.clone(),
+        own_store: config.backup.clone(),
         cluster_refusal: config.may_lose.check(true).err().map(|error| error.to_string()),
         data_dir: config.data_dir.clone(),
         node_id: cluster.node_id.unwrap_or(0),
@@ -184,15 +186,18 @@ fn watch_contact_points(
         (cluster.peer_tls.as_ref().map(PeerTlsFiles::read).transpose()?, sync_channel(1));
     let has_contacts = cluster.other_contact_points().next().is_some();
     let task = Task::start("standby-peers", move || {
-        match joining::request_admission(&cluster, tls.as_ref(), false) {
-            Ok(admission)
-                if admission.has_started && admission.lineage.standby_of.as_ref() == Some(&store) =>
-            {
+        let request = |needs_node_id| {
+            let admission = joining::request_admission(&cluster, tls.as_ref(), needs_node_id).ok();
+            admission.filter(|it| it.has_started && it.lineage.standby_of.as_ref() == Some(&store))
+        };
+        // Any other cluster must not assign a node ID to this broker.
+        match request(false).and_then(|it| if cluster.node_id.is_some() { Some(it) } else { request(true) }) {
+            Some(admission) => {
                 let _ = sender.send(admission);
                 Next::Done
             }
-            _ if has_contacts => Next::After(INQUIRY_INTERVAL),
-            _ => Next::Done,
+            None if has_contacts => Next::After(INQUIRY_INTERVAL),
+            None => Next::Done,
         }
     });
     Ok((task.map_err(|error| no_thread("standby-peers", &error))?, has_contacts.then_some(receiver)))

@@ -135,8 +135,11 @@ impl Coordinator {
     /// Standalone brokers of release 0.2 did not record a restore, but their terms show it.
     pub(super) fn lineage(&self) -> Lineage {
         let mut lineage = self.view.lineage().unwrap_or_default();
+        let identity = self.part.directory.identity();
+        let is_recent = identity.bootstrap.as_ref().is_some_and(|it| it.is_initial || it.candidate.is_some());
+        let may_be_unrecorded = identity.cluster_name.is_empty() && !identity.joined && !is_recent;
         lineage.has_unknown_ancestors |=
-            lineage.ancestors.is_empty() && is_recovered(&self.view) != Some(false);
+            may_be_unrecorded && lineage.ancestors.is_empty() && is_recovered(&self.view) != Some(false);
         lineage
     }
 
@@ -346,6 +349,7 @@ impl Coordinator {
             covered_ms: Some(covered_ms),
             cluster_id: self.view.cluster_id(),
             lineage: Some(self.lineage()),
+            overrides: self.view.settings().overrides(),
             cluster_name: identity.cluster_name.clone(),
             partition_count: identity.partitions,
             replication_factor: identity.replication_factor,

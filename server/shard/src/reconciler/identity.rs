@@ -124,10 +124,15 @@ impl Reconciler {
         let id_of = |id: u64| if id == NOT_UPGRADED_TAG { self.bootstrap.default_id } else { id };
         self.foreign.extend(seen.map(|(node, id)| (node - 1, (id_of(id), now_ns))));
         self.foreign.retain(|_, (_, seen_ns)| now_ns - *seen_ns < FOREIGN_NS_MAX);
+        // Other initial settings look like a tag.
+        let hint = match view.cluster_id() == self.bootstrap.default_id {
+            true => ", and check its --cluster-size, --partitions and --replication-factor",
+            false => "",
+        };
         let message = self.foreign.values().next().map(|(other, _)| {
             format!(
                 "this broker belongs to cluster {:016x}, but these brokers belong to another cluster ({other:016x}) and are \
-                 refused: {}; start whichever has the wrong data directory with the right one, or with an empty one",
+                 refused: {}; start whichever has the wrong data directory with the right one, or with an empty one{hint}",
                 view.lineage().map_or(0, |it| it.id),
                 joined(&Vec::from_iter(self.foreign.keys().copied()))
             )

@@ -122,6 +122,7 @@ impl Backups {
             covered_ms: Some(covered_ms),
             cluster_id: world.cluster_id,
             lineage: None,
+            overrides: Default::default(),
             cluster_name: String::new(),
             partition_count: world.swarm.partition_count,
             replication_factor: world.swarm.replication_factor,
