@@ -17,6 +17,7 @@ PROGRAM = ROOT / ".cache" / f"h2spec-{VERSION}" / "h2spec"
 CASE_COUNT = 146
 # Cases that h2spec fails or skips although the server is right, by section and title.
 EXPECTED_FAILURES = {}
+EARLY_RESPONSE = "DATA Frame (length:0, flags:0x01, stream_id:1)"
 
 suite = Suite("http2 conformance")
 
@@ -51,6 +52,10 @@ def conformance():
     with Broker(partitions=1) as broker:
         results = h2spec(broker)
         expect(len(results) == CASE_COUNT, f"h2spec ran {len(results)} cases")
+        # The broker may complete its response before h2spec has sent the invalid frame. It must refuse it in one of two runs.
+        early = [case for case, failure in results.items() if failure and failure.rstrip().endswith(EARLY_RESPONSE)]
+        if early:
+            results |= {case: failure for case, failure in h2spec(broker).items() if case in early}
         failures = {case: failure for case, failure in results.items() if failure and case not in EXPECTED_FAILURES}
         expect(not failures, "\n".join(f"{case}: {failure}" for case, failure in failures.items()))
         expect(broker.is_running(), f"the broker exited:\n{broker.log()}")

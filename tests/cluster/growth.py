@@ -63,7 +63,7 @@ def one_to_five_to_three():
 
         load = Load(cluster, 6, brokers=[first], rate=20)
         load.wait_until_started()
-        first.fails("--cluster-size 1 --partitions 2 --replication-factor 1", "cluster", "change", "--add", 1)
+        first.fails("--join --node-id 1 and --contact-points", "cluster", "change", "--add", 1)
         first.fails("fewer than the replication factor", "cluster", "change", "--replication-factor", 3)
         cluster.start(brokers[1:3])
         grow = documented("grow.md", "cluster change --add 1,2")

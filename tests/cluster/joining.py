@@ -169,7 +169,6 @@ def promoted_alone():
         catch_up([standby])
         primary.kill()
         command([standby], "promote", "--force")
-        create(standby)
 
         def backup(number):
             standby.run("backup", "create", number)

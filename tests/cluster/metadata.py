@@ -129,7 +129,7 @@ def empty_majority():
         wipe(*lost)
         cluster.start(lost)
         wait_for_problems(lost[0], "bootstrap")
-        same(lost[0].health()["cluster_id"], None)
+        same((lost[0].health()["cluster_id"], lost[0].request("GET", "/config").status), (None, 503))
         survivor.run("cluster", "force", "--data-dir", survivor.data_dir, "--lost", "0,1", "--yes")
         survivor.start()
         cluster.wait_until_healthy()

@@ -479,3 +479,23 @@ fn topic(kept: &KeptTopic) -> Topic {
         ..Topic::default()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restore_overwrites_only_its_own_unfinished_files() {
+        let path = std::env::temp_dir().join(format!("tidemill-restore-{}", std::process::id()));
+        fs::create_dir_all(path.join(STANDBY)).unwrap();
+        let token = take_empty(&path).unwrap();
+        fs::write(path.join("partial"), "").unwrap();
+        assert_eq!(take_empty(&path), Ok(token));
+        assert!(!path.join("partial").exists() && path.join(STANDBY).exists());
+
+        fs::rename(path.join(RESTORING), path.join("data")).unwrap();
+        assert!(take_empty(&path).unwrap_err().contains("it contains data"));
+        assert!(path.join("data").exists());
+        fs::remove_dir_all(&path).unwrap();
+    }
+}

@@ -27,6 +27,12 @@ pub fn declare(routes: &mut Routes, settings: &Arc<ClusterSettings>) {
         let settings = Arc::clone(settings);
         move |request: &AdminRequest| -> HttpResult {
             change(&settings, request).map_err(refusal)?;
+            if !settings.has_overrides() {
+                return Err(HttpResponse::error(
+                    503,
+                    "this broker has not received the cluster's settings yet",
+                ));
+            }
             Ok(HttpResponse::json(&settings.report()))
         }
     };

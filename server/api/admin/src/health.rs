@@ -88,11 +88,16 @@ pub fn health(
             .into_iter()
             .map(|(kind, message)| json!({"kind": kind.name(), "message": message}))
             .collect();
-        let is_limited =
-            lacks_disk || lacks_memory || !not_following.is_empty() || !copying.is_empty() || has_problem;
+        let lacks_catalog = needs_catalog && !topology.0.topic_directory().is_complete();
+        let is_limited = lacks_catalog
+            || lacks_disk
+            || lacks_memory
+            || !not_following.is_empty()
+            || !copying.is_empty()
+            || has_problem;
         let (status, mut health) =
             assess(topology.is_healthy(), is_limited, leaderless.len(), partition_count);
-        health.is_ready &= !needs_catalog || topology.0.topic_directory().is_complete();
+        health.is_ready &= !lacks_catalog;
         let loading = loading().into_iter();
         let loading: Vec<_> =
             loading.map(|(partition, percent)| json!({"partition": partition, "percent": percent})).collect();

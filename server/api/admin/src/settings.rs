@@ -49,6 +49,8 @@ impl PeerRequest for SettingsRequest {
 pub struct ClusterSettings {
     /// The settings that the operator has given this broker.
     given: SettingValues,
+    /// Whether the broker has started with an empty data directory, and so without a copy of the overrides.
+    needs_catalog: bool,
     view: Arc<ClusterView>,
     rpc: Option<Arc<PeerRpc>>,
     metadata: MetadataWriter,
@@ -82,16 +84,21 @@ impl ClusterSettings {
     /// # Errors
     /// A thread cannot be started.
     pub fn start(
-        given: SettingValues,
+        (given, needs_catalog): (SettingValues, bool),
         (view, rpc): (Arc<ClusterView>, Option<Arc<PeerRpc>>),
         metadata: MetadataWriter,
     ) -> std::io::Result<Arc<Self>> {
-        let settings = Arc::new(Self { given, view, rpc, metadata });
+        let settings = Arc::new(Self { given, needs_catalog, view, rpc, metadata });
         if let Some(rpc) = &settings.rpc {
             let weak = Arc::downgrade(&settings);
             rpc.serve(1, move |SettingsRequest| Some(weak.upgrade()?.own()))?;
         }
         Ok(settings)
+    }
+
+    /// Whether the broker knows the overrides, at least as of its last stop.
+    pub(crate) fn has_overrides(&self) -> bool {
+        !self.needs_catalog || self.view.topic_directory().is_complete()
     }
 
     /// Stores a value for all brokers. Without one, their flags apply again.

@@ -144,9 +144,12 @@ pub fn open(
     if let Some(rpc) = &rpc {
         backup.serve_peers(rpc).map_err(|error| no_thread("rpc-backup", &error))?;
     }
-    let settings =
-        ClusterSettings::start(config.given.clone(), (view.clone(), rpc.clone()), following.metadata.clone())
-            .map_err(|error| no_thread("settings", &error))?;
+    let settings = ClusterSettings::start(
+        (config.given.clone(), directory.identity().is_candidate()),
+        (view.clone(), rpc.clone()),
+        following.metadata.clone(),
+    )
+    .map_err(|error| no_thread("settings", &error))?;
     let coordinator = Coordinator::new(backup, view.clone(), rpc.clone(), registry);
     if config.backup.is_some() {
         coordinator
