@@ -374,7 +374,8 @@ def recreated_topic():
         same(broker.topics()["orders"], [2])
         broker.run("deploy", PROCESS, "--topic", "orders")
         key = create(broker, "orders")
-        positions = [record["position"] for record in broker.records(str(key), topic="orders")]
+        # The broker's own replica may be a follower.
+        positions = eventually("the records", lambda: [record["position"] for record in broker.records(str(key), topic="orders")])
         expect(key > used[-1][0] and min(positions) > used[-1][1], f"{key} at {positions} after {used}")
         used.append((key, max(positions)))
 
