@@ -31,6 +31,13 @@ CORRECTIONS = [
     ),
     Correction("the new route /config has no data of tenants", "tests/broker/isolation.py", "|/sinks|", "|/sinks|/config|"),
     Correction("the name in /config/{name} has no owner", "tests/broker/isolation.py", "clients console", "clients config console"),
+    Correction(
+        "adding a sink writes METADATA records, and the first two may precede the sink's start",
+        "tests/sinks/basics.py",
+        'for it in broker.records() if it["position"] > position))',
+        'for it in broker.records()\n'
+        '            if it["position"] >= min(position + 3, Directory(directory / "now").read()[0]["position"])))',
+    ),
 ]
 
 
