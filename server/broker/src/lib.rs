@@ -4,7 +4,7 @@
 //! opens the data directory, starts the gateway threads and the shards, and shuts them down again. Each shard runs a
 //! [`tidemill_shard::BrokerShard`], which routes frames between the gateway, its partitions and other brokers.
 //!
-//! This crate has no features of its own.
+//! Backups and standbys are implemented in `tidemill-recovery`, and the routes for operators in `tidemill-admin`.
 
 pub mod config;
 pub mod start;

@@ -111,7 +111,7 @@ impl From<String> for MetadataError {
     }
 }
 
-/// What the driver of a [`MetadataUpdate`] must do next.
+/// The next action for the driver of a [`MetadataUpdate`].
 #[derive(Debug, PartialEq, Eq)]
 pub enum UpdateStep {
     /// Pass this value of a command to the shard that serves partition 1, and then wait.

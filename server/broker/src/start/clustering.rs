@@ -21,6 +21,7 @@ use tidemill_partition::BOOTSTRAP_GRACE_NS;
 use tidemill_shard::wiring::ShardSide;
 use tidemill_shard::{ClusterRequest, PeerRouting, ShardClusterState};
 
+use super::errors::no_peer_port;
 use crate::config::Config;
 
 /// The tenant's byte of peer connections in the tokens of a shard's `Io`; partitions count from 0.
@@ -176,11 +177,6 @@ impl Clustering {
         });
         let peer_listener =
             ListenerThread::start(address, settings, self.tls.clone(), shard_of, handoffs, Some(responder));
-        let peer_listener = peer_listener.map_err(|error| {
-            let reason =
-                format!("cannot listen on {address}: {error}; choose another address with --peer-addr");
-            Fatal::new(ExitCode::Port, reason)
-        })?;
-        Ok(Some(peer_listener))
+        peer_listener.map(Some).map_err(|error| no_peer_port(address, error))
     }
 }

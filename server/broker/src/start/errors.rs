@@ -1,5 +1,8 @@
 //! Errors that several steps of the start share.
 
+use std::fmt::Display;
+use std::net::SocketAddr;
+
 use tidemill_core::exit::{ExitCode, Fatal};
 
 /// A thread cannot be started.
@@ -13,4 +16,17 @@ pub(super) fn no_thread(name: &str, error: &std::io::Error) -> Fatal {
 /// The data directory cannot be used.
 pub(super) fn unusable(reason: impl ToString) -> Fatal {
     Fatal::new(ExitCode::DataDirectory, reason.to_string())
+}
+
+/// The peer port cannot be opened.
+pub(super) fn no_peer_port(address: SocketAddr, error: impl Display) -> Fatal {
+    Fatal::new(
+        ExitCode::Port,
+        format!("cannot listen on {address}: {error}; choose another address with --peer-addr"),
+    )
+}
+
+/// A signal has interrupted the start.
+pub(super) fn interrupted() -> Fatal {
+    Fatal::new(ExitCode::Success, "stopped before startup completed")
 }

@@ -14,14 +14,12 @@ use tidemill_net::PeerTls;
 use tidemill_net::inquiry::inquire;
 
 use super::advertised_address::settle_peer;
+use super::errors::{interrupted, no_peer_port};
 use super::supervisor::Supervisor;
 use crate::config::{ClusterConfig, Config, PeerTlsFiles};
 
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(50);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(1);
-
-/// The settings of a new data directory in a cluster that has admitted this broker.
-pub(super) struct Joined(pub(super) Wanted);
 
 /// Why no contact point has admitted this broker.
 pub(super) struct NotAdmitted {
@@ -90,12 +88,7 @@ pub(super) fn accept(config: &Config, admission: Admission) -> Result<Wanted, Fa
         .ok_or_else(|| Fatal::new(ExitCode::Configuration, "no node ID was assigned; set --node-id"))?;
     // The node ID belongs to the address, so the directory must not be created with a wrong one.
     let address = config.cluster.peer_addr;
-    TcpListener::bind(address).map_err(|error| {
-        Fatal::new(
-            ExitCode::Port,
-            format!("cannot listen on {address}: {error}; choose another address with --peer-addr"),
-        )
-    })?;
+    TcpListener::bind(address).map_err(|error| no_peer_port(address, error))?;
     config.cluster.peer_tls.iter().try_for_each(|files| files.check(node_id + 1))?;
     tracing::info!(
         broker = node_id,
@@ -119,7 +112,7 @@ pub(super) fn join_if_new(
     config: &Config,
     signals: &StopSignals,
     supervisor: &Supervisor,
-) -> Result<Option<Joined>, Fatal> {
+) -> Result<Option<Wanted>, Fatal> {
     let cluster = &config.cluster;
     let has_settings = cluster.cluster_size.and(config.partitions).is_some();
     let is_described = match cluster.joins {
@@ -141,7 +134,7 @@ pub(super) fn join_if_new(
     loop {
         let NotAdmitted { reason, has_cluster } =
             match request_admission(cluster, tls.as_ref(), cluster.node_id.is_none()) {
-                Ok(admission) => return accept(config, admission).map(|it| Some(Joined(it))),
+                Ok(admission) => return accept(config, admission).map(Some),
                 Err(refusal) => refusal,
             };
         must_join |= has_cluster;
@@ -157,7 +150,7 @@ pub(super) fn join_if_new(
             logged = reason;
         }
         if signals.wait_for(backoff.next_delay()).is_some() {
-            return Err(Fatal::new(ExitCode::Success, "stopped before startup completed"));
+            return Err(interrupted());
         }
     }
 }

@@ -23,7 +23,7 @@ use tidemill_partition::snapshot::LoadAhead;
 use tidemill_shard::OrderSender;
 use tidemill_shard::{OpenedLog, ShardOrder};
 
-use super::errors::no_thread;
+use super::errors::{interrupted, no_thread};
 use super::machine::Machine;
 use super::sinks::Following;
 use crate::config::core_count;
@@ -171,7 +171,7 @@ impl Loading {
         let mut absent = self.absent();
         while !is_enough(&absent) {
             if signal::received().is_some() {
-                return Err(Fatal::new(ExitCode::Success, "stopped before startup completed"));
+                return Err(interrupted());
             }
             let waited = self.0.changed.wait_timeout(absent, SIGNAL_LOOK);
             absent = waited.unwrap_or_else(PoisonError::into_inner).0;

@@ -43,7 +43,6 @@ use tidemill_directory::DataDirectory;
 use tidemill_gateway::HandedSockets;
 
 use crate::config::{Config, Settings, core_count};
-use joining::Joined;
 use supervisor::Supervisor;
 
 /// Runs a broker until a signal stops it. It logs `warnings` first, and calls `on_ready` when it serves clients.
@@ -111,7 +110,7 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
     if joined.is_none() {
         bootstrap::check_new_standalone(config)?;
     }
-    let wanted = joined.map_or_else(|| config.directory_settings(), |Joined(wanted)| wanted);
+    let wanted = joined.unwrap_or_else(|| config.directory_settings());
     let fallback = core_count().min(tidemill_core::limits::PARTITION_COUNT_MAX) as u32;
     let directory = DataDirectory::open(&config.data_dir, &wanted, fallback, bootstrap::random())
         .map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;

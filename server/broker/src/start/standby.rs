@@ -6,7 +6,7 @@
 //! ```text
 //! standby/                                         follow the store
 //! standby/promotion.json                           restore from the beginning
-//! the same, and a completely restored directory    start as a normal broker
+//! standby/promotion.json after a finished restore  start as a normal broker
 //! ```
 //!
 //! A promoted broker that has lost its disk starts as a standby again, until it finds its cluster at its contact points.
@@ -31,7 +31,7 @@ use tidemill_gateway::{Gateway, GatewayConfig, GatewayHandle, GatewayThread, Htt
 use tidemill_recovery::{Standby, StandbySettings, StoreSettings, require_empty};
 
 use super::errors::{no_thread, unusable};
-use super::joining::{self, Joined};
+use super::joining;
 use super::supervisor::Supervisor;
 use super::{loggers, open_doors};
 use crate::config::{Config, PeerTlsFiles};
@@ -70,7 +70,8 @@ pub(super) fn is_promoted(data_dir: &Path) -> Result<bool, Fatal> {
         || stored_identity(data_dir).is_some_and(|it| it.promoted))
 }
 
-/// Runs the standby, if this broker is one. Returns `None` if a signal stopped it before it was promoted.
+/// Runs the standby, if this broker is one. Returns `None` if a signal stopped it before it was promoted. If it has
+/// found its promoted cluster instead, the result has the settings of its new data directory.
 ///
 /// # Errors
 /// The flags do not match the data directory, or the standby cannot start.
@@ -78,7 +79,7 @@ pub(super) fn run_until_promoted(
     config: &Config,
     signals: &StopSignals,
     supervisor: &Supervisor,
-) -> Result<Option<(Watchdog, Option<Joined>)>, Fatal> {
+) -> Result<Option<(Watchdog, Option<Wanted>)>, Fatal> {
     let (data_dir, directory) = (&config.data_dir, config.data_dir.join(STANDBY));
     let (is_accepted, is_promoted) = (is_accepted(data_dir)?, is_promoted(data_dir)?);
     let source = match &config.standby_of {
@@ -156,7 +157,7 @@ pub(super) fn run_until_promoted(
     if let Err(error) = std::fs::remove_dir_all(&directory) {
         tracing::warn!("cannot remove the mirror in {}: {error}", directory.display());
     }
-    Ok(Some((watchdog, Some(Joined(Wanted { promoted: true, ..wanted })))))
+    Ok(Some((watchdog, Some(Wanted { promoted: true, ..wanted }))))
 }
 
 fn settings(config: &Config, source: &StoreSettings) -> StandbySettings {

@@ -37,7 +37,7 @@ impl Command {
     }
 }
 
-/// What a broker has responded.
+/// A broker's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Response {
     Acknowledged,
