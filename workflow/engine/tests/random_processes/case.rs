@@ -1,20 +1,41 @@
 //! Random test cases: a process of nested blocks and a list of steps, and their simplifications.
 
-use crate::common::random_numbers::Random;
-
-/// The names of the variables. Their values are below [`VALUE_END`].
+/// The names of the variables that steps change. Their values are below [`VALUE_END`].
 pub const VARIABLES: [&str; 2] = ["x", "y"];
-const VALUE_END: u64 = 4;
-const DEPTH_MAX: u32 = 3;
+pub const VALUE_END: u64 = 4;
+/// The number of error codes, and of escalation codes.
+pub const CODE_COUNT: u64 = 2;
+/// The number of message names that events share.
+pub const SHARED_NAME_COUNT: u64 = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Trigger {
-    Message,
-    Timer,
+    /// A message with one of the shared names, or with a name that only this event has.
+    Message(Option<u64>),
+    /// Only a non-interrupting event repeats.
+    Timer {
+        hours: u64,
+        repetitions: u64,
+    },
     Signal,
-    Error,
+    /// An error with this code, or with any code.
+    Error(Option<u64>),
+    /// An escalation with this code, or with any code.
+    Escalation(Option<u64>),
     /// The variable with this index exceeds the value.
     Condition(usize, u64),
+}
+
+/// The effect of an end event or an intermediate throw event.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Throw {
+    Terminate,
+    Error(u64),
+    Escalation(u64),
+    /// Compensates the whole scope, or only the last activity with a handler that precedes the event in its scope.
+    Compensation {
+        is_targeted: bool,
+    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -24,6 +45,7 @@ pub enum Split {
     Parallel,
 }
 
+/// The task listeners of a user task.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Listeners {
     pub creating: bool,
@@ -31,13 +53,37 @@ pub struct Listeners {
     pub canceling: bool,
 }
 
+/// The mappings and the numbers of execution listeners of an element. Those that its type does not allow are left out.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Hooks {
+    pub input: bool,
+    pub output: bool,
+    pub start: u64,
+    pub end: u64,
+    pub cancel: u64,
+}
+
+/// The characteristics of a multi-instance activity.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Items {
+    pub count: u64,
+    pub is_sequential: bool,
+    /// Whether the collection leaves out its first `x` items, and the activity has an input element.
+    pub is_variable: bool,
+    pub has_output: bool,
+    /// The number of completed items that fulfills the completion condition.
+    pub enough: Option<u64>,
+}
+
 /// A sequence of blocks, and the event sub-processes of the scope if it is the content of one.
 #[derive(Clone, Debug, Default)]
 pub struct Path {
     pub blocks: Vec<Block>,
     pub handlers: Vec<Event>,
-    /// Whether its end event, if it has one, terminates the scope.
-    pub terminates: bool,
+    /// The effect of its end event, if it has one.
+    pub ending: Option<Throw>,
+    /// Those of the process or event sub-process that has this content, of the event that starts it, and of its end event.
+    pub hooks: [Hooks; 3],
 }
 
 /// A boundary event, an event behind a gateway, or the start of an event sub-process.
@@ -52,26 +98,40 @@ pub struct Event {
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Shape {
-    Service { priority: u64 },
+    Service {
+        priority: u64,
+    },
     User(Listeners),
     Manual,
+    Script,
     SubProcess,
     Call,
-    AdHoc { has_worker: bool, has_condition: bool },
+    AdHoc {
+        has_worker: bool,
+        has_condition: bool,
+    },
     Catch(Trigger),
+    /// An intermediate throw event for an escalation or a compensation.
+    Throw(Throw),
+    /// An exclusive gateway that leads to an end event if `x = 0`.
+    Exit(Throw),
     Gateway(Split),
     EventGateway,
+    /// Repeats its path until it has run this many times in the process instance.
+    Loop(u64),
 }
 
 #[derive(Clone, Debug)]
 pub struct Block {
     pub shape: Shape,
-    /// The content of a scope, the branches of a gateway, or the inner flows of an ad-hoc sub-process.
+    /// The content of a scope or a loop, the branches of a gateway, or the inner flows of an ad-hoc sub-process.
     pub paths: Vec<Path>,
     /// Boundary events, or the events behind a gateway.
     pub events: Vec<Event>,
-    /// For a multi-instance activity: the number of items, and whether it is sequential.
-    pub items: Option<(u64, bool)>,
+    pub items: Option<Items>,
+    /// At most one compensation handler: an activity without events.
+    pub compensation: Vec<Block>,
+    pub hooks: Hooks,
 }
 
 /// A request. `pick` selects among the things that are open at that time, so a step fits any process.
@@ -102,6 +162,28 @@ pub enum Step {
     Restart {
         from_snapshot: bool,
     },
+    /// Publishes a message, even if nothing waits for it.
+    Publish {
+        pick: u64,
+        is_buffered: bool,
+        change: Option<(usize, u64)>,
+    },
+    Wait {
+        hours: u64,
+    },
+    /// Makes some of the expressions fail.
+    Break {
+        pick: u64,
+    },
+    /// Repairs all expressions, and resolves an incident.
+    Resolve {
+        pick: u64,
+    },
+    /// The point at which an equivalence test interferes: at once, or after `delay` log entries of the next request.
+    Disturb {
+        pick: u64,
+        delay: u64,
+    },
 }
 
 #[derive(Clone, Debug)]
@@ -113,144 +195,7 @@ pub struct Case {
     pub steps: Vec<Step>,
 }
 
-struct Generator {
-    random: Random,
-    blocks_left: u64,
-}
-
-impl Generator {
-    fn one_in(&mut self, count: u64) -> bool {
-        self.random.below(count) == 0
-    }
-
-    fn several<T>(&mut self, min: u64, max: u64, mut item: impl FnMut(&mut Self) -> T) -> Vec<T> {
-        (0..min + self.random.below(max - min + 1)).map(|_| item(self)).collect()
-    }
-
-    fn variable_and_value(&mut self, end: u64) -> (usize, u64) {
-        (self.random.below(2) as usize, self.random.below(end))
-    }
-
-    fn trigger(&mut self, may_be_error: bool) -> Trigger {
-        let (variable, value) = self.variable_and_value(VALUE_END - 1);
-        match self.random.below(6) {
-            0 => Trigger::Timer,
-            1 => Trigger::Signal,
-            2 if may_be_error => Trigger::Error,
-            3 | 4 => Trigger::Condition(variable, value),
-            _ => Trigger::Message,
-        }
-    }
-
-    /// A scope catches each error at most once.
-    fn events(
-        &mut self,
-        depth: u32,
-        (min, max): (u64, u64),
-        mut may_be_error: bool,
-        are_scopes: bool,
-    ) -> Vec<Event> {
-        self.several(min, max, |this| {
-            let trigger = this.trigger(may_be_error);
-            may_be_error &= trigger != Trigger::Error;
-            let (interrupts, rejoins) = (trigger == Trigger::Error || this.one_in(2), this.one_in(2));
-            let path = if are_scopes { this.scope(depth + 1) } else { this.path(depth + 1, 0) };
-            Event { trigger, interrupts, rejoins, path }
-        })
-    }
-
-    fn path(&mut self, depth: u32, length_min: u64) -> Path {
-        let blocks = self.several(length_min, length_min + 1, |this| this.block(depth));
-        Path { blocks, handlers: Vec::new(), terminates: self.one_in(6) }
-    }
-
-    fn scope(&mut self, depth: u32) -> Path {
-        let mut path = self.path(depth, if depth == 0 { 2 } else { 1 });
-        if depth < DEPTH_MAX && self.blocks_left > 0 && self.one_in(3) {
-            path.handlers = self.events(depth, (1, 2), true, true);
-        }
-        path
-    }
-
-    fn block(&mut self, depth: u32) -> Block {
-        self.blocks_left = self.blocks_left.saturating_sub(1);
-        let may_nest = depth < DEPTH_MAX && self.blocks_left > 0;
-        let shape = match self.random.below(if may_nest { 15 } else { 7 }) {
-            0..3 if std::env::var("NO_PRIO").is_ok() => Shape::Service { priority: 0 }, // TEMPORARY
-            0..3 => Shape::Service { priority: self.random.below(3) },
-            3 | 4 => Shape::User(Listeners {
-                creating: self.one_in(3),
-                completing: self.one_in(2),
-                canceling: self.one_in(2),
-            }),
-            5 if self.one_in(2) => Shape::Manual,
-            5 | 6 => Shape::Catch(self.trigger(false)),
-            7 | 8 => Shape::SubProcess,
-            9 => Shape::Call,
-            10 if std::env::var("NO_ADHOC").is_ok() => Shape::SubProcess, // TEMPORARY
-            10 => Shape::AdHoc { has_worker: self.one_in(2), has_condition: self.one_in(2) },
-            11 => Shape::EventGateway,
-            _ => Shape::Gateway(
-                [Split::Exclusive, Split::Inclusive, Split::Parallel][self.random.below(3) as usize],
-            ),
-        };
-        let mut block = Block { shape, paths: Vec::new(), events: Vec::new(), items: None };
-        match shape {
-            Shape::SubProcess | Shape::Call => block.paths.push(self.scope(depth + 1)),
-            Shape::AdHoc { .. } => block.paths = self.several(1, 2, |this| this.path(depth + 1, 0)),
-            Shape::Gateway(_) => block.paths = self.several(2, 3, |this| this.path(depth + 1, 1)),
-            Shape::EventGateway => block.events = self.events(depth, (2, 3), false, false),
-            _ => {}
-        }
-        if !matches!(shape, Shape::Manual | Shape::Catch(_) | Shape::Gateway(_) | Shape::EventGateway) {
-            block.items = self.one_in(5).then(|| (self.random.below(4), self.one_in(2)));
-            if may_nest && self.one_in(2) {
-                block.events = self.events(depth, (1, 2), true, false);
-            }
-        }
-        block
-    }
-
-    fn step(&mut self) -> Step {
-        let (pick, (variable, value)) = (self.random.below(60), self.variable_and_value(VALUE_END));
-        match self.random.below(40) {
-            0..14 => Step::CompleteJob {
-                pick,
-                choice: self.random.below(12),
-                change: self.one_in(2).then_some((variable, value)),
-            },
-            14..19 => Step::CompleteTask { pick },
-            19 => Step::ThrowError { pick },
-            20..27 => Step::SendEvent { pick },
-            27 | 28 => Step::ActivateAdHoc { pick },
-            29..33 => Step::SetVariable(variable, value),
-            33 | 34 => Step::Poll,
-            35 | 36 => Step::SuspendOrResume,
-            37 if self.one_in(4) => Step::Cancel,
-            _ => Step::Restart { from_snapshot: self.one_in(2) },
-        }
-    }
-}
-
 impl Case {
-    pub fn generate(seed: u64) -> Self {
-        let mut generator = Generator { random: Random::new(2 * seed), blocks_left: 4 + seed % 12 };
-        let mut steps = Vec::new();
-        while steps.len() < 30 {
-            steps.push(generator.step());
-            if matches!(steps.last(), Some(Step::SuspendOrResume)) {
-                steps.extend(generator.several(0, 3, Generator::step));
-                steps.push(Step::SuspendOrResume);
-            }
-        }
-        Self {
-            process: generator.scope(0),
-            stop_after: generator.one_in(8).then(|| generator.random.below(60)),
-            commands_in_batch: [1, 3, 100, 100][generator.random.below(4) as usize],
-            steps,
-        }
-    }
-
     /// The cases that differ from this one by a single simplification.
     pub fn simplifications(&self) -> Vec<Self> {
         let mut all: Vec<Self> =
@@ -261,6 +206,21 @@ impl Case {
         all.extend(self.stop_after.map(|_| Self { stop_after: None, ..self.clone() }));
         all.extend((self.commands_in_batch < 100).then(|| Self { commands_in_batch: 100, ..self.clone() }));
         all
+    }
+
+    /// Simplifies a failing case until no simplification fails. Returns the result and its problem.
+    pub fn shrink(mut self, mut problem: String, check: impl Fn(&Self) -> Option<String>) -> (Self, String) {
+        // The search continues where it last succeeded, because the simplifications before that have just been tried.
+        let mut first = 0;
+        loop {
+            let mut all: Vec<(usize, Self)> = self.simplifications().into_iter().enumerate().collect();
+            let skipped = first.min(all.len());
+            all.rotate_left(skipped);
+            match all.into_iter().find_map(|(at, case)| Some((at, check(&case)?, case))) {
+                Some(simpler) => (first, problem, self) = simpler,
+                None => return (self, problem),
+            }
+        }
     }
 }
 
@@ -277,8 +237,34 @@ fn simpler_lists<T: Clone>(items: &[T], length_min: usize, simplify: fn(&T) -> V
     all
 }
 
+impl Hooks {
+    fn simplifications(self) -> Vec<Self> {
+        let all = [
+            Self::default(),
+            Self { input: false, ..self },
+            Self { output: false, ..self },
+            Self { start: self.start.saturating_sub(1), ..self },
+            Self { end: self.end.saturating_sub(1), ..self },
+            Self { cancel: self.cancel.saturating_sub(1), ..self },
+        ];
+        all.into_iter().filter(|other| *other != self).collect()
+    }
+}
+
+impl Items {
+    fn simplifications(self) -> Vec<Option<Self>> {
+        let all = [
+            Self { count: self.count.saturating_sub(1), ..self },
+            Self { is_variable: false, ..self },
+            Self { has_output: false, ..self },
+            Self { enough: None, ..self },
+        ];
+        std::iter::once(None).chain(all.into_iter().filter(|other| *other != self).map(Some)).collect()
+    }
+}
+
 impl Path {
-    fn simplifications(&self) -> Vec<Self> {
+    pub fn simplifications(&self) -> Vec<Self> {
         let mut lists = simpler_lists(&self.blocks, 0, Block::simplifications);
         for (at, block) in self.blocks.iter().enumerate() {
             let inner = block.paths.iter().chain(block.events.iter().map(|event| &event.path));
@@ -289,7 +275,14 @@ impl Path {
         let mut all: Vec<Self> = lists.into_iter().map(|blocks| Self { blocks, ..self.clone() }).collect();
         let handlers = simpler_lists(&self.handlers, 0, Event::simplifications);
         all.extend(handlers.into_iter().map(|handlers| Self { handlers, ..self.clone() }));
-        all.extend(self.terminates.then(|| Self { terminates: false, ..self.clone() }));
+        all.extend(self.ending.map(|_| Self { ending: None, ..self.clone() }));
+        for (at, hooks) in self.hooks.iter().enumerate() {
+            all.extend(hooks.simplifications().into_iter().map(|hooks| {
+                let mut path = self.clone();
+                path.hooks[at] = hooks;
+                path
+            }));
+        }
         all
     }
 }
@@ -301,6 +294,11 @@ impl Event {
 }
 
 impl Block {
+    pub fn new(shape: Shape) -> Self {
+        let (paths, events, compensation, hooks) = Default::default();
+        Self { shape, paths, events, items: None, compensation, hooks }
+    }
+
     fn simplifications(&self) -> Vec<Self> {
         let paths_min = if matches!(self.shape, Shape::Gateway(_)) { 2 } else { 1 };
         let events_min = if self.shape == Shape::EventGateway { 2 } else { 0 };
@@ -308,7 +306,16 @@ impl Block {
         let events = simpler_lists(&self.events, events_min, Event::simplifications);
         let mut all: Vec<Self> = paths.into_iter().map(|paths| Self { paths, ..self.clone() }).collect();
         all.extend(events.into_iter().map(|events| Self { events, ..self.clone() }));
-        all.extend(self.items.map(|_| Self { items: None, ..self.clone() }));
+        let items = self.items.into_iter().flat_map(Items::simplifications);
+        all.extend(items.map(|items| Self { items, ..self.clone() }));
+        let handlers = simpler_lists(&self.compensation, 0, Self::simplifications);
+        all.extend(handlers.into_iter().map(|compensation| Self { compensation, ..self.clone() }));
+        all.extend(self.hooks.simplifications().into_iter().map(|hooks| Self { hooks, ..self.clone() }));
+        if matches!(self.shape, Shape::SubProcess | Shape::Call | Shape::AdHoc { .. } | Shape::User(_)) {
+            let mut task = Self { shape: Shape::Service { priority: 0 }, paths: Vec::new(), ..self.clone() };
+            task.events.retain(|event| !matches!(event.trigger, Trigger::Escalation(_)));
+            all.push(task);
+        }
         all
     }
 }

@@ -1,28 +1,44 @@
-//! The flow graph of a test case, and its BPMN files. The node with the index 3 has the id `n3`.
+//! The flow graph of a test case.
 
-use super::case::{Block, Event, Listeners, Path, Shape, Split, Trigger, VARIABLES};
-use crate::common::bpmn::{Resource, multi_instance_of, node, process_beside};
+use super::case::{Block, Event, Hooks, Items, Listeners, Path, Shape, Split, Throw, Trigger};
 
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub enum Kind {
+    #[default]
     Process,
     SubProcess,
     EventSubProcess,
-    Call { process: usize },
-    AdHoc { has_worker: bool, has_condition: bool },
-    Service { priority: u64 },
+    Call {
+        process: usize,
+    },
+    AdHoc {
+        has_worker: bool,
+        has_condition: bool,
+    },
+    Service {
+        priority: u64,
+    },
     User(Listeners),
     Manual,
+    Script,
     Start,
     Catch,
     Boundary,
-    End { terminates: bool },
+    Throw(Throw),
+    End(Option<Throw>),
     Fork(Split),
     Join(Split),
     EventGateway,
+    /// A script task that counts the rounds of a loop.
+    Counter,
+    /// An exclusive gateway that takes its first flow while the counter is below `rounds`.
+    Repeat {
+        counter: usize,
+        rounds: u64,
+    },
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Node {
     pub kind: Kind,
     pub scope: Option<usize>,
@@ -31,12 +47,18 @@ pub struct Node {
     pub next: Vec<usize>,
     pub trigger: Option<Trigger>,
     pub interrupts: bool,
+    /// All but the compensation boundary event, which has no node.
     pub boundary_events: Vec<usize>,
     /// The start event of a scope, or the first elements of the inner flows of an ad-hoc sub-process.
     pub starts: Vec<usize>,
     /// The start events of the event sub-processes of a scope.
     pub handlers: Vec<usize>,
-    pub items: Option<(u64, bool)>,
+    pub items: Option<Items>,
+    pub compensation_handler: Option<usize>,
+    pub is_for_compensation: bool,
+    /// The activity that a compensation throw event names.
+    pub compensates: Option<usize>,
+    pub hooks: Hooks,
 }
 
 /// The root process is the first node.
@@ -48,28 +70,56 @@ impl Graph {
         let mut graph = Self::default();
         let root = graph.add(Kind::Process, None);
         graph.fill(root, process);
+        graph.separate_message_names();
         graph
     }
 
+    /// The process that contains a node.
+    pub fn process_of(&self, index: usize) -> usize {
+        self.0[index].scope.map_or(index, |scope| self.process_of(scope))
+    }
+
+    /// An element can wait for each name only once.
+    fn separate_message_names(&mut self) {
+        for owner in 0..self.0.len() {
+            let Node { kind, next, boundary_events, handlers, .. } = &self.0[owner];
+            let events = if *kind == Kind::EventGateway {
+                next.clone()
+            } else {
+                [&boundary_events[..], handlers].concat()
+            };
+            for (at, event) in events.iter().enumerate() {
+                let trigger = self.0[*event].trigger;
+                if matches!(trigger, Some(Trigger::Message(_)))
+                    && events[..at].iter().any(|other| self.0[*other].trigger == trigger)
+                {
+                    self.0[*event].trigger = Some(Trigger::Message(None));
+                }
+            }
+        }
+    }
+
     fn add(&mut self, kind: Kind, scope: Option<usize>) -> usize {
-        let [next, boundary_events, starts, handlers] = Default::default();
-        self.0.push(Node {
-            kind,
-            scope,
-            next,
-            trigger: None,
-            interrupts: true,
-            boundary_events,
-            starts,
-            handlers,
-            items: None,
-        });
+        let compensates = match kind {
+            Kind::Throw(throw) | Kind::End(Some(throw))
+                if throw == (Throw::Compensation { is_targeted: true }) =>
+            {
+                self.0.iter().rposition(|other| other.scope == scope && other.compensation_handler.is_some())
+            }
+            _ => None,
+        };
+        self.0.push(Node { kind, scope, interrupts: true, compensates, ..Node::default() });
         self.0.len() - 1
     }
 
     fn append(&mut self, last: usize, kind: Kind) -> usize {
+        self.append_with(last, kind, Hooks::default())
+    }
+
+    fn append_with(&mut self, last: usize, kind: Kind, hooks: Hooks) -> usize {
         let new = self.add(kind, self.0[last].scope);
         self.0[last].next.push(new);
+        self.0[new].hooks = hooks;
         new
     }
 
@@ -77,6 +127,10 @@ impl Graph {
     fn fill(&mut self, scope: usize, path: &Path) -> usize {
         let start = self.add(Kind::Start, Some(scope));
         self.0[scope].starts.push(start);
+        self.0[start].hooks = path.hooks[1];
+        if self.0[scope].kind != Kind::SubProcess {
+            self.0[scope].hooks = path.hooks[0];
+        }
         self.append_with_end(start, path);
         for event in &path.handlers {
             let handler = self.add(Kind::EventSubProcess, Some(scope));
@@ -92,10 +146,14 @@ impl Graph {
     }
 
     /// An ad-hoc sub-process must not have end events.
+    fn may_end_after(&self, last: usize) -> bool {
+        !matches!(self.0[self.0[last].scope.unwrap()].kind, Kind::AdHoc { .. })
+    }
+
     fn append_with_end(&mut self, last: usize, path: &Path) {
         let last = self.append_path(last, path);
-        if !matches!(self.0[self.0[last].scope.unwrap()].kind, Kind::AdHoc { .. }) {
-            self.append(last, Kind::End { terminates: path.terminates });
+        if self.may_end_after(last) {
+            self.append_with(last, Kind::End(path.ending), path.hooks[2]);
         }
     }
 
@@ -105,40 +163,70 @@ impl Graph {
         join
     }
 
-    fn append_catch(&mut self, last: usize, trigger: Trigger) -> usize {
-        let catch = self.append(last, Kind::Catch);
+    fn append_catch(&mut self, last: usize, trigger: Trigger, hooks: Hooks) -> usize {
+        let catch = self.append_with(last, Kind::Catch, hooks);
         self.0[catch].trigger = Some(trigger);
         catch
     }
 
+    /// Returns the node from which the flow continues. The next flow of a gateway becomes its default.
     fn append_block(&mut self, last: usize, block: &Block) -> usize {
-        let kind = match block.shape {
-            Shape::Catch(trigger) => return self.append_catch(last, trigger),
+        match block.shape {
+            Shape::Catch(trigger) => self.append_catch(last, trigger, block.hooks),
+            Shape::Throw(throw) => self.append_with(last, Kind::Throw(throw), block.hooks),
+            Shape::Exit(_) if !self.may_end_after(last) => last,
+            Shape::Exit(throw) => {
+                let fork = self.append(last, Kind::Fork(Split::Exclusive));
+                self.append_with(fork, Kind::End(Some(throw)), block.hooks);
+                fork
+            }
             Shape::Gateway(split) => {
-                let fork = self.append(last, Kind::Fork(split));
+                let fork = self.append_with(last, Kind::Fork(split), block.hooks);
                 let ends: Vec<usize> = block.paths.iter().map(|path| self.append_path(fork, path)).collect();
-                return self.join(split, &ends);
+                let join = self.join(split, &ends);
+                self.0[join].hooks.start = block.hooks.end;
+                join
             }
             Shape::EventGateway => {
-                let gateway = self.append(last, Kind::EventGateway);
+                let gateway = self.append_with(last, Kind::EventGateway, block.hooks);
                 let mut branch = |event: &Event| {
-                    let catch = self.append_catch(gateway, event.trigger);
+                    let catch = self.append_catch(gateway, event.trigger, event.path.hooks[1]);
                     self.append_path(catch, &event.path)
                 };
                 let ends: Vec<usize> = block.events.iter().map(&mut branch).collect();
-                return self.join(Split::Exclusive, &ends);
+                self.join(Split::Exclusive, &ends)
             }
+            Shape::Loop(rounds) => {
+                let first = self.join(Split::Exclusive, &[last]);
+                let last = self.append_path(first, &block.paths[0]);
+                let counter = self.append(last, Kind::Counter);
+                let repeat = self.append(counter, Kind::Repeat { counter, rounds });
+                self.0[repeat].next.push(first);
+                repeat
+            }
+            _ => {
+                let activity = self.add_activity(self.0[last].scope, block);
+                self.0[last].next.push(activity);
+                self.attach_events(activity, block)
+            }
+        }
+    }
+
+    fn add_activity(&mut self, scope: Option<usize>, block: &Block) -> usize {
+        let kind = match block.shape {
             Shape::Service { priority } => Kind::Service { priority },
             Shape::User(listeners) => Kind::User(listeners),
             Shape::Manual => Kind::Manual,
+            Shape::Script => Kind::Script,
             Shape::SubProcess => Kind::SubProcess,
             Shape::Call => Kind::Call { process: self.add(Kind::Process, None) },
             Shape::AdHoc { has_worker, has_condition } => {
                 Kind::AdHoc { has_worker, has_condition: has_condition && !has_worker }
             }
+            other => unreachable!("{other:?} is no activity"),
         };
-        let activity = self.append(last, kind);
-        self.0[activity].items = block.items;
+        let activity = self.add(kind, scope);
+        (self.0[activity].items, self.0[activity].hooks) = (block.items, block.hooks);
         for path in &block.paths {
             if matches!(kind, Kind::AdHoc { .. }) {
                 let first = self.add(Kind::Service { priority: 0 }, Some(activity));
@@ -148,10 +236,21 @@ impl Graph {
                 self.fill(if let Kind::Call { process } = kind { process } else { activity }, path);
             }
         }
+        activity
+    }
+
+    fn attach_events(&mut self, activity: usize, block: &Block) -> usize {
+        let scope = self.0[activity].scope;
+        for handler in &block.compensation {
+            let handler = self.add_activity(scope, handler);
+            self.0[handler].is_for_compensation = true;
+            self.0[activity].compensation_handler = Some(handler);
+        }
         let mut ends = vec![activity];
         for event in &block.events {
-            let boundary = self.add(Kind::Boundary, self.0[activity].scope);
+            let boundary = self.add(Kind::Boundary, scope);
             (self.0[boundary].trigger, self.0[boundary].interrupts) = (Some(event.trigger), event.interrupts);
+            self.0[boundary].hooks = event.path.hooks[1];
             self.0[activity].boundary_events.push(boundary);
             let first = self.append(boundary, Kind::Manual);
             if event.interrupts && event.rejoins {
@@ -161,159 +260,5 @@ impl Graph {
             }
         }
         if ends.len() > 1 { self.join(Split::Exclusive, &ends) } else { activity }
-    }
-
-    /// The process that contains a node.
-    pub fn process_of(&self, index: usize) -> usize {
-        self.0[index].scope.map_or(index, |scope| self.process_of(scope))
-    }
-
-    pub fn resources(&self) -> Vec<Resource> {
-        let resource = |process: usize| {
-            let events = (0..self.0.len()).filter(|at| self.process_of(*at) == process);
-            let declarations: String = events.map(|at| self.declaration(at)).collect();
-            let error = r#"<bpmn:error id="error" errorCode="error"/>"#;
-            process_beside(&format!("n{process}"), &[self.content(process)], &(declarations + error))
-        };
-        (0..self.0.len()).filter(|at| self.0[*at].kind == Kind::Process).map(resource).collect()
-    }
-
-    fn declaration(&self, at: usize) -> String {
-        let key =
-            r#"<bpmn:extensionElements><zeebe:subscription correlationKey="=1"/></bpmn:extensionElements>"#;
-        match self.0[at].trigger {
-            Some(Trigger::Message) => node("message", &format!("d{at}"), &format!(r#"name="n{at}""#), key),
-            Some(Trigger::Signal) => node("signal", &format!("d{at}"), &format!(r#"name="n{at}""#), ""),
-            _ => String::new(),
-        }
-    }
-
-    fn content(&self, scope: usize) -> String {
-        (0..self.0.len())
-            .filter(|at| self.0[*at].scope == Some(scope))
-            .map(|at| self.element(at) + &self.flows(at))
-            .collect()
-    }
-
-    fn flows(&self, at: usize) -> String {
-        let Node { kind, next, .. } = &self.0[at];
-        let flow = |(number, target): (usize, &usize)| {
-            let condition = match kind {
-                _ if number + 1 == next.len() => None,
-                Kind::Fork(Split::Exclusive) => Some(format!("x = {number}")),
-                Kind::Fork(Split::Inclusive) => Some(format!("x > {number}")),
-                _ => None,
-            };
-            let condition =
-                condition.map(|text| format!("<bpmn:conditionExpression>={text}</bpmn:conditionExpression>"));
-            let ends = format!(r#"sourceRef="n{at}" targetRef="n{target}""#);
-            node("sequenceFlow", &format!("f{at}_{target}_{number}"), &ends, &condition.unwrap_or_default())
-        };
-        next.iter().enumerate().map(flow).collect()
-    }
-
-    fn event_definition(&self, at: usize) -> String {
-        match self.0[at].trigger {
-            None if self.0[at].kind == (Kind::End { terminates: true }) => {
-                "<bpmn:terminateEventDefinition/>".to_owned()
-            }
-            None => String::new(),
-            Some(Trigger::Message) => format!(r#"<bpmn:messageEventDefinition messageRef="d{at}"/>"#),
-            Some(Trigger::Signal) => format!(r#"<bpmn:signalEventDefinition signalRef="d{at}"/>"#),
-            Some(Trigger::Error) => r#"<bpmn:errorEventDefinition errorRef="error"/>"#.to_owned(),
-            Some(Trigger::Timer) => crate::common::paths::timer("Duration", "PT1H"),
-            // The conditions of a scope must have different texts.
-            Some(Trigger::Condition(variable, value)) => {
-                let condition = format!(
-                    "<bpmn:condition>={} > {value} and {at} > 0</bpmn:condition>",
-                    VARIABLES[variable]
-                );
-                node("conditionalEventDefinition", &format!("c{at}"), "", &condition)
-            }
-        }
-    }
-
-    fn extensions(&self, at: usize) -> String {
-        match self.0[at].kind {
-            Kind::Service { priority: 0 } => r#"<zeebe:taskDefinition type="work"/>"#.to_owned(),
-            Kind::Service { priority } => {
-                format!(
-                    r#"<zeebe:taskDefinition type="work"/><zeebe:jobPriorityDefinition priority="{priority}"/>"#
-                )
-            }
-            Kind::User(Listeners { creating, completing, canceling }) => {
-                let events = [(creating, "creating"), (completing, "completing"), (canceling, "canceling")];
-                let listener = |(_, event): &(bool, &str)| {
-                    format!(r#"<zeebe:taskListener eventType="{event}" type="{event}"/>"#)
-                };
-                let listeners: String = events.iter().filter(|(is_set, _)| *is_set).map(listener).collect();
-                format!("<zeebe:userTask/><zeebe:taskListeners>{listeners}</zeebe:taskListeners>")
-            }
-            Kind::Call { process } => {
-                format!(r#"<zeebe:calledElement processId="n{process}" propagateAllChildVariables="false"/>"#)
-            }
-            Kind::AdHoc { has_worker: true, .. } => r#"<zeebe:taskDefinition type="agent"/>"#.to_owned(),
-            Kind::AdHoc { .. } => {
-                let ids: Vec<String> = self.0[at].starts.iter().map(|start| format!("n{start}")).collect();
-                format!("<zeebe:adHoc activeElementsCollection='={ids:?}'/>")
-            }
-            _ => String::new(),
-        }
-    }
-
-    fn element(&self, at: usize) -> String {
-        let Node { kind, next, interrupts, trigger, items, .. } = &self.0[at];
-        let flow_id = |number: usize| format!("f{at}_{}_{number}", next[number]);
-        let gateway = |split: &Split| format!("{}Gateway", format!("{split:?}").to_lowercase());
-        let plain = |name: &str| (name.to_owned(), String::new());
-        let (name, attributes) = match kind {
-            Kind::Process => unreachable!("a process is in no scope"),
-            Kind::SubProcess => plain("subProcess"),
-            Kind::EventSubProcess => ("subProcess".to_owned(), r#"triggeredByEvent="true""#.to_owned()),
-            Kind::Call { .. } => plain("callActivity"),
-            Kind::AdHoc { .. } => plain("adHocSubProcess"),
-            Kind::Service { .. } => plain("serviceTask"),
-            Kind::User(_) => plain("userTask"),
-            Kind::Manual => plain("manualTask"),
-            Kind::Start if trigger.is_some() => {
-                ("startEvent".to_owned(), format!(r#"isInterrupting="{interrupts}""#))
-            }
-            Kind::Start => plain("startEvent"),
-            Kind::Catch => plain("intermediateCatchEvent"),
-            Kind::Boundary => {
-                let activity = self.0.iter().position(|other| other.boundary_events.contains(&at)).unwrap();
-                (
-                    "boundaryEvent".to_owned(),
-                    format!(r#"attachedToRef="n{activity}" cancelActivity="{interrupts}""#),
-                )
-            }
-            Kind::End { .. } => plain("endEvent"),
-            Kind::Fork(Split::Parallel) => plain("parallelGateway"),
-            Kind::Fork(split) => (gateway(split), format!(r#"default="{}""#, flow_id(next.len() - 1))),
-            Kind::Join(split) => plain(&gateway(split)),
-            Kind::EventGateway => plain("eventBasedGateway"),
-        };
-        let mut inside = format!("<bpmn:extensionElements>{}</bpmn:extensionElements>", self.extensions(at));
-        for (source, other) in self.0.iter().enumerate() {
-            let numbers = (0..other.next.len()).filter(|number| other.next[*number] == at);
-            inside.extend(
-                numbers.map(|number| format!("<bpmn:incoming>f{source}_{at}_{number}</bpmn:incoming>")),
-            );
-        }
-        inside.extend(
-            (0..next.len()).map(|number| format!("<bpmn:outgoing>{}</bpmn:outgoing>", flow_id(number))),
-        );
-        if let Some((count, is_sequential)) = *items {
-            inside += &multi_instance_of(
-                &format!(r#"inputCollection="={:?}""#, vec![0; count as usize]),
-                is_sequential,
-                "",
-            );
-        }
-        inside += &(self.event_definition(at) + &self.content(at));
-        if matches!(kind, Kind::AdHoc { has_condition: true, .. }) {
-            inside += "<bpmn:completionCondition>=y > 1</bpmn:completionCondition>";
-        }
-        node(&name, &format!("n{at}"), &attributes, &inside) + "\n"
     }
 }

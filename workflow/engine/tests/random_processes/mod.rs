@@ -8,9 +8,11 @@
 #![allow(clippy::print_stdout, reason = "a long run reports what it has covered")]
 
 mod case;
+mod generator;
 mod graph;
 mod model;
 mod observer;
+mod xml;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,9 +22,11 @@ use tidemill_engine::{Engine, EngineConfig, StateLoader};
 
 use crate::common::harness::{Harness, config};
 use case::{Case, Step, VARIABLES};
+use generator::Profile;
 use graph::{Graph, Kind};
 use model::{Decision, Model, Request, denies};
 use observer::{Observer, Work, node_of};
+use xml::{Xml, message_of};
 
 /// The number of orders of concurrent tokens that are searched for the engine's outcome.
 const SCHEDULE_COUNT: u64 = 2_000;
@@ -86,7 +90,10 @@ impl Run<'_> {
             "SIGNAL_SUBSCRIPTION" => {
                 self.harness.command("SIGNAL", "BROADCAST", -1, &json!({"signalName": work.label[1..]}))
             }
-            _ => self.harness.publish(&work.label[1..], "1", 0, json!({})),
+            _ => {
+                let (name, key) = message_of(self.graph, node_of(&work.label)?)?;
+                self.harness.publish(&name, &key, 0, json!({}))
+            }
         };
         node_of(&work.label).map(Request::SendEvent)
     }
@@ -95,6 +102,13 @@ impl Run<'_> {
     fn send(&mut self, step: Step) -> Option<Request> {
         Some(match step {
             Step::Restart { .. } => return None,
+            Step::Publish { .. }
+            | Step::Wait { .. }
+            | Step::Break { .. }
+            | Step::Resolve { .. }
+            | Step::Disturb { .. } => {
+                unreachable!("the model's profile has no such steps")
+            }
             Step::CompleteJob { pick, choice, change } => return self.complete_job(pick, choice, change),
             Step::CompleteTask { pick } => {
                 let is_idle = |owner| {
@@ -129,7 +143,7 @@ impl Run<'_> {
             Step::SendEvent { pick } => return self.send_event(pick),
             Step::ThrowError { pick } => {
                 let (key, node, _) = self.pick_work(pick, |work| work.label == "work")?;
-                self.harness.throw(key, "error");
+                self.harness.throw(key, "error0");
                 Request::ThrowError(node)
             }
             Step::ActivateAdHoc { pick } => {
@@ -224,7 +238,7 @@ fn check(case: &Case) -> Result<(usize, bool), String> {
     let graph = Graph::new(&case.process);
     let mut harness =
         Harness::with(EngineConfig { max_commands_in_batch: case.commands_in_batch, ..config() });
-    harness.deploy_bytes(&graph.resources());
+    harness.deploy_bytes(&Xml::plain(&graph).resources());
     let reason = &harness.answers.last().expect("a response").reason;
     if !reason.is_empty() {
         return Err(format!("the deployment was rejected: {reason}"));
@@ -262,13 +276,9 @@ fn check(case: &Case) -> Result<(usize, bool), String> {
 }
 
 /// Simplifies a failing case until no simplification fails, and describes the result.
-fn shrink(mut case: Case, mut problem: String) -> String {
-    while let Some(simpler) =
-        case.simplifications().into_iter().find_map(|case| Some((check(&case).err()?, case)))
-    {
-        (problem, case) = simpler;
-    }
-    let resources = Graph::new(&case.process).resources();
+fn shrink(case: Case, problem: String) -> String {
+    let (case, problem) = case.shrink(problem, |case| check(case).err());
+    let resources = Xml::plain(&Graph::new(&case.process)).resources();
     let files: Vec<_> = resources.iter().map(|(_, bytes)| String::from_utf8_lossy(bytes)).collect();
     format!("{problem}\n{case:?}\n{}", files.join("\n"))
 }
@@ -283,7 +293,7 @@ fn the_engine_agrees_with_the_model() {
     let (mut case_count, mut step_count, mut inconclusive_count) = (0, 0, 0);
     let mut failed_seeds = Vec::new();
     for seed in seeds {
-        let case = Case::generate(seed);
+        let case = Case::generate(seed, Profile::MODEL);
         let (count, is_conclusive) = check(&case).unwrap_or_else(|problem| {
             println!("seed {seed}: {}", shrink(case, problem));
             failed_seeds.push(seed);
@@ -296,4 +306,20 @@ fn the_engine_agrees_with_the_model() {
     println!("{case_count} processes, {step_count} compared steps, {inconclusive_count} inconclusive");
     assert!(failed_seeds.is_empty(), "the seeds {failed_seeds:?} failed");
     assert!(inconclusive_count <= 1 + case_count / 100, "too many comparisons were inconclusive");
+}
+
+#[test]
+fn the_processes_of_all_profiles_are_valid() {
+    for (seed, profile) in (1..=50).flat_map(|seed| [(seed, Profile::OPERATON), (seed, Profile::EVERYTHING)])
+    {
+        let graph = Graph::new(&Case::generate(seed, profile).process);
+        let mut harness = Harness::new();
+        harness.deploy_bytes(&Xml::plain(&graph).resources());
+        harness.deploy_bytes(&Xml::breakable(&graph).renamed().resources());
+        assert!(
+            harness.answers.iter().all(|answer| answer.reason.is_empty()),
+            "seed {seed}: {:?}",
+            harness.answers.iter().map(|it| &it.reason).collect::<Vec<_>>()
+        );
+    }
 }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::case::{Split, Trigger};
+use super::case::{Items, Split, Throw, Trigger};
 use super::graph::{Graph, Kind, Node};
 use crate::common::random_numbers::Random;
 
@@ -275,7 +275,7 @@ impl<'g> Model<'g> {
             self.ancestors(id).into_iter().take_while(|id| self.instances[id].interrupted_by.is_none())
         {
             let (handlers, boundary_events) = self.events_of(scope);
-            let is_error = |event: &&usize| self.graph.0[**event].trigger == Some(Trigger::Error);
+            let is_error = |event: &&usize| matches!(self.graph.0[**event].trigger, Some(Trigger::Error(_)));
             if let Some(event) = handlers.iter().chain(boundary_events).find(is_error) {
                 return self.trigger(scope, *event);
             }
@@ -319,7 +319,7 @@ impl<'g> Model<'g> {
             Kind::EventGateway => self.node(id).next.clone(),
             _ => [handlers, boundary_events].concat(),
         };
-        events.retain(|event| self.graph.0[*event].trigger != Some(Trigger::Error));
+        events.retain(|event| !matches!(self.graph.0[*event].trigger, Some(Trigger::Error(_))));
         // Boundary events come before event sub-processes, and only what survives an interruption comes before it.
         events.sort_by_key(|event| {
             let Node { kind, interrupts, .. } = self.graph.0[*event];
@@ -381,7 +381,7 @@ impl<'g> Model<'g> {
 
     fn trigger(&mut self, id: usize, event: usize) {
         let Node { kind, interrupts, trigger, scope, .. } = self.graph.0[event];
-        if trigger == Some(Trigger::Timer) {
+        if matches!(trigger, Some(Trigger::Timer { .. })) {
             self.get(id).subscriptions.retain(|other| *other != event);
         }
         match (kind, interrupts) {
@@ -429,7 +429,8 @@ impl<'g> Model<'g> {
 
     fn enter(&mut self, scope: usize, index: usize) {
         let node = &self.graph.0[index];
-        if let Some((count, is_sequential)) = node.items.filter(|_| self.instances[&scope].role != Role::Body)
+        if let Some(Items { count, is_sequential, .. }) =
+            node.items.filter(|_| self.instances[&scope].role != Role::Body)
         {
             let body = self.add(index, Role::Body, Some(scope));
             let at_once = if is_sequential { count.min(1) } else { count };
@@ -494,7 +495,7 @@ impl<'g> Model<'g> {
                     self.terminate_children(scope);
                 }
             }
-            Kind::End { terminates: true } => return self.interrupt(scope, instance.node),
+            Kind::End(Some(Throw::Terminate)) => return self.interrupt(scope, instance.node),
             Kind::EventGateway => {
                 let event = self.add(instance.triggered.unwrap(), Role::Element, Some(scope));
                 self.actions.push((event, Action::Complete(None)));
