@@ -3,6 +3,7 @@
 - A key (an integer or digits in a text with a partition number in its upper bits) becomes "K<n>", n counted
   from the lowest key that the scenario used, its first deployment's; on partition p > 1 it is "K<n>@p".
 - Positions count from the scenario's first record.
+- What Zeebe 8.6 does not store is left out: input collections, and the former IDs of migrated instances.
 - Points in time become "T+<ms>", counted from the timestamp of the record that names them first and rounded
   to half seconds.
 - The content of a deployed resource becomes its SHA-256.
@@ -22,6 +23,7 @@ TYPES_TEXT = re.compile(r"(?<=element types are: \[)[A-Z_, ]+(?=\])")
 TIME_FIELDS = {"deadline", "dueDate", "timestamp", "recurringTime", "timestampMs", "creationTimestamp"}
 DROPPED = {"timestamp", "brokerVersion"}
 TIME_GRAIN_MS = 500
+NEWER_VALUE_TYPES = {"MULTI_INSTANCE"}
 
 
 def partition_of(number):
@@ -37,6 +39,7 @@ class Normaliser:
         self.absolute = absolute
         self.times, self.due_dates = {}, {}
         self.position_base = {}
+        self.omitted = [(it["partitionId"], it["position"]) for it in records if it["valueType"] in NEWER_VALUE_TYPES]
         for record in records:
             self.position_base.setdefault(record["partitionId"], record["position"])
         keys = [record["key"] for record in records]
@@ -102,6 +105,7 @@ class Normaliser:
     def position(self, record, position):
         if position < 0:
             return position
+        position -= sum(partition == record["partitionId"] and other < position for partition, other in self.omitted)
         return position if self.absolute else position - self.position_base[record["partitionId"]]
 
     def record(self, record):
@@ -114,6 +118,9 @@ class Normaliser:
                 line[name] = self.position(record, value)
             else:
                 line[name] = self.value(name, value, now)
+        line["value"].pop("formerProcessIds", None)
+        if line["intent"] == "ELEMENT_MIGRATED":
+            line["recordVersion"] = 1
         return line
 
     def answer(self, answer):
@@ -129,7 +136,7 @@ def normalise(records, answers, absolute=False):
     if not records:
         raise ValueError("the scenario caused no record")
     normaliser = Normaliser(records, absolute)
-    lines = [normaliser.record(record) for record in records]
+    lines = [normaliser.record(record) for record in records if record["valueType"] not in NEWER_VALUE_TYPES]
     lines += [normaliser.answer(a) for a in sorted(answers, key=lambda a: (a["step"], a["order"]))]
     json.dumps(lines)
     return lines

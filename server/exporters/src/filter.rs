@@ -134,6 +134,7 @@ fn process_id<'a>(record: &RecordView<'a>) -> Option<&'a str> {
         Job => JobValue,
         MessageStartEventSubscription => MessageStartEventSubscriptionValue,
         MessageSubscription => MessageSubscriptionValue,
+        MultiInstance => MultiInstanceValue,
         Process => ProcessValue,
         ProcessInstance => ProcessInstanceValue,
         ProcessInstanceCreation => ProcessInstanceCreationValue,

@@ -81,7 +81,7 @@ pub struct Context<'e, 'b, 'm> {
     pub keys: &'e mut KeyGenerator,
     /// Scopes in which tokens moved during the current command, so that waiting inclusive gateways have to be checked.
     pub changed_scopes: &'e mut Vec<i64>,
-    /// Evaluated input collections of multi-instance bodies.
+    /// The input collections that are not in the log.
     pub input_collections: &'e mut InputCollectionCache,
     /// Scratch buffers.
     pub buffers: &'e mut Buffers,

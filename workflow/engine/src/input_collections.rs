@@ -1,43 +1,41 @@
-//! A cache of the input collections of multi-instance activities, so that their expression is not evaluated for each
-//! item.
-//!
-//! The cache is volatile; missing collections are evaluated again. When a variable changes that the expression used,
-//! the collection is removed, because the new value applies to all remaining items.
+//! A cache of the input collections that are not in the log, because an upgrade is unfinished or they are too large. It
+//! is volatile, so a missing collection is evaluated again.
 
 use std::collections::VecDeque;
+
+use tidemill_record::value::MultiInstanceValue;
 
 use crate::limits::{COLLECTION_BYTES_RETAINED, COLLECTIONS_RETAINED};
 
 /// The evaluated input collection of a multi-instance body.
 #[derive(Debug, Default)]
 pub struct InputCollection {
-    /// Key of the multi-instance body.
-    pub body_key: i64,
-    /// Keys of the body and its enclosing scopes, in which variables were looked up.
-    pub scope_keys: Vec<i64>,
-    /// The names of these variables.
-    pub names: Vec<String>,
-    /// The concatenated items in MessagePack.
-    pub bytes: Vec<u8>,
-    /// The end offset of each item.
-    pub ends: Vec<usize>,
+    body_key: i64,
+    items: Vec<u8>,
+    item_ends: Vec<u8>,
 }
 
 impl InputCollection {
-    /// The number of items.
-    pub fn len(&self) -> usize {
-        self.ends.len()
+    /// Creates an empty collection.
+    pub fn new(body_key: i64) -> Self {
+        Self { body_key, ..Self::default() }
     }
 
-    /// An item.
-    pub fn item(&self, at: usize) -> Option<&[u8]> {
-        let end = *self.ends.get(at)?;
-        let start = at.checked_sub(1).map_or(0, |before| self.ends[before]);
-        Some(&self.bytes[start..end])
+    /// Appends the item that `write` encodes in MessagePack.
+    pub fn push(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
+        write(&mut self.items);
+        let end = u32::try_from(self.items.len()).expect("the evaluator limits the size of values");
+        self.item_ends.extend_from_slice(&end.to_le_bytes());
     }
 
-    fn byte_count(&self) -> usize {
-        self.bytes.len() + self.ends.len() * size_of::<usize>()
+    /// The collection as the value of a record, without its owner.
+    pub fn value(&self) -> MultiInstanceValue<'_> {
+        MultiInstanceValue { items: &self.items, item_ends: &self.item_ends, ..MultiInstanceValue::default() }
+    }
+
+    /// The size, bytes.
+    pub fn byte_count(&self) -> usize {
+        self.items.len() + self.item_ends.len()
     }
 }
 
@@ -62,8 +60,8 @@ impl InputCollectionCache {
 
     /// Adds a collection and evicts the least recently used ones if necessary. The new collection stays whatever its
     /// size, which the expression evaluator limits.
-    pub fn put(&mut self, collection: InputCollection) -> &InputCollection {
-        self.remove_matching(|cached| cached.body_key == collection.body_key);
+    pub fn put(&mut self, collection: InputCollection) {
+        self.remove(collection.body_key);
         self.byte_count += collection.byte_count();
         self.collections.push_back(collection);
         while self.collections.len() > 1
@@ -72,31 +70,17 @@ impl InputCollectionCache {
             self.byte_count -=
                 self.collections.pop_front().expect("there is more than one collection").byte_count();
         }
-        self.collections.back().expect("the collection was just added")
-    }
-
-    /// Removes the collections that depend on a changed variable.
-    pub fn invalidate_variable(&mut self, scope_key: i64, name: &str) {
-        if !self.collections.is_empty() {
-            self.remove_matching(|cached| {
-                cached.scope_keys.contains(&scope_key) && cached.names.iter().any(|other| other == name)
-            });
-        }
     }
 
     /// Removes the collection of a completed body.
     pub fn remove(&mut self, body_key: i64) {
-        self.remove_matching(|cached| cached.body_key == body_key);
+        self.collections.retain(|cached| cached.body_key != body_key);
+        self.byte_count = self.collections.iter().map(InputCollection::byte_count).sum();
     }
 
     /// Removes all collections, because the state was replaced.
     pub fn clear(&mut self) {
         *self = Self::default();
-    }
-
-    fn remove_matching(&mut self, is_selected: impl Fn(&InputCollection) -> bool) {
-        self.collections.retain(|cached| !is_selected(cached));
-        self.byte_count = self.collections.iter().map(InputCollection::byte_count).sum();
     }
 }
 
@@ -105,27 +89,18 @@ mod tests {
     use super::*;
 
     fn collection(body_key: i64, size: usize) -> InputCollection {
-        InputCollection {
-            body_key,
-            scope_keys: vec![body_key, 1],
-            names: vec!["items".to_owned()],
-            bytes: vec![7; size],
-            ends: vec![1, size],
-        }
+        let mut collection = InputCollection::new(body_key);
+        collection.push(|out| out.resize(size, 7));
+        collection
     }
 
     #[test]
-    fn a_changed_variable_removes_dependent_collections() {
-        let mut collections = InputCollectionCache::default();
-        assert_eq!(collections.put(collection(2, 3)).item(1), Some(&[7, 7][..]));
-        collections.put(collection(3, 3));
-        collections.invalidate_variable(1, "other");
-        collections.invalidate_variable(2, "items");
-        assert!(collections.get(2).is_none());
-        assert_eq!(collections.get(3).map(InputCollection::len), Some(2));
-        collections.invalidate_variable(1, "items");
-        assert!(collections.get(3).is_none());
-        assert_eq!(collections.byte_count, 0);
+    fn items_are_found_by_their_index() {
+        let mut collection = collection(1, 2);
+        collection.push(|out| out.push(8));
+        let value = collection.value();
+        assert_eq!(value.item_count(), 2);
+        assert_eq!([0, 1, 2].map(|at| value.item(at)), [Some(&[7, 7][..]), Some(&[8][..]), None]);
     }
 
     #[test]

@@ -159,6 +159,13 @@ pub const STARTED_BY_EVALUATION_MAX: usize = 1_000;
 pub const CHILDREN_IN_TERMINATE_BATCH: usize = 1_000;
 /// The maximal number of deferrals that one command releases after a resumption. A further command continues with the rest.
 pub const RELEASED_PER_COMMAND_MAX: usize = 200;
+/// The number of times that a deferred event waits for the steps of its instance. Then it is released anyway, because it may
+/// be the deadline of an endless loop.
+pub const RELEASE_ATTEMPTS_MAX: i32 = 1_000;
+/// The number of earlier process ids that a migrated instance remembers.
+pub const FORMER_PROCESS_IDS_MAX: usize = 16;
+/// The time after which the failed cycle of a timer start event is evaluated again, ms.
+pub const FAILED_CYCLE_RETRY_MS: i64 = 10_000;
 /// The maximal number of runtime instructions of a process instance.
 pub const RUNTIME_INSTRUCTIONS_MAX: usize = 100;
 /// The maximal number of enclosing scopes that are visited.
@@ -177,6 +184,8 @@ pub const BYTES_WANTED_SOFT: usize = 4 << 20;
 pub const PURGED_ROWS_MAX: usize = 500_000;
 /// The largest total size of these rows, in bytes. They must fit into memory twice.
 pub const PURGED_BYTES_MAX: usize = 64 << 20;
+/// The maximal size of an input collection in the log, bytes. A larger one is only cached.
+pub const COLLECTION_BYTES_STORED_MAX: usize = 16 << 20;
 /// The maximal number of cached input collections.
 pub const COLLECTIONS_RETAINED: usize = 16;
 /// The maximal size of cached input collections, bytes. A single larger one is still cached.

@@ -114,13 +114,13 @@ fn results_can_be_overwritten() {
         harness.complete(job, json!({"r": 1}));
         let incident = *harness.keys_of("INCIDENT", "CREATED").last().expect("5 is no list");
         harness.set_variables(body, json!({"out": (0..ITEMS).collect::<Vec<_>>()}), true);
-        // The input collection has changed. The remaining instances get the new items.
+        // The remaining instances get the items that the collection had at the start.
         harness.set_variables(instance, json!({"items": [0, 1, 2, 3, 4, 5, 6, 7, 8, 1, 1, 1]}), false);
         harness.resolve(incident);
-        (9..ITEMS).for_each(|_| assert_eq!(complete_next(harness)["i"], 1));
+        (9..ITEMS).for_each(|item| assert_eq!(complete_next(harness)["i"], item));
         let (job, seen) = activate_job(harness, "after");
-        let one = results(ITEMS)[1].clone();
-        assert_eq!(seen["out"], json!([0, 1, 2, 3, 4, 5, 6, 7, 1, one, one, one]));
+        let all = results(ITEMS);
+        assert_eq!(seen["out"], json!([0, 1, 2, 3, 4, 5, 6, 7, 1, all[9], all[10], all[11]]));
         harness.complete(job, json!({}));
     });
 }

@@ -148,7 +148,7 @@ intents! {
     }
     ConditionalSubscriptionIntent of ConditionalSubscription {
         Created = 0 "CREATED", Trigger = 1 "TRIGGER", Triggered = 2 "TRIGGERED", Deleted = 3 "DELETED",
-        Migrated = 4 "MIGRATED",
+        Migrated = 4 "MIGRATED", Evaluated = 100 "EVALUATED",
     }
     ConditionalEvaluationIntent of ConditionalEvaluation {
         Evaluate = 0 "EVALUATE", Evaluated = 1 "EVALUATED",
@@ -246,6 +246,9 @@ intents! {
     }
     RuntimeInstructionIntent of RuntimeInstruction {
         Interrupted = 0 "INTERRUPTED", Created = 100 "CREATED",
+    }
+    MultiInstanceIntent of MultiInstance {
+        InputCollectionEvaluated = 0 "INPUT_COLLECTION_EVALUATED",
     }
     DeferralIntent of Deferral {
         Deferred = 0 "DEFERRED", Release = 1 "RELEASE", Released = 2 "RELEASED",

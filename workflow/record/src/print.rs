@@ -93,6 +93,10 @@ macro_rules! with_value {
                 type $view<'v> = value::PurgeValue<'v>;
                 $use
             }
+            ValueType::MultiInstance => {
+                type $view<'v> = value::MultiInstanceValue<'v>;
+                $use
+            }
             ValueType::Deferral => {
                 type $view<'v> = value::DeferralValue<'v>;
                 $use

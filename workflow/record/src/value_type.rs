@@ -201,7 +201,7 @@ impl ValueType {
             Self::GlobalListener | Self::GlobalListenerBatch => Level::RELEASE_0_3,
             Self::HistoryDeletion | Self::Identity | Self::Purge => Level::RELEASE_0_3,
             Self::AdHocSubProcessInstruction | Self::Resource => Level::RELEASE_0_3,
-            Self::Metadata => Level::RELEASE_0_4,
+            Self::Metadata | Self::MultiInstance => Level::RELEASE_0_4,
             _ => Level::RELEASE_0_1,
         }
     }

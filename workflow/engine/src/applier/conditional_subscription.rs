@@ -8,7 +8,7 @@ use crate::state::{State, condition_owner, condition_variable_hash};
 
 pub fn applier(intent: Intent) -> Option<fn(&mut ApplierContext<'_, '_>)> {
     match intent {
-        Intent::Created | Intent::Migrated => Some(store),
+        Intent::Created | Intent::Migrated | Intent::Evaluated => Some(store),
         Intent::Triggered => Some(triggered),
         Intent::Deleted => Some(remove),
         Intent::Trigger => None,

@@ -24,7 +24,8 @@ pub fn remove_element(state: &mut State, instance: &Instance<'_>, end: ElementEn
     remove_triggers(state, key);
     remove_from_loop(state, key, scope_key, end);
     reset_listener_count(state, key);
-    if !state.frozen_collections.is_empty() {
+    if instance.element.multi_instance.is_some() {
+        state.input_collections.remove(&mut state.undo, &key);
         state.frozen_collections.remove(&mut state.undo, &key);
     }
     if instance.element.ad_hoc.is_some() {
@@ -38,6 +39,9 @@ pub fn remove_element(state: &mut State, instance: &Instance<'_>, end: ElementEn
         }
         super::suspension::instance_ended(state, key);
         super::runtime_instruction::instance_ended(state, key);
+        if !state.former_processes.is_empty() {
+            state.former_processes.remove(&mut state.undo, &key);
+        }
         if !state.labels.is_empty() {
             state.labels.remove(&mut state.undo, &key);
         }

@@ -29,6 +29,7 @@ pub fn applier(intent: Element, record_version: u16) -> Option<ElementApplier> {
         (Element::ElementTerminating, 1) => element_terminating::apply,
         (Element::ElementTerminated, 1) => element_terminated::apply,
         (Element::ElementMigrated, 1) => migrated::apply_element,
+        (Element::ElementMigrated, 2) => migrated::apply_process,
         (Element::SequenceFlowTaken, 1) => sequence_flow_taken::apply,
         (Element::SequenceFlowTaken, 2) => sequence_flow_taken::apply_v2,
         (Element::SequenceFlowDeleted, 1) => sequence_flow_deleted::apply,

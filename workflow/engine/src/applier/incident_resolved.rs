@@ -7,13 +7,22 @@ use super::element::reset_listener_count;
 use super::job::put_job;
 use crate::state::JobState;
 
+/// Version 1: the listeners of the element instance start again from the first one.
 pub fn apply(context: &mut ApplierContext<'_, '_>) {
+    let incident: IncidentValue<'_> = context.value();
+    if incident.job_key < 0 {
+        reset_listener_count(context.state, incident.element_instance_key);
+    }
+    apply_v2(context);
+}
+
+/// Version 2: listeners that have completed are not called again.
+pub fn apply_v2(context: &mut ApplierContext<'_, '_>) {
     let (key, incident): (i64, IncidentValue<'_>) = (context.key(), context.value());
     let state = &mut *context.state;
     assert!(state.incidents.remove(&mut state.undo, &key), "incident {key} is resolved once");
     if incident.job_key < 0 {
         state.element_incidents.remove(&mut state.undo, &incident.element_instance_key);
-        reset_listener_count(state, incident.element_instance_key);
         return;
     }
     state.job_incidents.remove(&mut state.undo, &incident.job_key);

@@ -1,14 +1,15 @@
 //! The MIGRATED events of an element instance and its entities, which now belong to another process definition. Keys
 //! and index values do not change.
 
-use tidemill_record::Document;
 use tidemill_record::value::{IncidentValue, JobValue, SignalSubscriptionValue, TimerValue};
+use tidemill_record::{Document, ListBuffer};
 
 use super::ApplierContext;
 use super::element::count_instance;
 use crate::definition::Definitions;
 use crate::instance::Instance;
-use crate::state::{JobRow, State};
+use crate::limits::FORMER_PROCESS_IDS_MAX;
+use crate::state::{FormerProcessesRow, JobRow, State};
 
 /// PROCESS_INSTANCE ELEMENT_MIGRATED
 pub fn apply_element(state: &mut State, _: &mut Definitions, instance: &Instance<'_>) {
@@ -32,6 +33,20 @@ pub fn apply_element(state: &mut State, _: &mut Definitions, instance: &Instance
     {
         scope.interrupted_by = element_index;
     }
+}
+
+/// PROCESS_INSTANCE ELEMENT_MIGRATED, version 2: a process instance gets another process id, and remembers the old one.
+pub fn apply_process(state: &mut State, definitions: &mut Definitions, instance: &Instance<'_>) {
+    let row = state.element(instance.key).expect("the element instance of an event exists");
+    let source =
+        definitions.get(state, row.process_definition_key).expect("the definition of an instance exists");
+    let (before, after) = (&*source.process.id, &*instance.definition.process.id);
+    assert!(row.flow_scope_key < 0 && before != after, "only a process instance with a new id has version 2");
+    let older = state.former_process_ids(instance.key).iter().filter(|id| *id != after);
+    let mut ids = ListBuffer::default();
+    ids.extend(std::iter::once(before).chain(older).take(FORMER_PROCESS_IDS_MAX));
+    state.former_processes.put(&mut state.undo, instance.key, &FormerProcessesRow { ids: ids.as_list() });
+    apply_element(state, definitions, instance);
 }
 
 /// JOB MIGRATED

@@ -53,6 +53,7 @@ mod message_start;
 mod message_subscription;
 mod metadata;
 mod migrated;
+mod multi_instance;
 mod pending_subscription;
 mod process_created;
 mod process_deleted;
@@ -92,7 +93,7 @@ use tidemill_record::{
     ValueType, VariableDocumentIntent, VariableIntent, VariableItemIntent,
 };
 use tidemill_record::{ConditionalEvaluationIntent, ConditionalSubscriptionIntent};
-use tidemill_record::{DeferralIntent, RuntimeInstructionIntent};
+use tidemill_record::{DeferralIntent, MultiInstanceIntent, RuntimeInstructionIntent};
 use tidemill_record::{GlobalListenerBatchIntent, GlobalListenerIntent};
 
 use crate::definition::Definitions;
@@ -261,6 +262,12 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
             IncidentIntent::Migrated => Some(migrated::apply_incident),
             _ => None,
         },
+        (ValueType::Incident, 2) if intent == IncidentIntent::Resolved.into() => {
+            Some(incident_resolved::apply_v2)
+        }
+        (ValueType::MultiInstance, 1) if intent == MultiInstanceIntent::InputCollectionEvaluated.into() => {
+            Some(multi_instance::apply)
+        }
         (ValueType::Process, 2) if intent == ProcessIntent::Created.into() => Some(process_created::apply),
         (ValueType::Process, 1) => match ProcessIntent::from_intent(intent)? {
             ProcessIntent::Deleting => Some(process_deleted::apply_deleting),
@@ -356,6 +363,15 @@ pub fn level_of((value_type, intent, record_version): (ValueType, Intent, u16)) 
             if intent == JobIntent::Updated.into() || intent == JobIntent::PriorityUpdated.into() =>
         {
             return Level::RELEASE_0_3;
+        }
+        (ValueType::Incident, 2) => return Level::RELEASE_0_4,
+        (ValueType::ProcessInstance, 2) if intent == Element::ElementMigrated.into() => {
+            return Level::RELEASE_0_4;
+        }
+        (ValueType::ConditionalSubscription, _)
+            if intent == ConditionalSubscriptionIntent::Evaluated.into() =>
+        {
+            return Level::RELEASE_0_4;
         }
         (ValueType::Topic, _) if intent != TopicIntent::Created.into() => return Level::RELEASE_0_3,
         (ValueType::ProcessInstanceCreation, 3) => return Level::RELEASE_0_3,

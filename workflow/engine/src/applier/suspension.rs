@@ -32,7 +32,12 @@ pub fn applier(intent: DeferralIntent) -> Option<fn(&mut ApplierContext<'_, '_>)
 fn deferred(context: &mut ApplierContext<'_, '_>) {
     let (key, value): (i64, DeferralValue<'_>) = (context.key(), context.value());
     let state = &mut *context.state;
+    remove(state, value.process_instance_key, key);
     state.deferrals.put(&mut state.undo, (value.process_instance_key, key), &value);
+    if value.occurred_at >= 0 {
+        let entry = (value.process_instance_key, value.occurred_at, value.rank, key);
+        state.deferral_order.insert(&mut state.undo, entry);
+    }
     if value.value_type == ValueType::Job {
         unindex(state, key);
     } else if let Some(due_date) = due_date(state, &value) {
@@ -43,7 +48,7 @@ fn deferred(context: &mut ApplierContext<'_, '_>) {
 fn released(context: &mut ApplierContext<'_, '_>) {
     let (key, value): (i64, DeferralValue<'_>) = (context.key(), context.value());
     let state = &mut *context.state;
-    state.deferrals.remove(&mut state.undo, &(value.process_instance_key, key));
+    remove(state, value.process_instance_key, key);
     if value.value_type == ValueType::Job {
         let Some(bytes) = state.jobs.get(&key).map(<[u8]>::to_vec) else { return };
         let row = JobRow::take(&bytes).expect("rows contain valid values");
@@ -55,11 +60,20 @@ fn released(context: &mut ApplierContext<'_, '_>) {
     }
 }
 
+fn remove(state: &mut State, process_instance_key: i64, key: i64) {
+    let Some(DeferralValue { occurred_at, rank, .. }) = state.deferral(process_instance_key, key) else {
+        return;
+    };
+    state.deferral_order.remove(&mut state.undo, (process_instance_key, occurred_at, rank, key));
+    state.deferrals.remove(&mut state.undo, &(process_instance_key, key));
+}
+
 /// The due date of a deferred timer that still exists.
 fn due_date(state: &State, value: &DeferralValue<'_>) -> Option<i64> {
     (value.value_type == ValueType::Timer).then(|| state.timer(value.target_key))?.map(|timer| timer.due_date)
 }
 
+/// Only release 0.3 writes this event.
 fn collection_frozen(context: &mut ApplierContext<'_, '_>) {
     let value: DeferralValue<'_> = context.value();
     let state = &mut *context.state;
@@ -72,6 +86,6 @@ pub fn instance_ended(state: &mut State, process_instance_key: i64) {
         state.suspended.remove(&mut state.undo, process_instance_key);
     }
     while let Some(key) = state.first_deferral(process_instance_key) {
-        state.deferrals.remove(&mut state.undo, &(process_instance_key, key));
+        remove(state, process_instance_key, key);
     }
 }

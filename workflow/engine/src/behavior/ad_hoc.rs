@@ -11,7 +11,7 @@ use tidemill_record::{
 };
 
 use super::jobs::{self, JobProperties};
-use super::{scopes, transitions, variables};
+use super::{incidents, scopes, transitions, variables};
 use crate::context::Context;
 use crate::definition::{AdHocProgram, Definition};
 use crate::expression;
@@ -121,7 +121,7 @@ pub fn check_activations<'i>(
                 "ad-hoc sub-process '{}' has no element '{}' that can be activated. Such an element is directly inside \
                  the sub-process and has no incoming sequence flow.",
                 sub_process.element.id,
-                super::incidents::truncated(id)
+                incidents::truncated(id)
             );
             return Err((RejectionType::NotFound, cause));
         }
@@ -231,6 +231,26 @@ pub fn remains_active(context: &Context<'_, '_, '_>, sub_process: &Instance<'_>)
     (has_worker || model(sub_process).completion_condition.is_some()) && !is_ending(context, sub_process.key)
 }
 
+/// Keeps a sub-process active whose last flow a client has terminated, if it would also outlast that flow's completion.
+/// Returns false otherwise, and for other elements.
+pub fn skip_flow(context: &mut Context<'_, '_, '_>, scope: &Instance<'_>) -> bool {
+    let remains = scope.element.ad_hoc.is_some() && remains_active(context, scope);
+    if remains && context.state.element(scope.key).is_some_and(|row| row.job_key < 0) {
+        ask_worker(context, scope);
+    }
+    remains
+}
+
+/// Creates a job for an idle sub-process that has a worker. Does nothing for other elements.
+pub fn ask_worker(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
+    if instance.element.ad_hoc.is_some() && !is_ending(context, instance.key) {
+        let step = evaluate_job(context, instance);
+        let step =
+            step.map(|job| job.iter().for_each(|properties| replace_job(context, instance, properties)));
+        incidents::raise(context, instance, step);
+    }
+}
+
 /// Completes an inner instance or an event sub-process of an ad-hoc sub-process.
 ///
 /// # Errors
@@ -246,8 +266,9 @@ pub fn complete_flow(context: &mut Context<'_, '_, '_>, flow: &Instance<'_>) -> 
     if !is_ending(context, sub_process.key) {
         job = evaluate_job(context, &sub_process).map_err(in_sub_process)?;
         if let Some(condition) = &program(&sub_process).completion_condition {
-            is_fulfilled = expression::ad_hoc::condition(context, condition, sub_process.key, output)
-                .map_err(in_sub_process)?;
+            is_fulfilled =
+                expression::ad_hoc::condition(context, (program(&sub_process), condition), flow, output)
+                    .map_err(in_sub_process)?;
         }
     }
     if let Some((name, list)) = output {

@@ -72,7 +72,6 @@ pub fn assign_late(
                 is_late: true,
                 ..assignment(&definition, process_instance_key, business_id)
             };
-            context.input_collections.clear();
             return Ok(write_assigned(context, &value));
         }
     };

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidemill_model::{Element, ElementIndex, EventType};
+use tidemill_model::{Element, ElementIndex, ElementType, EventType};
 
 use crate::context::Context;
 use crate::definition::Definition;
@@ -21,7 +21,8 @@ pub struct Catcher {
 
 /// Finds the event of this type that catches `code`. Adds the codes of events that do not match to `available`.
 ///
-/// An interrupted scope and the scopes around it catch nothing, as in Zeebe.
+/// The event sub-processes of an interrupted scope catch nothing. What the interrupting one throws goes to the boundary
+/// events of the scope, and further outwards. Other elements of the scope are about to end, so nothing catches theirs.
 pub fn find(
     context: &mut Context<'_, '_, '_>,
     event_type: EventType,
@@ -29,17 +30,20 @@ pub fn find(
     code: &str,
     available: &mut Vec<Arc<str>>,
 ) -> Option<Catcher> {
-    let mut at = Some(element_instance_key);
+    let (mut at, mut inner) = (Some(element_instance_key), None);
     while let Some(scope_key) = at {
         let row = context.state.element(scope_key)?;
-        if row.interrupted_by >= 0 {
+        let is_interrupted = row.interrupted_by >= 0;
+        if is_interrupted && inner != Some(row.interrupted_by) {
             return None;
         }
+        inner = Some(row.element_index);
         let definition =
             context.definition(row.process_definition_key).expect("the definition of an instance exists");
         let element = definition.element(ElementIndex(row.element_index as u32));
         if row.element_state() == ElementState::Activated {
-            let catchers = || catchers(&definition, element, event_type);
+            let is_open = |event: &&Element| !is_interrupted || event.element_type != ElementType::StartEvent;
+            let catchers = || catchers(&definition, element, event_type).filter(is_open);
             // The codes of each scope are in reverse document order, as in Zeebe.
             available.extend(catchers().rev().filter_map(code_of));
             let found = catchers().find(|event| catches(event, code)).map(|event| event.index);

@@ -5,9 +5,10 @@
 //! that an interruption precedes the steps that the command has requested.
 //!
 //! An event continues with follow-up commands. A condition that triggers itself is therefore throttled like any other
-//! loop. A TRIGGER command continues an evaluation that does not fit into one command, or that has to wait for the
-//! resumption of its process instance.
+//! loop. A TRIGGER command continues an evaluation that does not fit into one command. In a suspended process instance,
+//! conditions are evaluated as usual, and a deferred TRIGGER command stands for each true result.
 
+use tidemill_core::level::Level;
 use tidemill_model::{Element, ElementType, PropertyText};
 use tidemill_record::message_pack::EMPTY_DOCUMENT;
 use tidemill_record::value::{ConditionCause, ConditionalSubscriptionValue, Value};
@@ -74,6 +75,14 @@ pub fn subscription_opened(
     });
 }
 
+/// Has the conditions of an element instance evaluated again whose last evaluation has failed.
+pub fn retry_failed(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
+    let failed = context.state.conditions_of(instance.key).filter(|(_, value)| value.has_failed);
+    for key in failed.map(|(key, _)| key).collect::<Vec<i64>>() {
+        subscription_opened(context, instance, key);
+    }
+}
+
 /// Evaluates the subscriptions that the current command has affected.
 pub fn evaluate_affected(context: &mut Context<'_, '_, '_>) {
     while !context.buffers.condition_causes.is_empty() && !context.log.overflowed() {
@@ -94,14 +103,16 @@ pub fn evaluate_affected(context: &mut Context<'_, '_, '_>) {
 /// Evaluates a limited number of subscriptions, and writes a TRIGGER command for the rest.
 pub fn evaluate(context: &mut Context<'_, '_, '_>, mut evaluation: Evaluation<'_>) {
     let mut count = 0;
-    let is_suspended = context.state.is_suspended(evaluation.process_instance_key);
+    // Earlier releases can only defer the whole evaluation.
+    let is_deferred =
+        context.level < Level::RELEASE_0_4 && context.state.is_suspended(evaluation.process_instance_key);
     while let Some(id) = evaluation.next(context.state) {
         let bytes = context.state.conditional_subscriptions.get(&id).expect("an indexed subscription exists");
         let bytes = context.buffers.copy(bytes);
         let value = ConditionalSubscriptionValue::take(&bytes).expect("rows contain valid values");
         let has_full_budget = count == 0 && evaluation.end_key.is_some();
         let is_full = count == CONDITIONS_PER_COMMAND_MAX || context.log.end() >= BATCH_BYTES_SOFT;
-        let is_done = !is_suspended
+        let is_done = !is_deferred
             && (has_full_budget || !is_full)
             && evaluation
                 .affected_scope(context.state, id.1, &value)
@@ -190,6 +201,50 @@ fn evaluate_one(
     scope_key: i64,
     has_full_budget: bool,
 ) -> bool {
+    let mut is_done = true;
+    with_open_event(context, value, |context, instance, event| {
+        let result = holds(context, scope_key, event, value.condition);
+        if result.is_err() && !has_full_budget {
+            is_done = false;
+            return;
+        }
+        let has_changed = value.has_failed != result.is_err();
+        let value = &ConditionalSubscriptionValue { has_failed: result.is_err(), ..*value };
+        if has_changed && context.level >= Level::RELEASE_0_4 {
+            context.event(key, ValueType::ConditionalSubscription, Intent::Evaluated, value);
+        }
+        match result {
+            Ok(false) => {}
+            Ok(true) if context.state.is_suspended(instance.process_instance_key) => {
+                let satisfied = ConditionalSubscriptionValue { is_satisfied: true, ..*value };
+                context.command(key, ValueType::ConditionalSubscription, Intent::Trigger, &satisfied);
+            }
+            Ok(true) => trigger(context, instance, event, (key, value)),
+            Err(failure) => {
+                let (id, cause) = (&event.id, failure.message);
+                let message = format!("Expected to evaluate the condition of '{id}', but it failed: {cause}");
+                incidents::raise_for_event(context, instance, Failure::new(failure.error_type, message));
+            }
+        }
+    });
+    is_done
+}
+
+/// Triggers the event of a subscription whose condition was true during a suspension, unless it has ended since.
+pub fn trigger_satisfied(context: &mut Context<'_, '_, '_>, id: ConditionId) {
+    let Some(bytes) = context.state.conditional_subscriptions.get(&id).map(<[u8]>::to_vec) else { return };
+    let value = ConditionalSubscriptionValue::take(&bytes).expect("rows contain valid values");
+    with_open_event(context, &value, |context, instance, event| {
+        trigger(context, instance, event, (id.1, &value))
+    });
+}
+
+/// Calls `act` with the owner and the event of a subscription, if that event can still be triggered.
+fn with_open_event(
+    context: &mut Context<'_, '_, '_>,
+    value: &ConditionalSubscriptionValue<'_>,
+    act: impl FnOnce(&mut Context<'_, '_, '_>, &Instance<'_>, &Element),
+) {
     let row = context.state.element(value.scope_key).expect("the owner of a subscription exists");
     let definition =
         context.definition(row.process_definition_key).expect("the definition of an instance exists");
@@ -199,26 +254,9 @@ fn evaluate_one(
         .find(value.catch_event_id)
         .expect("the process contains the event of the subscription");
     let is_too_late = event.element_type == ElementType::StartEvent && row.interrupted_by >= 0;
-    if is_too_late || !events::can_trigger(context, instance.key) || is_ending(context.state, instance.key) {
-        return true;
+    if !is_too_late && events::can_trigger(context, instance.key) && !is_ending(context.state, instance.key) {
+        act(context, &instance, event);
     }
-    match holds(context, scope_key, event, value.condition) {
-        Ok(false) => {}
-        Ok(true) => {
-            context.event(key, ValueType::ConditionalSubscription, Intent::Triggered, value);
-            trigger(context, &instance, event);
-        }
-        Err(_) if !has_full_budget => return false,
-        Err(_) if context.state.element_incidents.contains(&instance.key) => {}
-        Err(failure) => {
-            let message = format!(
-                "Expected to evaluate the condition of '{}', but it failed: {}",
-                event.id, failure.message
-            );
-            incidents::raise(context, &instance, Err(Failure::new(failure.error_type, message)));
-        }
-    }
-    true
 }
 
 /// Whether an enclosing scope or a runtime instruction is about to terminate this element instance.
@@ -247,7 +285,13 @@ fn holds(
     expression::is_true(context, &property, scope_key)
 }
 
-fn trigger(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>, event: &Element) {
+fn trigger(
+    context: &mut Context<'_, '_, '_>,
+    instance: &Instance<'_>,
+    event: &Element,
+    (key, value): (i64, &ConditionalSubscriptionValue<'_>),
+) {
+    context.event(key, ValueType::ConditionalSubscription, Intent::Triggered, value);
     if event.element_type == ElementType::BoundaryEvent && event.interrupting {
         // A command to terminate the activity could come after one that completes it.
         events::triggering(context, &instance.into(), instance.key, event.index, EMPTY_DOCUMENT);

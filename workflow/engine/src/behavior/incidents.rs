@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use tidemill_core::level::Level;
 use tidemill_model::{Element, ElementIndex, ElementType};
 use tidemill_record::value::IncidentValue;
 use tidemill_record::{IncidentIntent, List, ListBuffer, ValueType};
@@ -10,12 +11,22 @@ use crate::context::Context;
 use crate::failure::Failure;
 use crate::instance::{Instance, StepResult};
 use crate::limits::{CALL_DEPTH_MAX, MESSAGE_TEXT_CHARS_MAX, SCOPE_WALK_MAX};
+use crate::log::WrittenRecord;
 use crate::state::{ElementRow, NumberRow};
 
-/// Creates an incident if a step failed.
+/// Creates an incident if a step failed. An element instance has one at most, so it replaces that of a failed event.
 pub fn raise(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>, step: StepResult) {
     if let Err(failure) = step {
+        resolve_of(context, instance);
         create(context, instance, &failure, -1, &instance.element.id);
+    }
+}
+
+/// Creates an incident for a timer cycle or a condition that has failed, unless the element instance has one. The
+/// resolution of any incident retries all of its failed events.
+pub fn raise_for_event(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>, failure: Failure) {
+    if !context.state.element_incidents.contains(&instance.key) {
+        raise(context, instance, Err(failure));
     }
 }
 
@@ -115,24 +126,31 @@ pub fn truncated(message: &str) -> Cow<'_, str> {
 /// Resolves the incident of an element instance that ends.
 pub fn resolve_of(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     if let Some(NumberRow { number }) = context.state.element_incidents.row(&instance.key) {
-        resolved(context, number);
+        resolved(context, number, false);
     }
 }
 
 /// Resolves the incident of a job that ends.
 pub fn resolve_of_job(context: &mut Context<'_, '_, '_>, job_key: i64) {
     if let Some(NumberRow { number }) = context.state.job_incidents.row(&job_key) {
-        resolved(context, number);
+        resolved(context, number, false);
     }
 }
 
-/// Writes INCIDENT RESOLVED and returns the record.
-pub fn resolved(context: &mut Context<'_, '_, '_>, key: i64) -> crate::log::WrittenRecord {
+/// Writes INCIDENT RESOLVED and returns the record. The listeners of the element instance start again from the first one,
+/// unless `keeps_listeners` is set and all replicas support that.
+pub fn resolved(context: &mut Context<'_, '_, '_>, key: i64, keeps_listeners: bool) -> WrittenRecord {
     let incident: IncidentValue<'_> =
         context.state.incidents.row(&key).expect("the caller checked that the incident exists");
     // The incident of a process instance may have paused its leftover commands.
     context.backlog.resume(incident.element_instance_key);
-    let written = context.log.event(key, ValueType::Incident, IncidentIntent::Resolved, &incident);
+    let has_called =
+        incident.job_key < 0 && context.state.listener_indexes.contains(&incident.element_instance_key);
+    let (version, intent) = (
+        if keeps_listeners && has_called && context.level >= Level::RELEASE_0_4 { 2 } else { 1 },
+        IncidentIntent::Resolved.into(),
+    );
+    let written = context.log.versioned_event(version, key, ValueType::Incident, intent, &incident);
     context.apply(written);
     written
 }

@@ -1,5 +1,5 @@
 //! Execution listeners: jobs before an element starts and after it ended, one after the other. After the last one the
-//! element continues. After an incident the listeners start from the first one again, as in Zeebe.
+//! element continues. If the expression of a listener fails, all of them are called again, as in Zeebe.
 
 use tidemill_model::ElementType;
 use tidemill_record::value::JobValue;
@@ -10,7 +10,7 @@ use super::{events, jobs};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::instance::Instance;
-use crate::state::NumberRow;
+use crate::state::{ElementState, NumberRow};
 
 /// The event of a listener.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -67,6 +67,21 @@ pub fn create_next_job(
     };
     jobs::create(context, instance, listener, &properties, job);
     Ok(true)
+}
+
+/// Whether the incident of an element instance is that of a listener's expression, and not of a later step or of an event.
+pub fn has_failed_expression(context: &mut Context<'_, '_, '_>, key: i64) -> bool {
+    let Some(row) = context.state.element(key).filter(|row| row.job_key < 0) else { return false };
+    let definition =
+        context.definition(row.process_definition_key).expect("the definition of an instance exists");
+    let element = Instance::from_row(&definition, key, &row).element;
+    let NumberRow { number: called } = context.state.listener_indexes.row(&key).unwrap_or_default();
+    match row.element_state() {
+        ElementState::Activating => (called as usize) < element.start_listeners.len(),
+        ElementState::Completing => (called as usize) < element.end_listeners.len(),
+        // Nothing can fail after task listeners or cancel listeners.
+        ElementState::Activated | ElementState::Terminating => true,
+    }
 }
 
 /// Merges the variables of a listener: into the element's scope before it starts, into the enclosing scope afterwards.

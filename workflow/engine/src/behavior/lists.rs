@@ -45,7 +45,6 @@ pub fn set_item(
         return Ok(());
     }
     let key = row.key;
-    context.input_collections.invalidate_variable(scope_key, name);
     condition_triggers::variable_changed(context, owner, scope_key, name, false);
     let record = VariableItemValue {
         name,

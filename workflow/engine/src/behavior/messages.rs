@@ -54,6 +54,19 @@ pub fn next_for(
     found.map(|(_, key)| key)
 }
 
+/// The oldest message for a subscription that its process has not received, under its current id or a former one.
+pub fn next_for_subscription(
+    context: &Context<'_, '_, '_>,
+    value: &MessageSubscriptionValue<'_>,
+    subscriber: Subscriber,
+) -> Option<i64> {
+    let (name, correlation_key) = (value.message_name, value.correlation_key);
+    next_for(context, name, correlation_key, value.bpmn_process_id, subscriber, |key, message| {
+        let has_received = |id: &str| context.state.correlated.contains(&(key, text_hash_wide(id)));
+        value.accepts(message.business_id) && !value.former_process_ids.iter().any(has_received)
+    })
+}
+
 /// Correlates a subscription to the next waiting message. Returns false if there is none.
 pub fn correlate_next(
     context: &mut Context<'_, '_, '_>,
@@ -61,12 +74,7 @@ pub fn correlate_next(
     key: i64,
     subscriber: Subscriber,
 ) -> bool {
-    let value = subscription;
-    let (name, correlation_key) = (value.message_name, value.correlation_key);
-    let found = next_for(context, name, correlation_key, value.bpmn_process_id, subscriber, |_, message| {
-        value.accepts(message.business_id)
-    });
-    let Some(message_key) = found else { return false };
+    let Some(message_key) = next_for_subscription(context, subscription, subscriber) else { return false };
     correlating(context, subscription, key, message_key);
     send_correlating(context, subscription);
     true
@@ -89,8 +97,10 @@ pub fn correlating(
     message_key: i64,
 ) {
     let message = context.state.message(message_key).expect("the caller checked that the message exists");
+    let is_timed = subscription.is_ordered && message.time_to_live >= 0;
     let value = MessageSubscriptionValue {
         message_key,
+        published_at: if is_timed { (message.deadline - message.time_to_live).max(0) } else { -1 },
         variables: message.variables,
         message_business_id: message.business_id,
         ..*subscription
@@ -260,6 +270,7 @@ pub fn correlate_command<'a>(
         element_instance_key: subscription.element_instance_key,
         bpmn_process_id: subscription.bpmn_process_id,
         message_key: subscription.message_key,
+        published_at: subscription.published_at,
         message_name: subscription.message_name,
         variables: Document(subscription.variables.0),
         interrupting: subscription.interrupting,

@@ -8,7 +8,7 @@ use tidemill_record::value::{IncidentValue, JobValue, Value, VariableValue};
 use tidemill_record::{IncidentIntent, JobIntent, PackedValue, ValueType, VariableIntent};
 
 use super::{
-    ad_hoc, conditions, signals, subscriptions, timers, transitions, user_task_migration, user_tasks,
+    ad_hoc, conditions, events, signals, subscriptions, timers, transitions, user_task_migration, user_tasks,
     waiting, waiting_tokens,
 };
 use crate::context::Context;
@@ -49,6 +49,9 @@ pub fn migrate(
 ) -> Result<(), String> {
     let row = context.state.element(instance.key).expect("the caller checked that the instance exists");
     let source = Instance::from_row(&plan.source, instance.key, &row);
+    if row.flow_scope_key < 0 && row.element_state() == ElementState::Activating {
+        migrate_start(context, plan, &source, instance)?;
+    }
     migrate_element(context, plan, instance)?;
     migrate_job(context, instance);
     user_tasks::migrate_of(context, &source, instance);
@@ -61,16 +64,47 @@ pub fn migrate(
     ad_hoc::describe_elements(context, instance);
     let stays = |id: &str| plan.target_of(id).is_some();
     let row = context.state.element(instance.key).expect("a migrated instance exists");
-    if row.element_state() == ElementState::Activated {
+    // The children still have the old definition.
+    if row.element_state() == ElementState::Activated
+        && waiting::has_subscribed(context.state, &plan.source, instance.key)
+    {
         waiting::renew(context, instance, stays, |id| plan.targets.contains(id))?;
     } else {
-        // An instance that is not active gets no new subscriptions.
+        // The instance creates its subscriptions later, or no longer needs them.
         waiting::close(context, instance.key, |id| !stays(id));
     }
     subscriptions::migrate_all(context, instance, |id| plan.target_of(id));
     timers::migrate_all(context, instance, |id| plan.target_of(id));
     signals::migrate_all(context, instance, |id| plan.target_of(id));
     conditions::migrate_all(context, instance, |id| plan.target_of(id));
+    Ok(())
+}
+
+/// Chooses the start event of a process instance that still waits for its start listeners.
+fn migrate_start(
+    context: &mut Context<'_, '_, '_>,
+    plan: &Plan<'_>,
+    source: &Instance<'_>,
+    instance: &Instance<'_>,
+) -> Result<(), String> {
+    let Some(trigger) = events::take_start_trigger(context, source) else {
+        let error =
+            "it has not reached its none start event yet, and the target process definition has none.";
+        return instance.element.start_event.map(drop).ok_or_else(|| error.to_owned());
+    };
+    let start = plan.source.element(trigger.element);
+    let id = plan.target_of(&start.id).unwrap_or(&start.id);
+    let mut starts = instance.element.start_events.iter().map(|index| plan.target.element(*index));
+    let Some(target) = starts.find(|target| *target.id == *id && target.event_type == start.event_type)
+    else {
+        return Err(format!(
+            "no mapping instruction defined for start event with id '{}', which has started the instance, to a start \
+             event of the same type.",
+            start.id
+        ));
+    };
+    events::triggered(context, &source.into(), plan.source.key, &trigger);
+    events::triggering(context, &instance.into(), plan.target.key, target.index, &trigger.variables);
     Ok(())
 }
 
@@ -92,7 +126,7 @@ fn migrate_element(
     };
     let before = Instance::from_row(&plan.source, instance.key, &row);
     waiting_tokens::write_events(context, &before, &waiting, transitions::flow_deleted);
-    transitions::migrated(context, instance);
+    transitions::migrated(context, &before, instance);
     waiting_tokens::write_events(context, instance, &to, transitions::flow_taken);
     Ok(())
 }

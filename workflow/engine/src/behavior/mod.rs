@@ -2,6 +2,7 @@
 
 pub mod activities;
 pub mod ad_hoc;
+pub mod ad_hoc_flows;
 pub mod business_id_claims;
 pub mod business_ids;
 pub mod calls;
@@ -21,6 +22,7 @@ pub mod events;
 pub mod forms;
 pub mod global_listeners;
 pub mod incidents;
+pub mod input_collections;
 pub mod job_size;
 pub mod jobs;
 pub mod joins;
@@ -35,6 +37,7 @@ pub mod partitions;
 pub mod push;
 pub mod removal;
 pub mod results;
+pub mod resumption;
 pub mod runtime_instructions;
 pub mod scopes;
 pub mod signals;

@@ -1,6 +1,4 @@
 //! Multi-instance activities: one instance for each item of the input collection, parallel or sequential.
-//!
-//! Changes of the collection affect the remaining items, as in Zeebe.
 
 use tidemill_model::graph::MultiInstance;
 use tidemill_record::message_pack::{self, NIL};
@@ -8,7 +6,7 @@ use tidemill_record::{ErrorType, ValueType};
 use tidemill_record::{ProcessInstanceBatchIntent, value::ProcessInstanceBatchValue};
 
 use super::variables::{self, Owner};
-use super::{scopes, transitions};
+use super::{input_collections, scopes, transitions};
 use crate::behavior;
 use crate::context::Context;
 use crate::definition::MultiInstanceProgram;
@@ -16,6 +14,9 @@ use crate::expression;
 use crate::failure::Failure;
 use crate::instance::{Instance, StepResult};
 use crate::state::{ElementState, MultiInstanceRow};
+
+/// The local variable with the number of an instance. It is set last.
+const LOOP_COUNTER: &str = "loopCounter";
 
 /// The next step after an instance completed.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -73,17 +74,10 @@ pub fn initialize_instance(context: &mut Context<'_, '_, '_>, instance: &Instanc
     let counter = counts(context, instance.key).counter;
     if let Some(name) = &model.input_element {
         let mut item = context.buffers.take();
-        let collection = expression::multi_instance::collection(context, &program.input_collection, body.key);
-        let collection = collection.map_err(|failure| failure.in_scope(body.key))?;
-        let Some(found) = collection.item(counter as usize - 1) else {
-            let message = format!(
-                "Expected to read item at index {counter} of the multiInstanceBody input collection but it \
-                 contains only {} elements. The input collection might be modified while iterating over it.",
-                collection.len()
-            );
-            return Err(Failure::new(ErrorType::ExtractValueError, message).in_scope(body.key));
-        };
-        item.extend_from_slice(found);
+        let collection = input_collections::get(context, &body, counter as usize)?;
+        item.extend_from_slice(
+            collection.item(counter as usize - 1).expect("the collection has enough items"),
+        );
         variables::set(context, &owner, instance.key, name, &item);
         context.buffers.give(item);
     }
@@ -93,9 +87,14 @@ pub fn initialize_instance(context: &mut Context<'_, '_, '_>, instance: &Instanc
     }
     let mut number = context.buffers.take();
     message_pack::put_integer(&mut number, i64::from(counter));
-    variables::set(context, &owner, instance.key, "loopCounter", &number);
+    variables::set(context, &owner, instance.key, LOOP_COUNTER, &number);
     context.buffers.give(number);
     Ok(())
+}
+
+/// Whether [`initialize_instance`] has succeeded, or has nothing to do.
+pub fn is_initialized(context: &Context<'_, '_, '_>, instance: &Instance<'_>) -> bool {
+    body(instance).is_none() || context.state.local_variable(instance.key, LOOP_COUNTER).is_some()
 }
 
 fn counts(context: &Context<'_, '_, '_>, key: i64) -> MultiInstanceRow {
@@ -124,10 +123,18 @@ pub fn instance_completing(
             return Ok(Some(NextStep::End));
         }
     }
-    if active > 0 && !model.sequential {
+    if !model.sequential && active > 0 {
         return Ok(Some(NextStep::Wait));
     }
-    let count = expression::multi_instance::collection(context, &program.input_collection, body.key)?.len();
+    // No further instance is about to be activated. The collection of an earlier release may have grown meanwhile.
+    if !model.sequential
+        && context.queue.is_empty()
+        && context.state.pending.is_empty()
+        && context.state.first_deferral(instance.process_instance_key).is_none()
+    {
+        return Ok(Some(NextStep::Complete));
+    }
+    let count = input_collections::get(context, &body, 0)?.item_count();
     let left = done < i32::try_from(count).unwrap_or(i32::MAX);
     Ok(Some(match (left, model.sequential) {
         (false, _) => NextStep::Complete,
@@ -135,6 +142,20 @@ pub fn instance_completing(
         // The remaining instances are being activated.
         (true, false) => NextStep::Wait,
     }))
+}
+
+/// Continues a sequential body whose current instance a client has terminated. Returns false for other elements.
+pub fn skip_item(context: &mut Context<'_, '_, '_>, body: &Instance<'_>) -> bool {
+    if !body.element.multi_instance.as_ref().is_some_and(|model| model.sequential) {
+        return false;
+    }
+    let counts = counts(context, body.key);
+    let done = (counts.completed + counts.terminated) as usize;
+    // If the collection cannot be evaluated, the next instance gets the incident.
+    let is_last =
+        input_collections::get(context, body, 0).is_ok_and(|collection| collection.item_count() <= done);
+    continue_body(context, body.key, if is_last { NextStep::Complete } else { NextStep::Item });
+    true
 }
 
 /// Stores the result of an instance in the output collection.

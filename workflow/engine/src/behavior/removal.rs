@@ -1,11 +1,13 @@
 //! Termination of element instances by a client, at once and with all of their children.
 
 use std::collections::BTreeSet;
+use std::iter::successors;
 
-use super::{compensations, incidents, jobs, transitions, user_tasks, waiting};
+use super::{ad_hoc, compensations, incidents, jobs, multi_instance, transitions, user_tasks, waiting};
 use crate::bpmn;
 use crate::context::Context;
 use crate::instance::{Instance, with_instance};
+use crate::limits::{CHILDREN_IN_TERMINATE_BATCH, ELEMENTS_SEARCHED_MAX};
 use crate::state::{ElementRow, ElementState};
 
 /// The process instance was called by another one and cannot be terminated from inside.
@@ -15,11 +17,19 @@ pub struct IsCalled;
 /// Terminates an instance and each enclosing scope that becomes empty, except for those in `needed`. Ignores instances
 /// that have already ended.
 ///
+/// Without `needed` scopes, no token moves elsewhere. A sequential multi-instance activity then continues with its next
+/// item, and an ad-hoc sub-process that decides about its own end stays active.
+///
 /// # Errors
 /// A called process instance would end.
 pub fn remove(context: &mut Context<'_, '_, '_>, key: i64, needed: &BTreeSet<i64>) -> Result<(), IsCalled> {
     let mut key = key;
     while let Some(row) = context.state.element(key) {
+        if row.flow_scope_key < 0 && row.element_state() == ElementState::Terminating && row.child_count == 0
+        {
+            with_instance(context, key, bpmn::skip_cancel_listeners);
+            break;
+        }
         if row.flow_scope_key < 0 && row.parent_element_instance_key >= 0 {
             return Err(IsCalled);
         }
@@ -38,13 +48,46 @@ pub fn remove(context: &mut Context<'_, '_, '_>, key: i64, needed: &BTreeSet<i64
             compensations::handler_terminated(context, &instance);
         }
         key = row.flow_scope_key;
-        let scope = context.state.element(key);
-        let is_active = scope.is_some_and(|scope| scope.element_state() == ElementState::Activated);
-        if !is_active || needed.contains(&key) || !context.state.is_scope_done(key) {
+        let scope =
+            context.state.element(key).filter(|scope| scope.element_state() == ElementState::Activated);
+        let Some(scope) = scope.filter(|_| !needed.contains(&key) && context.state.is_scope_done(key)) else {
+            break;
+        };
+        let scope = Instance::from_row(&definition, key, &scope);
+        if needed.is_empty()
+            && (multi_instance::skip_item(context, &scope) || ad_hoc::skip_flow(context, &scope))
+        {
             break;
         }
     }
     Ok(())
+}
+
+/// Skips the listeners that have an incident and hold up the termination of a process instance. Returns false if there
+/// are none among the first [`ELEMENTS_SEARCHED_MAX`] element instances.
+pub fn skip_failed_listeners(context: &mut Context<'_, '_, '_>, process_instance_key: i64) -> bool {
+    let state = &*context.state;
+    let (mut waiting, mut failed) = (vec![process_instance_key], Vec::new());
+    for _ in 0..ELEMENTS_SEARCHED_MAX {
+        let Some(key) = waiting.pop() else { break };
+        let row = state.element(key).expect("indexed children exist");
+        let has_incident =
+            state.element_incidents.contains(&key) || state.job_incidents.contains(&row.job_key);
+        if has_incident && row.element_state() == ElementState::Terminating && row.child_count == 0 {
+            failed.push((key, row.flow_scope_key < 0));
+        }
+        let children = successors(state.child_from(key, i64::MIN), |child| state.child_from(key, child + 1));
+        waiting.extend(children.take(ELEMENTS_SEARCHED_MAX.saturating_sub(waiting.len())));
+    }
+    for (key, is_process) in failed.iter().copied().take(CHILDREN_IN_TERMINATE_BATCH) {
+        if is_process {
+            with_instance(context, key, bpmn::skip_cancel_listeners);
+        } else {
+            with_instance(context, key, skip_listeners);
+            with_instance(context, key, transitions::terminate_leaf);
+        }
+    }
+    !failed.is_empty()
 }
 
 /// Whether the scope continues when this terminating instance has ended, for example after its `canceling` listeners. This is

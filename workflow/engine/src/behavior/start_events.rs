@@ -95,7 +95,8 @@ fn describe_failure(
     Some(format!("- Element: {}\n    - ERROR: {}", definition.element(start).id, failure.message))
 }
 
-/// Triggers a timer start event: creates a process instance, and the next timer if it repeats.
+/// Triggers a timer start event: creates a process instance, and the next timer if it repeats. The timer of a
+/// failed cycle only retries the latter.
 pub fn on_timer(context: &mut Context<'_, '_, '_>, key: i64, timer: &TimerValue<'_>, body: &[u8]) -> Outcome {
     if context.postpones_starts {
         timers::postpone(context, key, timer);
@@ -103,30 +104,20 @@ pub fn on_timer(context: &mut Context<'_, '_, '_>, key: i64, timer: &TimerValue<
     }
     let definition = context.definition(timer.process_definition_key);
     let definition = definition.expect("the definition of a timer exists");
-    let event = definition
-        .process
-        .find(timer.target_element_id)
-        .expect("the process contains the element of the timer")
-        .index;
-    let process_instance_key = context.next_key();
-    let triggered = TimerValue { process_instance_key, ..*timer };
-    context.event(key, ValueType::Timer, TimerIntent::Triggered, &triggered);
-    start(context, &definition, event, process_instance_key, EMPTY_DOCUMENT);
-    if timer.repetitions != -1 && timer.repetitions <= 1 {
-        return Ok(());
+    let mut owner = start_instance(&definition);
+    if timer.error_message.is_empty() {
+        let event = definition.process.find(timer.target_element_id);
+        let event = event.expect("the process contains the element of the timer").index;
+        let process_instance_key = context.next_key();
+        let triggered = TimerValue { process_instance_key, ..*timer };
+        context.event(key, ValueType::Timer, TimerIntent::Triggered, &triggered);
+        start(context, &definition, event, process_instance_key, EMPTY_DOCUMENT);
+        owner.process_instance_key = process_instance_key;
+    } else {
+        timers::cancel(context, key);
     }
-    let start_instance = start_instance(&definition);
-    let next = timers::evaluate(context, &start_instance, event)
-        .and_then(|evaluated| timers::due_after(context, &evaluated, timer.due_date));
-    match next {
-        Ok(due_date) => {
-            let repetitions = if timer.repetitions == -1 { -1 } else { timer.repetitions - 1 };
-            let started = Instance { process_instance_key, ..start_instance };
-            timers::create(context, &started, event, due_date, repetitions);
-            Ok(())
-        }
-        Err(failure) => context.reject(RejectionType::ProcessingError, &failure.message, body),
-    }
+    timers::repeat(context, &owner, timer)
+        .or_else(|failure| context.reject(RejectionType::ProcessingError, &failure.message, body))
 }
 
 /// Creates the message, signal and conditional subscriptions of a version.

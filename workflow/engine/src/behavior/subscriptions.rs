@@ -5,10 +5,12 @@ use tidemill_model::ElementIndex;
 use tidemill_record::value::{
     MessageSubscriptionValue, MessageValue, ProcessMessageSubscriptionValue, Value,
 };
-use tidemill_record::{Document, MessageSubscriptionIntent, ProcessMessageSubscriptionIntent, ValueType};
+use tidemill_record::{
+    Document, ListBuffer, MessageSubscriptionIntent, ProcessMessageSubscriptionIntent, ValueType,
+};
 
 use super::messages::{self, Subscriber};
-use super::partitions;
+use super::{partitions, resumption, suspension};
 use crate::config::EngineConfig;
 use crate::context::Context;
 use crate::instance::Instance;
@@ -29,7 +31,9 @@ pub fn open(
         business_id
             .extend_from_slice(context.state.labels_of(instance.process_instance_key).business_id.as_bytes());
     }
+    let former = former_process_ids(context, instance);
     let value = ProcessMessageSubscriptionValue {
+        former_process_ids: former.as_list(),
         process_instance_key: instance.process_instance_key,
         element_instance_key: instance.key,
         bpmn_process_id: &instance.definition.process.id,
@@ -42,14 +46,35 @@ pub fn open(
         ..ProcessMessageSubscriptionValue::default()
     };
     let key = context.next_key();
+    let value = creating(context, key, &value);
+    send_create(context, &value);
+    context.buffers.give(business_id);
+}
+
+fn former_process_ids(context: &Context<'_, '_, '_>, instance: &Instance<'_>) -> ListBuffer {
+    let mut ids = ListBuffer::default();
+    ids.extend(context.state.former_process_ids(instance.process_instance_key).iter());
+    ids
+}
+
+/// Writes PROCESS_MESSAGE_SUBSCRIPTION CREATING and returns its value. An instance that catches up waits for the response.
+pub fn creating<'v>(
+    context: &mut Context<'_, '_, '_>,
+    key: i64,
+    value: &ProcessMessageSubscriptionValue<'v>,
+) -> ProcessMessageSubscriptionValue<'v> {
+    let is_ordered = context.state.is_catching_up(value.process_instance_key);
+    let value = ProcessMessageSubscriptionValue { is_ordered, ..*value };
     context.event(
         key,
         ValueType::ProcessMessageSubscription,
         ProcessMessageSubscriptionIntent::Creating,
         &value,
     );
-    send_create(context, &value);
-    context.buffers.give(business_id);
+    if is_ordered {
+        suspension::defer_subscription(context, key, &value, suspension::UNANSWERED);
+    }
+    value
 }
 
 /// Opens a subscription again on the partition of the message, which has closed it during a suspension.
@@ -58,12 +83,7 @@ pub fn reopen(context: &mut Context<'_, '_, '_>, element_instance_key: i64, mess
     let Some(row) = row.filter(|row| row.state != SubscriptionState::Deleting as i32) else { return };
     let (key, bytes) = (row.key, context.buffers.copy(row.value));
     let value = ProcessMessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
-    context.event(
-        key,
-        ValueType::ProcessMessageSubscription,
-        ProcessMessageSubscriptionIntent::Creating,
-        &value,
-    );
+    let value = creating(context, key, &value);
     send_create(context, &value);
     context.buffers.give(bytes);
 }
@@ -73,17 +93,7 @@ fn send_create(context: &mut Context<'_, '_, '_>, value: &ProcessMessageSubscrip
     let (partition, command) = addressed(context.state, context.config, value, &create_command(value));
     // On the same partition Zeebe's command contains the message that will be correlated.
     let found = partitions::is_local_subscription(context, partition)
-        .then(|| {
-            let (name, correlation_key) = (value.message_name, value.correlation_key);
-            messages::next_for(
-                context,
-                name,
-                correlation_key,
-                value.bpmn_process_id,
-                Subscriber::New,
-                |_, message| command.accepts(message.business_id),
-            )
-        })
+        .then(|| messages::next_for_subscription(context, &command, Subscriber::New))
         .flatten();
     let Some(message_key) = found else {
         return partitions::send(
@@ -132,6 +142,8 @@ pub fn create_command<'a>(value: &ProcessMessageSubscriptionValue<'a>) -> Messag
         correlation_key: value.correlation_key,
         interrupting: value.interrupting,
         business_id: value.business_id,
+        former_process_ids: value.former_process_ids,
+        is_ordered: value.is_ordered,
         ..MessageSubscriptionValue::default()
     }
 }
@@ -192,18 +204,35 @@ pub fn migrate_all<'p>(
         let row = context.state.process_subscription(instance.key, &name).expect("listed before");
         let (key, bytes) = (row.key, context.buffers.copy(row.value));
         let value = ProcessMessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
+        let event = target_of(value.element_id).and_then(|id| instance.definition.process.find(id));
+        let event = event.expect("checked before");
+        // Earlier releases do not change this flag on the partition of the message.
+        let interrupting =
+            if context.level >= Level::RELEASE_0_4 { event.interrupting } else { value.interrupting };
+        let former = former_process_ids(context, instance);
         let value = ProcessMessageSubscriptionValue {
             bpmn_process_id: &instance.definition.process.id,
-            element_id: target_of(value.element_id).expect("checked before"),
+            element_id: &event.id,
+            interrupting,
+            former_process_ids: former.as_list(),
             ..value
         };
         let migrated = ProcessMessageSubscriptionIntent::Migrated;
         context.event(key, ValueType::ProcessMessageSubscription, migrated, &value);
-        let (partition, command) = addressed(context.state, context.config, &value, &create_command(&value));
-        let (value_type, intent) = (ValueType::MessageSubscription, MessageSubscriptionIntent::Migrate);
-        partitions::send_keyed(context, partition, key, value_type, intent.into(), &command);
+        send_migrate(context, key, &value);
         context.buffers.give(bytes);
     }
+}
+
+/// Sends MESSAGE_SUBSCRIPTION MIGRATE for a stored subscription.
+pub fn send_migrate(
+    context: &mut Context<'_, '_, '_>,
+    key: i64,
+    value: &ProcessMessageSubscriptionValue<'_>,
+) {
+    let (partition, command) = addressed(context.state, context.config, value, &create_command(value));
+    let (value_type, intent) = (ValueType::MessageSubscription, MessageSubscriptionIntent::Migrate);
+    partitions::send_keyed(context, partition, key, value_type, intent.into(), &command);
 }
 
 fn close(context: &mut Context<'_, '_, '_>, element_instance_key: i64, name: &str) {
@@ -218,6 +247,7 @@ fn close(context: &mut Context<'_, '_, '_>, element_instance_key: i64, name: &st
         &value,
     );
     send_delete(context, &value);
+    resumption::subscription_settled(context, value.process_instance_key, key);
     context.buffers.give(bytes);
 }
 

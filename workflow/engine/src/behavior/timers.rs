@@ -1,17 +1,20 @@
 //! Timers of element instances.
 
+use tidemill_core::level::Level;
 use tidemill_feel::with_warnings;
-use tidemill_model::ElementIndex;
 use tidemill_model::graph::TimerKind;
 use tidemill_model::timer::{self, Timer};
-use tidemill_record::value::TimerValue;
+use tidemill_model::{Element, ElementIndex};
+use tidemill_record::message_pack::EMPTY_DOCUMENT;
+use tidemill_record::value::{TimerValue, Value};
 use tidemill_record::{ErrorType, TimerIntent, ValueType};
 
+use super::{events, incidents};
 use crate::context::Context;
 use crate::expression::{self, TimerSource};
 use crate::failure::Failure;
-use crate::instance::Instance;
-use crate::limits::POSTPONED_START_MS;
+use crate::instance::{Instance, StepResult};
+use crate::limits::{FAILED_CYCLE_RETRY_MS, POSTPONED_START_MS};
 
 /// Evaluates the timer of an event.
 pub fn evaluate(
@@ -48,17 +51,113 @@ pub fn create(
     due_date: i64,
     repetitions: i32,
 ) {
-    let value = TimerValue {
+    let value = new_value(instance, event, due_date.max(context.earliest_timer_ms), repetitions);
+    let key = context.next_key();
+    context.event(key, ValueType::Timer, TimerIntent::Created, &value);
+}
+
+fn new_value<'d>(
+    instance: &Instance<'d>,
+    event: ElementIndex,
+    due_date: i64,
+    repetitions: i32,
+) -> TimerValue<'d> {
+    TimerValue {
         element_instance_key: instance.key,
         process_instance_key: instance.process_instance_key,
-        due_date: due_date.max(context.earliest_timer_ms),
+        due_date,
         target_element_id: &instance.definition.element(event).id,
         repetitions,
         process_definition_key: instance.definition.key,
         ..TimerValue::default()
-    };
-    let key = context.next_key();
-    context.event(key, ValueType::Timer, TimerIntent::Created, &value);
+    }
+}
+
+/// Triggers the event of a timer in an element instance that [`events::can_trigger`].
+pub fn fire(context: &mut Context<'_, '_, '_>, key: i64, timer: &TimerValue<'_>) {
+    context.event(key, ValueType::Timer, TimerIntent::Triggered, timer);
+    let row = context.state.element(timer.element_instance_key).expect("the caller checked the instance");
+    let definition =
+        context.definition(row.process_definition_key).expect("the definition of an instance exists");
+    let instance = Instance::from_row(&definition, timer.element_instance_key, &row);
+    let event = event_of(&instance, timer);
+    events::trigger(context, &instance, event.index, EMPTY_DOCUMENT);
+    // A migration may have mapped a cycle to an interrupting event.
+    if !event.interrupting
+        && let Err(failure) = repeat(context, &instance, timer)
+    {
+        incidents::raise_for_event(context, &instance, failure);
+    }
+}
+
+fn event_of<'d>(instance: &Instance<'d>, timer: &TimerValue<'_>) -> &'d Element {
+    instance
+        .definition
+        .process
+        .find(timer.target_element_id)
+        .expect("the process contains the element of the timer")
+}
+
+/// Creates the timer that follows `timer` in its cycle, if there is one. Its due date is counted from the previous one,
+/// or from now if that date has passed. If `timer` is a failed one, its own repetition is still to come.
+///
+/// # Errors
+/// The cycle cannot be evaluated. A timer with the error keeps its progress, unless an upgrade is unfinished.
+pub fn repeat(
+    context: &mut Context<'_, '_, '_>,
+    instance: &Instance<'_>,
+    timer: &TimerValue<'_>,
+) -> StepResult {
+    let event = event_of(instance, timer);
+    let has_fired = timer.error_message.is_empty();
+    let remaining =
+        if has_fired && timer.repetitions > 0 { timer.repetitions - 1 } else { timer.repetitions };
+    // A migration may have mapped a cycle to a date, to a duration, or to a shorter cycle.
+    if remaining == 0 || event.timer.as_ref().is_none_or(|model| model.kind != TimerKind::Cycle) {
+        return Ok(());
+    }
+    let is_start = instance.key < 0;
+    let last_ms = if is_start && !has_fired { context.now_ms() } else { timer.due_date };
+    let next = evaluate(context, instance, event.index)
+        .and_then(|cycle| Ok((due_after(context, &cycle, last_ms)?, repetitions(&cycle))));
+    match &next {
+        Ok((due_date, total)) => {
+            let is_shorter = *total > 0 && (remaining < 0 || remaining >= *total);
+            let remaining = if is_shorter { total - 1 } else { remaining };
+            if remaining != 0 {
+                create(context, instance, event.index, *due_date, remaining);
+            }
+        }
+        Err(failure) if context.level >= Level::RELEASE_0_4 => {
+            // A start event has no instance for an incident, so its timer is due when the evaluation is retried.
+            let due_date =
+                if is_start { context.now_ms().saturating_add(FAILED_CYCLE_RETRY_MS) } else { last_ms };
+            let error_message = &*incidents::truncated(&failure.message);
+            let failed =
+                TimerValue { error_message, ..new_value(instance, event.index, due_date, remaining) };
+            let key = context.next_key();
+            context.event(key, ValueType::Timer, TimerIntent::Created, &failed);
+        }
+        Err(_) => {}
+    }
+    next.map(drop)
+}
+
+/// Evaluates the failed cycles of an element instance again.
+pub fn retry_failed(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
+    let next = |from| context.state.timer_of_from(instance.key, from);
+    let has_failed =
+        |key: &i64| context.state.timer(*key).is_some_and(|timer| !timer.error_message.is_empty());
+    let failed: Vec<i64> =
+        std::iter::successors(next(i64::MIN), |key| next(key + 1)).filter(has_failed).collect();
+    for key in failed {
+        let bytes = context.state.timers.get(&key).expect("an indexed timer exists").to_vec();
+        cancel(context, key);
+        let timer = TimerValue::take(&bytes).expect("rows contain valid values");
+        if let Err(failure) = repeat(context, instance, &timer) {
+            incidents::raise_for_event(context, instance, failure);
+        }
+    }
 }
 
 /// The first due date of a timer that is created now.
@@ -73,7 +172,7 @@ pub fn first_due(context: &Context<'_, '_, '_>, timer: &Timer) -> Result<i64, Fa
 ///
 /// # Errors
 /// The due date is out of range.
-pub fn due_after(context: &Context<'_, '_, '_>, timer: &Timer, last_ms: i64) -> Result<i64, Failure> {
+fn due_after(context: &Context<'_, '_, '_>, timer: &Timer, last_ms: i64) -> Result<i64, Failure> {
     let next = timer.next_due(last_ms, context.config.zone).filter(|next| *next > context.now_ms());
     next.map_or_else(|| first_due(context, timer), Ok)
 }

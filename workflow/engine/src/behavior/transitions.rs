@@ -4,8 +4,8 @@ use tidemill_core::level::Level;
 use tidemill_model::{Element, ElementIndex, ElementType};
 use tidemill_record::ProcessInstanceIntent as Intent;
 
-use super::{ad_hoc, compensations, event_sub_processes, events, incidents, joins, waiting};
-use super::{runtime_instructions, suspension};
+use super::{ad_hoc, ad_hoc_flows, compensations, event_sub_processes, events, incidents, joins, waiting};
+use super::{resumption, runtime_instructions};
 use crate::bpmn;
 use crate::context::Context;
 use crate::instance::{Instance, with_instance, with_row};
@@ -63,7 +63,7 @@ pub fn terminating(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
         context.backlog.resume(instance.key);
         if context.state.is_suspended(instance.key) {
             // The termination may have to wait for listeners.
-            suspension::resume(context, instance);
+            resumption::resume(context, instance);
         }
     }
 }
@@ -75,8 +75,12 @@ pub fn terminated(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
 }
 
 /// Writes ELEMENT_MIGRATED for an element instance that now belongs to another definition.
-pub fn migrated(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
-    context.element_event(instance, Intent::ElementMigrated, 1);
+pub fn migrated(context: &mut Context<'_, '_, '_>, source: &Instance<'_>, instance: &Instance<'_>) {
+    // Messages are correlated once for each process id, so the instance has to remember its old one.
+    let has_new_id = instance.flow_scope_key < 0 && source.element.id != instance.element.id;
+    let has_messages = || source.definition.process.elements.iter().any(|element| element.message.is_some());
+    let version = if has_new_id && has_messages() && context.level >= Level::RELEASE_0_4 { 2 } else { 1 };
+    context.element_event(instance, Intent::ElementMigrated, version);
 }
 
 /// Writes a command to activate an element. If the instance has no key (-1), it is generated at activation.
@@ -121,12 +125,24 @@ pub fn take_flow(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>, flo
     if context.state.is_interrupted(instance.process_instance_key) {
         return;
     }
+    let own_scope_key = instance.flow_scope_key;
+    let instance = match instance.definition.has_ad_hoc {
+        true => &Instance {
+            flow_scope_key: ad_hoc_flows::joining_scope(context.state, instance, flow),
+            ..*instance
+        },
+        false => instance,
+    };
     let taken = instance.sibling(flow, context.next_key());
     flow_taken(context, &taken);
     let target = instance.definition.process.flow(flow).target;
     if !tokens_wait_at(context, instance.definition.element(target)) {
         let target = instance.sibling(target, context.next_key());
         request_activation(context, &target);
+    }
+    if instance.flow_scope_key != own_scope_key {
+        context.changed_scopes.push(own_scope_key);
+        path_completed(context, own_scope_key);
     }
 }
 

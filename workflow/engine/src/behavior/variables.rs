@@ -5,7 +5,7 @@ use tidemill_record::message_pack::{put_map_header, put_text};
 use tidemill_record::value::{VariableDocumentValue, VariableValue};
 use tidemill_record::{List, PackedValue, ValueType, VariableDocumentUpdateSemantic, VariableIntent};
 
-use super::{condition_triggers, events};
+use super::{ad_hoc_flows, condition_triggers, events};
 use crate::applier;
 use crate::context::Context;
 use crate::definition::Definition;
@@ -37,7 +37,6 @@ pub fn set(context: &mut Context<'_, '_, '_>, owner: &Owner<'_>, scope_key: i64,
         Some((key, _)) => (key, VariableIntent::Updated),
         None => (context.next_key(), VariableIntent::Created),
     };
-    context.input_collections.invalidate_variable(scope_key, name);
     condition_triggers::variable_changed(context, owner, scope_key, name, found.is_none());
     let record = VariableValue {
         name,
@@ -93,7 +92,7 @@ pub enum Writer {
 }
 
 /// Sets each variable of a document in the innermost scope that defines it, from `scope_key` outwards. Variables that
-/// no scope defines are set in the outermost one.
+/// no scope defines are set in the outermost one. An inner flow of an ad-hoc sub-process keeps its results.
 pub fn merge(
     context: &mut Context<'_, '_, '_>,
     owner: &Owner<'_>,
@@ -108,8 +107,16 @@ pub fn merge(
     assert!(order.index(document), "documents are validated by the gateway");
     let mut scope_key = scope_key;
     while let Some(parent) = context.state.parent_scope(scope_key).filter(|_| order.len() > 0) {
+        let may_be_flow = owner.definition.has_ad_hoc && writer != Writer::Client;
+        let ad_hoc =
+            may_be_flow.then(|| ad_hoc_flows::program_around(context.state, owner.definition, scope_key));
         order.retain(|entry: &Entry| {
             let (name, value) = (entry.name(document), entry.value(document));
+            if ad_hoc.flatten().is_some_and(|program| program.is_result(name)) {
+                let is_shared = ad_hoc_flows::is_result_shared(context.state, scope_key, name);
+                set(context, owner, scope_key, name, value);
+                return is_shared;
+            }
             let is_defined = context.state.local_variable(scope_key, name).is_some();
             // An unchanged variable is not set in outer scopes either, because their variable of this name is another one.
             if is_defined

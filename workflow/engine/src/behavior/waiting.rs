@@ -5,8 +5,10 @@ use tidemill_record::{Input, Malformed, Out};
 
 use super::{conditions, signals, subscriptions, timers};
 use crate::context::Context;
+use crate::definition::Definition;
 use crate::expression;
 use crate::instance::{Instance, StepResult};
+use crate::state::State;
 
 /// The evaluated properties of subscriptions, encoded one after the other.
 #[derive(Default)]
@@ -40,6 +42,14 @@ pub fn subscribe(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> 
         context.buffers.give(buffer);
     }
     evaluated.map_err(|failure| failure.in_scope(instance.key))
+}
+
+/// Whether an active element instance has created its subscriptions. A scope does so when its start event completes.
+pub fn has_subscribed(state: &State, definition: &Definition, key: i64) -> bool {
+    let first = state.child_from(key, i64::MIN).and_then(|child| state.element(child));
+    first.filter(|row| row.flow_scope_key == key).is_none_or(|row| {
+        definition.element(ElementIndex(row.element_index as u32)).element_type != ElementType::StartEvent
+    })
 }
 
 /// Updates subscriptions after a migration: deletes those to events that were not mapped and creates those to new
@@ -149,16 +159,13 @@ fn evaluate_message(
     let program = definition.program(event).message.as_ref().expect("a message event has a message");
     let name = expression::text(context, &program.0, instance.key)?;
     let key = program.1.as_ref().expect("the message of a subscription has a correlation key");
-    // The correlation key of a boundary event is evaluated in the scope of its activity.
-    let is_boundary = definition.element(event).element_type == ElementType::BoundaryEvent;
-    let scope_key = if is_boundary { instance.flow_scope_key } else { instance.key };
     let mut correlation_key = context.buffers.take();
-    let evaluated = expression::correlation_key(context, key, scope_key, &mut correlation_key);
+    let evaluated = expression::correlation_key(context, key, instance.key, &mut correlation_key);
     out.put_unsigned(u64::from(event.0));
     out.put_bytes(name.as_bytes());
     out.put_bytes(&correlation_key);
     context.buffers.give(correlation_key);
-    evaluated.map_err(|failure| failure.in_scope(scope_key))
+    evaluated
 }
 
 fn open(

@@ -1,7 +1,7 @@
 //! The life cycle of element instances, with one file for each element type.
 //!
 //! A step can fail because of the model or its variables. The failure creates an incident. Resolving the incident
-//! repeats the step.
+//! repeats that step, but not the output mappings or the listeners of another step.
 //!
 //! ```text
 //! activating ─▶ inputs  ─▶ start listeners ─▶ begin  ─▶ activated ─▶ ...
@@ -28,6 +28,7 @@ mod throw_event;
 mod user_task;
 
 use tidemill_model::{Element, ElementType, EventType};
+use tidemill_record::ErrorType;
 
 use crate::behavior::listeners::{self, ListenerPhase};
 use crate::behavior::{
@@ -44,7 +45,7 @@ fn throws_message(element: &Element) -> bool {
         && matches!(element.element_type, ElementType::IntermediateThrowEvent | ElementType::EndEvent)
 }
 
-/// Activates an element instance, also after its incident was resolved.
+/// Activates an element instance.
 pub fn activate(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     if !context.state.has_element(instance.key) {
         transitions::activating(context, instance);
@@ -54,18 +55,43 @@ pub fn activate(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     incidents::raise(context, instance, step);
 }
 
+/// Continues the activation of an element instance whose incident was resolved.
+///
+/// Input mappings that have succeeded are applied again, so that a correction of their sources takes effect. That is not
+/// done if it would undo the work of a listener, or apply a mapping to its own result.
+pub fn retry_activation(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>, error_type: ErrorType) {
+    let inputs = &instance.definition.program(instance.element.index).inputs;
+    let has_variables =
+        error_type != ErrorType::IoMappingError && multi_instance::is_initialized(context, instance);
+    let keeps_variables = context.state.listener_indexes.contains(&instance.key)
+        || has_variables && inputs.as_ref().is_some_and(|inputs| !inputs.is_idempotent());
+    if !keeps_variables {
+        return activate(context, instance);
+    }
+    let step = continue_with_listeners(context, instance, ListenerPhase::Start);
+    incidents::raise(context, instance, step);
+}
+
 /// Completes an active element instance.
 pub fn complete(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
-    if instance.definition.has_conditions {
-        // A condition that failed no longer matters.
+    if !context.state.element_incidents.is_empty() {
+        // A condition or a timer cycle that has failed no longer matters.
         incidents::resolve_of(context, instance);
     }
     transitions::completing(context, instance);
-    go_on_completing(context, instance);
+    continue_with_outputs(context, instance);
 }
 
-/// Completes an element instance that is completing, also after its incident was resolved.
-pub fn go_on_completing(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
+/// Continues the completion of an element instance whose incident was resolved.
+pub fn retry_completion(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>, error_type: ErrorType) {
+    if error_type == ErrorType::IoMappingError {
+        return continue_with_outputs(context, instance);
+    }
+    let step = continue_with_listeners(context, instance, ListenerPhase::End);
+    incidents::raise(context, instance, step);
+}
+
+fn continue_with_outputs(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     let step = apply_outputs(context, instance)
         .and_then(|()| continue_with_listeners(context, instance, ListenerPhase::End));
     incidents::raise(context, instance, step);
@@ -85,6 +111,13 @@ pub fn listener_completed(context: &mut Context<'_, '_, '_>, instance: &Instance
 pub fn continue_canceling(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     let step = continue_with_listeners(context, instance, ListenerPhase::Cancel);
     incidents::raise(context, instance, step);
+}
+
+/// Ends a terminating process instance whose elements have ended, without its remaining cancel listeners.
+pub fn skip_cancel_listeners(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
+    jobs::cancel_of(context, instance);
+    incidents::resolve_of(context, instance);
+    sub_process::process_terminated(context, instance);
 }
 
 /// The job of a cancel listener completed with these variables.
@@ -177,9 +210,6 @@ fn apply_outputs(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> 
         ElementType::Process => {
             waiting::unsubscribe(context, instance);
             compensations::delete_in_scope(context, instance);
-            if !context.state.element_incidents.is_empty() {
-                incidents::resolve_of(context, instance);
-            }
             return Ok(());
         }
         ElementType::AdHocSubProcess => {

@@ -2,17 +2,15 @@
 
 use tidemill_record::message_pack::{NIL, put_array_header};
 
-use crate::behavior::{activities, multi_instance, transitions, variables, waiting};
+use crate::behavior::{activities, input_collections, multi_instance, transitions, variables, waiting};
 use crate::context::Context;
-use crate::expression;
 use crate::instance::{Instance, StepResult};
 
 pub fn activate(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> StepResult {
-    let program = instance.definition.program(instance.element.index).multi_instance.as_deref();
-    let program = program.expect("compiled with the body");
-    let count =
-        expression::multi_instance::collection(context, &program.input_collection, instance.key)?.len();
+    let collection = input_collections::evaluate(context, instance)?;
+    let count = collection.value().item_count();
     waiting::subscribe(context, instance)?;
+    input_collections::store(context, instance, collection);
     transitions::activated(context, instance);
     let model = instance.element.multi_instance.as_ref().expect("a body has multi-instance characteristics");
     if let Some(name) = &model.output_collection {

@@ -1,7 +1,8 @@
 //! Embedded and event sub-processes. The termination of scopes is also used for processes and multi-instance bodies.
 
 use crate::behavior::{
-    business_ids, compensations, deletions, incidents, results, scopes, start_events, transitions, waiting,
+    business_ids, compensations, deletions, events, incidents, results, scopes, start_events, transitions,
+    waiting,
 };
 use crate::bpmn;
 use crate::context::Context;
@@ -52,6 +53,12 @@ pub fn end_process(
         results::answer(context, instance, result);
     }
     results::cancel(context, instance);
+    // An instance that ends during its start listeners has not used the event that started it.
+    if !instance.element.start_listeners.is_empty()
+        && let Some(trigger) = events::take_start_trigger(context, instance)
+    {
+        events::triggered(context, &instance.into(), instance.definition.key, &trigger);
+    }
     let started_by = start_events::started_by(context, instance.key);
     let business_id = business_ids::held_by(context, instance.key);
     end(context, instance);

@@ -1,5 +1,8 @@
 //! The compiled expressions of ad-hoc sub-processes.
 
+use std::collections::BTreeSet;
+
+use tidemill_model::PropertyText;
 use tidemill_model::graph::AdHoc;
 
 use crate::expression::Property;
@@ -13,16 +16,26 @@ pub struct AdHocProgram {
     pub output_element: Option<Property>,
     /// The completion condition.
     pub completion_condition: Option<Property>,
+    /// The variables that `output_element` reads.
+    results: BTreeSet<Box<str>>,
 }
 
 impl AdHocProgram {
     /// Compiles the expressions.
     pub fn new(model: &AdHoc) -> Self {
+        let read = model.output_element.iter().flat_map(PropertyText::variable_names);
+        let collection = model.output_collection.as_deref();
         Self {
+            results: read.filter(|name| collection.is_some_and(|it| it != *name)).map(Into::into).collect(),
             active_elements: model.active_elements_collection.as_ref().map(Property::new),
             output_element: model.output_element.as_ref().map(Property::new),
             completion_condition: model.completion_condition.as_ref().map(Property::new),
         }
+    }
+
+    /// Whether a variable is part of the result of a flow, so that each flow needs its own.
+    pub fn is_result(&self, name: &str) -> bool {
+        self.results.contains(name)
     }
 
     /// All expressions.

@@ -30,6 +30,7 @@ pub struct CompiledProcess {
     /// The graph.
     pub process: Arc<Process>,
     has_conditions: bool,
+    has_ad_hoc: bool,
     programs: Arc<[ElementProgram]>,
     types: Arc<[(BpmnElementType, BpmnEventType)]>,
     /// The memory use of its definition, bytes: of all expressions, and approximately of the rest.
@@ -50,6 +51,7 @@ impl CompiledProcess {
         Self {
             memory_bytes: size_of::<Definition>() + size_of::<Process>() + elements.sum::<usize>(),
             has_conditions: process.has_conditional_events(),
+            has_ad_hoc: process.elements.iter().any(|element| element.ad_hoc.is_some()),
             types: process.elements.iter().map(record_types).collect(),
             programs,
             process: Arc::new(process),
@@ -76,6 +78,8 @@ pub struct Definition {
     pub process: Arc<Process>,
     /// Whether the process has conditional events.
     pub has_conditions: bool,
+    /// Whether the process has ad-hoc sub-processes.
+    pub has_ad_hoc: bool,
     /// The compiled expressions of each element, by index.
     programs: Arc<[ElementProgram]>,
     types: Arc<[(BpmnElementType, BpmnEventType)]>,
@@ -85,9 +89,9 @@ pub struct Definition {
 
 impl Definition {
     fn new(key: i64, version: i32, compiled: CompiledProcess) -> Self {
-        let CompiledProcess { process, has_conditions, programs, types, .. } = compiled;
+        let CompiledProcess { process, has_conditions, has_ad_hoc, programs, types, .. } = compiled;
         let templates = process.elements.iter().map(|_| OnceLock::new()).collect();
-        Self { key, version, process, has_conditions, programs, types, templates }
+        Self { key, version, process, has_conditions, has_ad_hoc, programs, types, templates }
     }
 
     /// The element with this index.

@@ -5,7 +5,9 @@ use tidemill_record::ErrorType;
 
 use super::{Property, ScopeVariables, evaluate, evaluate_over};
 use crate::context::Context;
+use crate::definition::AdHocProgram;
 use crate::failure::Failure;
+use crate::instance::Instance;
 
 /// Evaluates `activeElementsCollection` to a list of strings.
 pub fn element_ids(
@@ -31,34 +33,42 @@ pub fn element_ids(
     })
 }
 
-/// The variables of a scope, one of which has a value that is not stored yet.
-struct WithPendingValue<'s> {
-    pending: Option<(&'s str, &'s [u8])>,
-    scope: ScopeVariables<'s>,
+/// The variables of a sub-process as they are when one of its flows has completed.
+struct AfterFlow<'s> {
+    /// The name and the next value of the output collection.
+    output: Option<(&'s str, &'s [u8])>,
+    /// The compiled sub-process.
+    program: &'s AdHocProgram,
+    flow: ScopeVariables<'s>,
+    sub_process: ScopeVariables<'s>,
 }
 
-impl Variables for WithPendingValue<'_> {
+impl Variables for AfterFlow<'_> {
     fn get(&self, name: &str) -> Option<&[u8]> {
-        match self.pending {
-            Some((pending, value)) if pending == name => Some(value),
-            _ => self.scope.get(name),
+        match self.output {
+            Some((collection, value)) if collection == name => Some(value),
+            _ if self.program.is_result(name) => self.flow.get(name),
+            _ => self.sub_process.get(name),
         }
     }
 }
 
-/// Evaluates the completion condition. `output` has the name and the next value of the output collection.
+/// Evaluates the completion condition when a flow completes. It sees the flow's results, and `output`, which has the name
+/// and the next value of the output collection.
 pub fn condition<'c>(
     context: &'c mut Context<'_, '_, '_>,
-    property: &Property,
-    scope_key: i64,
+    (program, property): (&'c AdHocProgram, &Property),
+    flow: &Instance<'_>,
     output: Option<(&'c str, &'c [u8])>,
 ) -> Result<bool, Failure> {
     evaluate_over(
         context,
         property,
-        |state| WithPendingValue {
-            pending: output,
-            scope: ScopeVariables::new(state, scope_key).read_by(property),
+        |state| AfterFlow {
+            output,
+            program,
+            flow: ScopeVariables::new(state, flow.key).read_by(property),
+            sub_process: ScopeVariables::new(state, flow.flow_scope_key).read_by(property),
         },
         &[ResultType::Boolean],
         |value| value.as_bool(),

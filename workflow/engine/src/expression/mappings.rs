@@ -3,6 +3,9 @@
 //! The mappings are evaluated in the order of the model. A source expression sees the targets of the previous mappings
 //! and the variables that the element sees. A target can be a property inside a variable. The other properties of the
 //! variable remain. A value on the path that is not a context is replaced by one.
+//!
+//! The source of a property also sees the properties that previous mappings have set beside it and beside its parents, by
+//! their bare names, as the entries of a FEEL context do.
 
 use std::collections::BTreeSet;
 
@@ -25,6 +28,7 @@ use crate::failure::Failure;
 pub struct MappingProgram {
     assignments: Box<[Assignment]>,
     secret_names: Box<[Box<str>]>,
+    is_idempotent: bool,
 }
 
 #[derive(Debug)]
@@ -34,6 +38,8 @@ struct Assignment {
     source: Result<Expression, String>,
     /// The key under which the job records the branches of this mapping, if it does.
     trace_key: Option<u64>,
+    /// The properties that the source reads by their bare names, each with the length of its parent's path in `target`.
+    siblings: Box<[(Box<str>, usize)]>,
 }
 
 impl Assignment {
@@ -46,7 +52,21 @@ impl Assignment {
             },
         };
         let source = Expression::parse(&source).map_err(|error| error.to_string());
-        Self { target: mapping.target.split('.').map(Into::into).collect(), source, trace_key: None }
+        Self {
+            target: mapping.target.split('.').map(Into::into).collect(),
+            source,
+            trace_key: None,
+            siblings: Box::default(),
+        }
+    }
+
+    fn references(&self) -> impl Iterator<Item = &str> {
+        self.source.iter().flat_map(Expression::references)
+    }
+
+    /// Whether the mapping copies a variable to one of the same name.
+    fn is_identity(&self) -> bool {
+        matches!((&*self.target, &self.source), ([name], Ok(source)) if source.source().trim() == &**name)
     }
 
     /// The mapping as a FEEL context, as Zeebe shows it in incidents.
@@ -74,10 +94,15 @@ impl MappingProgram {
     pub fn new(mappings: &[Mapping]) -> Self {
         let sources = mappings.iter().filter_map(|mapping| mapping.source.as_ref());
         let secret_names: BTreeSet<&str> = sources.flat_map(secret_inputs::names_in).collect();
-        Self {
-            assignments: mappings.iter().map(Assignment::new).collect(),
-            secret_names: secret_names.into_iter().map(Into::into).collect(),
-        }
+        let mut assignments: Box<[Assignment]> = mappings.iter().map(Assignment::new).collect();
+        find_siblings(mappings, &mut assignments);
+        let is_idempotent = is_idempotent(&assignments);
+        Self { assignments, secret_names: secret_names.into_iter().map(Into::into).collect(), is_idempotent }
+    }
+
+    /// Whether applying the mappings twice to the same scope has the same result as applying them once.
+    pub fn is_idempotent(&self) -> bool {
+        self.is_idempotent
     }
 
     /// Records the branches that the job of an element needs. These must be its input mappings.
@@ -101,6 +126,31 @@ impl MappingProgram {
             Err(error) => Some(error.clone()),
         })
     }
+}
+
+/// Sets [`Assignment::siblings`]. The innermost property of a name hides the others.
+fn find_siblings(mappings: &[Mapping], assignments: &mut [Assignment]) {
+    // The properties that have been set, by the path of their parent.
+    let mut known: BTreeSet<(&str, &str)> = BTreeSet::new();
+    for (mapping, assignment) in mappings.iter().zip(assignments) {
+        let dots = mapping.target.match_indices('.').take(DOCUMENT_DEPTH_MAX as usize);
+        let parents: Vec<&str> = dots.map(|(at, _)| &mapping.target[..at]).collect();
+        let siblings = assignment.references().filter_map(|name| {
+            let at = parents.iter().rposition(|parent| known.contains(&(*parent, name)))?;
+            Some((name.into(), at + 1))
+        });
+        assignment.siblings = siblings.collect();
+        known.extend(parents.into_iter().zip(mapping.target.split('.').skip(1)));
+    }
+}
+
+/// Whether no source reads a variable that its own mapping or a later one changes.
+fn is_idempotent(assignments: &[Assignment]) -> bool {
+    let mut changed: BTreeSet<&str> = BTreeSet::new();
+    assignments.iter().rev().filter(|it| !it.is_identity()).all(|it| {
+        changed.insert(&it.target[0]);
+        it.references().all(|name| !changed.contains(name))
+    })
 }
 
 impl Sources for MappingProgram {
@@ -170,6 +220,8 @@ fn assign(
     for (at, assignment) in program.assignments.iter().enumerate() {
         *current = at;
         let source = assignment.source.as_ref().map_err(Clone::clone)?;
+        let binding_count = visible.len();
+        bind_siblings(assignment, &mut visible);
         let value = match assignment.trace_key {
             None => evaluator.evaluate_in(source, variables, &visible, environment),
             Some(key) => {
@@ -179,6 +231,7 @@ fn assign(
                 })
             }
         };
+        visible.truncate(binding_count);
         let value = value.map_err(|failed| assignment.error_message(failed))?;
         let (name, path) = assignment.target.split_first().expect("a split gives at least one part");
         if path.len() >= DOCUMENT_DEPTH_MAX as usize {
@@ -204,6 +257,23 @@ fn assign(
     set.into_iter().for_each(|(name, value)| entries.insert(Text::Borrowed(name), value));
     Value::Context(entries.into()).write_message_pack(out);
     Ok(branches)
+}
+
+fn bind_siblings<'a>(assignment: &'a Assignment, visible: &mut Scope<'a>) {
+    if assignment.siblings.is_empty() {
+        return;
+    }
+    let variable = visible.find(&assignment.target[0]);
+    for (name, length) in &assignment.siblings {
+        let property =
+            assignment.target[1..*length].iter().chain([name]).fold(variable.clone(), |value, name| {
+                let Some(Value::Context(context)) = value else { return None };
+                context.get(name)
+            });
+        if let Some(value) = property {
+            visible.bind(name, value);
+        }
+    }
 }
 
 /// Returns `context` with `value` at `path`.

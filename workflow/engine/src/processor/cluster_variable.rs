@@ -106,7 +106,6 @@ fn write(
         Some(_) => ClusterVariableIntent::Updated,
         None => ClusterVariableIntent::Created,
     };
-    context.input_collections.clear();
     context.event(key, VALUE_TYPE, intent, variable)
 }
 

@@ -20,6 +20,10 @@ use crate::limits::STARTED_BY_EVALUATION_MAX;
 /// Processes TRIGGER.
 pub fn trigger(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: ConditionalSubscriptionValue<'_> = decode(context, body)?;
+    if value.is_satisfied {
+        condition_triggers::trigger_satisfied(context, (value.scope_key, context.header.key));
+        return Ok(());
+    }
     let evaluation = Evaluation {
         process_instance_key: value.process_instance_key,
         causes: value.causes,

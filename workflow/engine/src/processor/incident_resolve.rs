@@ -1,12 +1,12 @@
-//! INCIDENT RESOLVE: makes the job activatable again or repeats the failed transition of the element instance.
+//! INCIDENT RESOLVE: makes the job activatable again, or repeats the step of the element instance that has failed.
 
 use tidemill_record::value::IncidentValue;
 use tidemill_record::{ErrorType, RejectionType};
 
-use crate::behavior::{incidents, push, task_listeners};
+use crate::behavior::{ad_hoc, condition_triggers, incidents, listeners, push, task_listeners, timers};
 use crate::bpmn;
 use crate::context::{Context, Outcome};
-use crate::instance::with_instance;
+use crate::instance::Instance;
 use crate::state::{ElementRow, ElementState};
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
@@ -16,8 +16,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return context.reject(RejectionType::NotFound, &reason, body);
     };
     let (job_key, element_instance_key) = (incident.job_key, incident.element_instance_key);
+    let error_type = incident.error_type;
     let needs_retries = matches!(
-        incident.error_type,
+        error_type,
         ErrorType::JobNoRetries
             | ErrorType::ExecutionListenerNoRetries
             | ErrorType::TaskListenerNoRetries
@@ -31,7 +32,8 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         );
         return context.reject_as(RejectionType::InvalidState, RejectionType::NotFound, &reason, body);
     }
-    let written = incidents::resolved(context, key);
+    let keeps_listeners = job_key < 0 && !listeners::has_failed_expression(context, element_instance_key);
+    let written = incidents::resolved(context, key, keeps_listeners);
     context.respond(written);
     if job_key >= 0 {
         if context.state.job(job_key).is_some() {
@@ -40,9 +42,16 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return Ok(());
     }
     let Some(row) = context.state.element(element_instance_key) else { return Ok(()) };
+    let definition =
+        context.definition(row.process_definition_key).expect("the definition of an instance exists");
+    let instance = Instance::from_row(&definition, element_instance_key, &row);
+    if row.element_state() == ElementState::Activated {
+        timers::retry_failed(context, &instance);
+        condition_triggers::retry_failed(context, &instance);
+    }
     if row.job_key < 0 && context.state.task_transition(element_instance_key).is_some() {
-        // The listeners start again from the first one. Those for a cancellation also run in a scope that is ending.
-        with_instance(context, element_instance_key, task_listeners::proceed);
+        // The listeners for a cancellation also run in a scope that is ending.
+        task_listeners::proceed(context, &instance);
         return Ok(());
     }
     let scope = context.state.element(row.flow_scope_key);
@@ -55,11 +64,14 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return Ok(());
     }
     match row.element_state() {
-        ElementState::Activating => with_instance(context, element_instance_key, bpmn::activate),
-        ElementState::Completing => with_instance(context, element_instance_key, bpmn::go_on_completing),
+        ElementState::Activating => bpmn::retry_activation(context, &instance, error_type),
+        ElementState::Activated if row.job_key < 0 && row.child_count == 0 => {
+            ad_hoc::ask_worker(context, &instance);
+        }
+        ElementState::Completing => bpmn::retry_completion(context, &instance, error_type),
         // A cancel listener has failed.
         ElementState::Terminating if row.flow_scope_key < 0 && row.child_count == 0 && row.job_key < 0 => {
-            with_instance(context, element_instance_key, bpmn::continue_canceling);
+            bpmn::continue_canceling(context, &instance);
         }
         ElementState::Activated | ElementState::Terminating => {}
     }

@@ -30,8 +30,11 @@ fn decode_owned<'v>(
 pub fn create(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value = decode_owned(context, body)?;
     partitions::check(context, partition_of_key(value.process_instance_key), body)?;
-    if context.state.message_subscription(value.element_instance_key, value.message_name).is_some() {
-        acknowledge_create(context, &value);
+    if let Some(row) = context.state.message_subscription(value.element_instance_key, value.message_name) {
+        // To an ordered subscription, the acknowledgement also says that no message waits.
+        if !(value.is_ordered && row.correlating) {
+            acknowledge_create(context, &value);
+        }
         let reason = format!(
             "Expected to open a new message subscription for element with key '{}' and message name '{}', \
              but there is already a message subscription for that element key and message name opened",
@@ -132,7 +135,9 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     if !subscription.interrupting {
         context.event(key, ValueType::MessageSubscription, Intent::Correlated, &subscription);
         correlation_clients::answer(context, subscription.message_key, subscription.process_instance_key);
-        messages::correlate_next(context, &subscription, key, Subscriber::Returning);
+        if !messages::correlate_next(context, &subscription, key, Subscriber::Returning) && value.is_ordered {
+            acknowledge_create(context, &subscription);
+        }
     } else {
         messages::end_subscription(context, &subscription, |context| {
             context.event(key, ValueType::MessageSubscription, Intent::Correlated, &subscription);
@@ -217,7 +222,12 @@ pub fn migrate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     partitions::check(context, partition_of_key(value.process_instance_key), body)?;
     let (key, bytes) = find(context, &value, "migrate message", body)?;
     let subscription = MessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
-    let migrated = MessageSubscriptionValue { bpmn_process_id: value.bpmn_process_id, ..subscription };
+    let migrated = MessageSubscriptionValue {
+        bpmn_process_id: value.bpmn_process_id,
+        former_process_ids: value.former_process_ids,
+        interrupting: value.interrupting,
+        ..subscription
+    };
     context.event(key, ValueType::MessageSubscription, Intent::Migrated, &migrated);
     context.buffers.give(bytes);
     Ok(())

@@ -101,7 +101,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
             body,
         );
     }
-    if !context.state.suspended.is_empty()
+    if !(context.state.suspended.is_empty() && context.state.deferrals.is_empty())
         && let Some(outcome) = suspension::intercept(context, body)
     {
         return outcome;

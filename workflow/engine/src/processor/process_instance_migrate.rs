@@ -24,8 +24,7 @@ use crate::state::{BytesRow, ElementRow, ElementState};
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: ProcessInstanceMigrationValue<'_> = decode(context, body)?;
     let (key, target_key) = (value.process_instance_key, value.target_process_definition_key);
-    let row = context.state.element(key).filter(|row| row.process_instance_key == key);
-    let Some(row) = row.filter(|row| row.element_state() == ElementState::Activated) else {
+    let Some(row) = context.state.element(key).filter(|row| row.process_instance_key == key) else {
         let reason =
             format!("Expected to migrate process instance but no process instance found with key '{key}'");
         return context.reject(RejectionType::NotFound, &reason, body);
@@ -51,8 +50,6 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
             "it is going on: there are elements that are still to be activated. Please try again later.";
         return context.reject(RejectionType::InvalidState, &error_message(key, error), body);
     }
-    // Multi-instance bodies may have other input collections in the new definition.
-    context.input_collections.clear();
     let mut waiting = VecDeque::from([key]);
     let business_id = business_ids::held_by(context, key);
     while let Some(element_key) = waiting.pop_front().filter(|_| !context.log.overflowed()) {
@@ -142,7 +139,10 @@ fn migrate(context: &mut Context<'_, '_, '_>, plan: &Plan<'_>, key: i64) -> Resu
     let id = &element.id;
     if let Some(scope) = context.state.element(row.flow_scope_key) {
         let expected = ElementIndex(scope.element_index as u32);
-        if target.scope != expected {
+        // A compensation handler runs in the scope of the throw event. The migration of its subscription checks its own.
+        let is_handler =
+            element.is_for_compensation && plan.source.element(element.scope).multi_instance.is_none();
+        if target.scope != expected && !is_handler {
             let (expected, found) =
                 (&plan.target.element(expected).id, &plan.target.element(target.scope).id);
             return Err(format!(
@@ -264,9 +264,16 @@ fn check_state(
     row: &ElementRow,
 ) -> Result<(), String> {
     let state = row.element_state();
-    let is_waiting = state == ElementState::Activated
-        || state != ElementState::Terminating
-            && (row.job_key >= 0 || context.state.element_incidents.contains(&key));
+    let is_held = row.job_key >= 0 || context.state.element_incidents.contains(&key);
+    let is_waiting = match state {
+        ElementState::Activated => true,
+        ElementState::Activating | ElementState::Completing => is_held,
+        // A process instance waits for its cancel listeners.
+        ElementState::Terminating => is_held && row.flow_scope_key < 0 && row.child_count == 0,
+    };
+    if is_waiting && state != ElementState::Activated && row.flow_scope_key < 0 {
+        return Ok(());
+    }
     let tokens_at_joins = waiting_tokens::count(&waiting_tokens::tokens_in_scope(context.state, key));
     let what = if !is_waiting {
         "is not in state 'ELEMENT_ACTIVATED'"

@@ -8,12 +8,15 @@ use tidemill_record::value::{ActivateInstruction, ProcessInstanceModificationVal
 use tidemill_record::{List, ListBuffer, ProcessInstanceModificationIntent, RejectionType, ValueType};
 
 use super::{decode, modify_checks, modify_moves};
+use crate::behavior::listeners::{self, ListenerPhase};
 use crate::behavior::variables::Owner;
-use crate::behavior::{ad_hoc, removal, task_listeners, transitions, variables, waiting};
+use crate::behavior::{
+    ad_hoc, events, incidents, jobs, removal, task_listeners, transitions, variables, waiting,
+};
 use crate::context::{Context, Outcome, Rejected};
 use crate::definition::Definition;
 use crate::instance::Instance;
-use crate::state::ElementState;
+use crate::state::{ElementRow, ElementState};
 
 const IS_CALLED: &str = "the given instructions would terminate the instance. The instance was created by a call \
      activity in the parent process. To terminate this instance please modify the parent process instead.";
@@ -24,10 +27,7 @@ const IS_INTERRUPTED: &str = "it activates an element in a scope that an event s
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: ProcessInstanceModificationValue<'_> = decode(context, body)?;
     let key = value.process_instance_key;
-    let row = context.state.element(key).filter(|row| row.process_instance_key == key);
-    let Some(row) =
-        row.filter(|row| row.element_state() == ElementState::Activated || skips_listeners(context, &value))
-    else {
+    let Some(row) = context.state.element(key).filter(|row| row.process_instance_key == key) else {
         let reason =
             format!("Expected to modify process instance but no process instance found with key '{key}'");
         return context.reject(RejectionType::NotFound, &reason, body);
@@ -35,6 +35,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let definition =
         context.definition(row.process_definition_key).expect("the definition of an instance exists");
     let root = Instance::from_row(&definition, key, &row);
+    if let Some(error) = state_error(context, &row, &value) {
+        return context.reject(RejectionType::InvalidState, &error_message(&definition, error), body);
+    }
     let expanded;
     let mut value = value;
     if !value.move_instructions.is_empty() {
@@ -52,6 +55,11 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     if let Err(error) = modify_checks::check(context, &definition, &value) {
         return context.reject(RejectionType::InvalidArgument, &error_message(&definition, &error), body);
     }
+    let is_starting =
+        row.element_state() == ElementState::Activating && !value.activate_instructions.is_empty();
+    if is_starting {
+        skip_start(context, &root);
+    }
     let (mut activations, mut all_scopes) = (ListBuffer::default(), BTreeSet::new());
     for instruction in value.activate_instructions.iter() {
         if context.log.overflowed() {
@@ -65,9 +73,18 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         all_scopes.extend(scopes);
     }
     check_terminated_scopes(&definition, &value, &all_scopes)?;
+    let mut unsubscribed = scopes_of_start_events(context, &definition, &value);
+    unsubscribed.extend(is_starting.then_some(key));
     for instruction in value.terminate_instructions.iter() {
         removal::remove(context, instruction.0, &all_scopes)
             .map_err(|removal::IsCalled| roll_back(&definition, IS_CALLED))?;
+    }
+    for key in unsubscribed {
+        if let Some(row) =
+            context.state.element(key).filter(|row| row.element_state() == ElementState::Activated)
+        {
+            subscribe(context, &Instance::from_row(&definition, key, &row))?;
+        }
     }
     if all_scopes.iter().any(|scope_key| awaits_interruption(context, *scope_key)) {
         return Err(roll_back(&definition, IS_INTERRUPTED));
@@ -85,16 +102,53 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     Ok(())
 }
 
-/// Whether the command only terminates user tasks that wait for `canceling` listeners. This is allowed in an instance that is
-/// terminating, so that a listener that can never succeed does not block it forever.
-fn skips_listeners(context: &Context<'_, '_, '_>, value: &ProcessInstanceModificationValue<'_>) -> bool {
-    value.activate_instructions.is_empty()
+/// Why a process instance that is ending cannot be modified in this way. It can be terminated, and so can user tasks that
+/// wait for `canceling` listeners, so that a listener that can never succeed does not block it forever.
+fn state_error(
+    context: &Context<'_, '_, '_>,
+    row: &ElementRow,
+    value: &ProcessInstanceModificationValue<'_>,
+) -> Option<&'static str> {
+    let error = match row.element_state() {
+        ElementState::Activating | ElementState::Activated => return None,
+        ElementState::Completing => "its elements have completed, and it waits for its end listeners.",
+        ElementState::Terminating => {
+            "it is being terminated. To skip the listeners that it waits for, terminate the process instance itself."
+        }
+    };
+    let is_ending =
+        |key| key == value.process_instance_key || task_listeners::is_canceling(context.state, key);
+    let skips_listeners = value.activate_instructions.is_empty()
         && value.move_instructions.is_empty()
         && !value.terminate_instructions.is_empty()
-        && value
-            .terminate_instructions
-            .iter()
-            .all(|instruction| task_listeners::is_canceling(context.state, instruction.0))
+        && value.terminate_instructions.iter().all(|instruction| is_ending(instruction.0));
+    (!skips_listeners).then_some(error)
+}
+
+/// Activates a process instance without its remaining start listeners and its start event, as start instructions do.
+fn skip_start(context: &mut Context<'_, '_, '_>, root: &Instance<'_>) {
+    jobs::cancel_of(context, root);
+    incidents::resolve_of(context, root);
+    listeners::merge_variables(context, root, ListenerPhase::Start);
+    if let Some(trigger) = events::take_start_trigger(context, root) {
+        events::triggered(context, &root.into(), root.definition.key, &trigger);
+        variables::merge_local(context, &root.into(), root.key, &trigger.variables);
+    }
+    transitions::activated(context, root);
+}
+
+/// The scopes whose start events are terminated. Their completion would have created the subscriptions of the scope.
+fn scopes_of_start_events(
+    context: &Context<'_, '_, '_>,
+    definition: &Definition,
+    value: &ProcessInstanceModificationValue<'_>,
+) -> BTreeSet<i64> {
+    let rows =
+        value.terminate_instructions.iter().filter_map(|instruction| context.state.element(instruction.0));
+    let is_start = |row: &ElementRow| {
+        definition.element(ElementIndex(row.element_index as u32)).element_type == ElementType::StartEvent
+    };
+    rows.filter(is_start).map(|row| row.flow_scope_key).collect()
 }
 
 /// Whether an interrupting event sub-process may still wait for the `canceling` listeners in a scope. An activation would end
@@ -232,14 +286,15 @@ fn open_scope<'d>(
     ad_hoc::initialize(context, &scope);
     set_variables(context, &scope, instruction);
     transitions::activated(context, &scope);
-    waiting::subscribe(context, &scope).map_err(|failure| {
-        let id = &scope.element.id;
-        roll_back(
-            scope.definition,
-            &format!("cannot subscribe to catch event(s) of '{id}': {}", failure.message),
-        )
-    })?;
+    subscribe(context, &scope)?;
     Ok(scope)
+}
+
+fn subscribe(context: &mut Context<'_, '_, '_>, scope: &Instance<'_>) -> Outcome {
+    waiting::subscribe(context, scope).map_err(|failure| {
+        let (id, cause) = (&scope.element.id, failure.message);
+        roll_back(scope.definition, &format!("cannot subscribe to catch event(s) of '{id}': {cause}"))
+    })
 }
 
 /// Sets the variables of an instruction for this instance. Variables without an element id belong to the process

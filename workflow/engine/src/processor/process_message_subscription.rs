@@ -1,15 +1,13 @@
 //! PROCESS_MESSAGE_SUBSCRIPTION CREATE, CORRELATE, DELETE: commands from the partition of the message to the partition
 //! of the process instance. A command may arrive twice. The second one changes nothing and is acknowledged again.
 
-use tidemill_record::value::{
-    DeferralValue, MessageSubscriptionValue, ProcessMessageSubscriptionValue, Value,
-};
+use tidemill_record::value::{MessageSubscriptionValue, ProcessMessageSubscriptionValue, Value};
 use tidemill_record::{
     MessageSubscriptionIntent, ProcessMessageSubscriptionIntent as Intent, RejectionType, ValueType,
 };
 
 use super::decode;
-use crate::behavior::{events, partitions, subscriptions, suspension};
+use crate::behavior::{events, partitions, resumption, subscriptions, suspension};
 use crate::context::{Context, Outcome, Rejected};
 use crate::instance::Instance;
 use crate::state::SubscriptionState;
@@ -69,6 +67,7 @@ pub fn create(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     }
     let subscription = ProcessMessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
     context.event(key, ValueType::ProcessMessageSubscription, Intent::Created, &subscription);
+    resumption::subscription_settled(context, subscription.process_instance_key, key);
     context.buffers.give(bytes);
     Ok(())
 }
@@ -106,6 +105,7 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         );
         return context.reject(RejectionType::InvalidState, &reason, body);
     }
+    let instance_key = subscription.process_instance_key;
     if state == SubscriptionState::Deleting || !events::can_trigger(context, value.element_instance_key) {
         let how = if state == SubscriptionState::Deleting {
             "it is already closing"
@@ -119,19 +119,31 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         );
         let outcome = context.reject(RejectionType::InvalidState, &reason, body);
         acknowledge(context, &value, MessageSubscriptionIntent::Reject);
+        resumption::subscription_settled(context, instance_key, key);
         return outcome;
     }
-    if context.state.is_suspended(subscription.process_instance_key) {
+    if context.state.is_suspended(instance_key) {
         // The partition of the message closes its side, and keeps the message if it has a time to live.
-        let deferral = DeferralValue {
-            process_instance_key: subscription.process_instance_key,
-            value_type: ValueType::ProcessMessageSubscription,
-            target_key: value.element_instance_key,
-            payload: value.message_name.as_bytes(),
-            ..DeferralValue::default()
-        };
-        suspension::defer(context, key, &deferral);
+        suspension::defer_subscription(context, key, &subscription, suspension::CLOSED);
         acknowledge(context, &value, MessageSubscriptionIntent::Reject);
+        return Ok(());
+    }
+    let is_local = partitions::is_local_subscription(context, value.subscription_partition_id);
+    if value.interrupting != subscription.interrupting && !is_local {
+        // A migration has changed the event, and the other partition does not know yet. It sends the message again.
+        subscriptions::send_migrate(context, key, &subscription);
+        let reason =
+            "Expected to correlate a message, but the migration of its subscription has not finished";
+        return context.reject(RejectionType::InvalidState, reason, body);
+    }
+    let is_catching_up = context.state.is_catching_up(instance_key);
+    if is_catching_up && context.header.key != key {
+        resumption::defer_message(
+            context,
+            key,
+            &ProcessMessageSubscriptionValue { process_instance_key: instance_key, ..value },
+            body,
+        );
         return Ok(());
     }
     let correlated = ProcessMessageSubscriptionValue {
@@ -142,13 +154,17 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         subscription_partition_id: value.subscription_partition_id,
         ..subscription
     };
-    if subscription.interrupting
-        && !partitions::is_local_subscription(context, value.subscription_partition_id)
-    {
+    if subscription.interrupting && !is_local {
         context.event_v2(key, ValueType::ProcessMessageSubscription, Intent::Correlated, &correlated);
     } else {
         context.event(key, ValueType::ProcessMessageSubscription, Intent::Correlated, &correlated);
     }
+    // The next event has to wait until it is known whether a further message is earlier.
+    let awaits_next = is_catching_up && !subscription.interrupting;
+    let correlated = match awaits_next {
+        true => subscriptions::creating(context, key, &correlated),
+        false => ProcessMessageSubscriptionValue { is_ordered: false, ..correlated },
+    };
     let row = context.state.element(value.element_instance_key).expect("checked before");
     let definition =
         context.definition(row.process_definition_key).expect("the definition of an instance exists");
@@ -198,6 +214,7 @@ fn acknowledge(
         element_instance_key: value.element_instance_key,
         bpmn_process_id: value.bpmn_process_id,
         message_name: value.message_name,
+        is_ordered: value.is_ordered,
         ..MessageSubscriptionValue::default()
     };
     let (partition, command) = subscriptions::addressed(context.state, context.config, value, &command);

@@ -1,6 +1,6 @@
 //! Start instructions: process instances that start at elements that the client selects.
 
-use tidemill_model::{ElementIndex, ElementType};
+use tidemill_model::{Element, ElementIndex, ElementType};
 use tidemill_record::RejectionType;
 use tidemill_record::value::ProcessInstanceCreationValue;
 
@@ -37,6 +37,17 @@ pub fn check(definition: &Definition, value: &ProcessInstanceCreationValue<'_>) 
         return Err(format!(
             "the element with id '{}' belongs to an event-based gateway. \
              The creation of elements belonging to an event-based gateway is not supported.",
+            element.id
+        ));
+    }
+    // A runtime instruction can end the instance after a single element, which then needs no item.
+    let is_in_loop =
+        |element: &&Element| definition.process.scopes(element.index).any(|it| it.multi_instance.is_some());
+    if let Some(element) = elements().find(is_in_loop).filter(|_| value.runtime_instructions.is_empty()) {
+        return Err(format!(
+            "the element with id '{}' is inside a multi-instance subprocess. The creation of elements inside a \
+             multi-instance subprocess is not supported. Start at the subprocess, with the remaining items as its input \
+             collection.",
             element.id
         ));
     }

@@ -3,16 +3,15 @@
 
 use tidemill_record::value::{DeferralValue, Value, VariableDocumentValue};
 use tidemill_record::{
-    DeferralIntent, Intent, JobIntent, ProcessInstanceBatchIntent, ProcessInstanceIntent as Element,
-    RejectionType, TimerIntent, UserTaskIntent, ValueType,
+    JobIntent, ProcessInstanceBatchIntent, ProcessInstanceIntent as Element, RejectionType, TimerIntent,
+    UserTaskIntent, ValueType,
 };
 
-use super::instance_of_parts;
-use crate::behavior::{push, subscriptions, suspension};
-use crate::context::{CommandHeader, Context, FollowUp, Outcome, Rejected};
-use crate::instance::{Instance, with_row};
-use crate::limits::{BATCH_BYTES_SOFT, ELEMENTS_SEARCHED_MAX, RELEASED_PER_COMMAND_MAX};
-use crate::state::{ElementRow, ElementState, JobState};
+use super::{decode, instance_of_parts};
+use crate::behavior::{resumption, suspension};
+use crate::context::{CommandHeader, Context, Outcome, Rejected};
+use crate::instance::with_row;
+use crate::state::{ElementRow, ElementState};
 
 /// The handling of a command for a suspended process instance.
 enum Treatment {
@@ -66,15 +65,22 @@ fn treatment(header: &CommandHeader) -> Treatment {
 /// Defers or rejects the current command if a suspension requires that. Returns `None` if it has to be processed.
 pub fn intercept(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Option<Outcome> {
     let header = context.header;
-    let key =
-        instance_of_parts(context.state, &header, body).filter(|key| context.state.is_suspended(*key))?;
+    let is_timer = header.value_type == ValueType::Timer;
+    if context.state.suspended.is_empty() && !is_timer {
+        return None;
+    }
+    // A timer must not overtake the earlier events of an instance that catches up.
+    let is_held =
+        |key: &i64| context.state.is_suspended(*key) || is_timer && context.state.is_catching_up(*key);
+    let key = instance_of_parts(context.state, &header, body).filter(is_held)?;
     match treatment(&header) {
         Treatment::Process if header.value_type == ValueType::VariableDocument => {
-            prepare_variable_update(context, key, body).err().map(Err)
+            let scope_key = VariableDocumentValue::take(body).ok()?.scope_key;
+            context.state.user_task_of.contains(&scope_key).then(|| reject_suspended(context, key, body))
         }
         Treatment::Process => None,
         Treatment::Reject => Some(reject_suspended(context, key, body)),
-        Treatment::Defer if header.value_type == ValueType::Timer => {
+        Treatment::Defer if is_timer => {
             // The processor rejects the command if the timer is gone.
             context.state.timer(header.key)?;
             suspension::defer_entity(context, key, ValueType::Timer, header.key);
@@ -87,6 +93,7 @@ pub fn intercept(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Option<Outco
                 target_key: header.key,
                 intent: i32::from(header.intent.0),
                 payload: body,
+                occurred_at: context.now_ms(),
                 ..Default::default()
             };
             let deferral_key = context.next_key();
@@ -100,25 +107,6 @@ fn reject_suspended(context: &mut Context<'_, '_, '_>, key: i64, body: &[u8]) ->
     let reason =
         format!("Expected to process the command, but the process instance with key '{key}' is suspended");
     context.reject(RejectionType::InvalidState, &reason, body)
-}
-
-fn prepare_variable_update(context: &mut Context<'_, '_, '_>, key: i64, body: &[u8]) -> Outcome {
-    if VariableDocumentValue::take(body)
-        .is_ok_and(|value| context.state.user_task_of.contains(&value.scope_key))
-    {
-        return reject_suspended(context, key, body);
-    }
-    let row = context.state.element(key).expect("a suspended instance exists");
-    let definition =
-        context.definition(row.process_definition_key).expect("the definition of an instance exists");
-    if suspension::freeze_collections(context, &Instance::from_row(&definition, key, &row)) {
-        return Ok(());
-    }
-    let reason = format!(
-        "Expected to update variables of the suspended process instance with key '{key}', but it has more than \
-         {ELEMENTS_SEARCHED_MAX} active elements"
-    );
-    Err(Rejected::RollBack(RejectionType::InvalidState, reason))
 }
 
 /// The process instance of a SUSPEND or RESUME command, if its state allows the command.
@@ -151,70 +139,17 @@ pub fn suspend(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
 /// Processes RESUME.
 pub fn resume(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let (key, row) = (context.header.key, find(context, false, body)?);
-    with_row(context, key, &row, suspension::resume);
+    with_row(context, key, &row, resumption::resume);
     context.answer_with_command(body);
     Ok(())
 }
 
-/// Processes RELEASE. A further command continues if there are too many deferrals.
+/// Processes RELEASE.
 pub fn release(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
-    let instance_key = context.header.key;
-    if context.state.is_suspended(instance_key) {
-        return reject_suspended(context, instance_key, body);
+    let (key, value): (i64, DeferralValue<'_>) = (context.header.key, decode(context, body)?);
+    if context.state.is_suspended(key) {
+        return reject_suspended(context, key, body);
     }
-    let is_terminating = is_terminating(context, instance_key);
-    for count in 0..RELEASED_PER_COMMAND_MAX {
-        let Some(key) = context.state.first_deferral(instance_key) else { break };
-        if context.log.overflowed() || (count > 0 && context.log.end() >= BATCH_BYTES_SOFT) {
-            break;
-        }
-        let bytes = context
-            .buffers
-            .copy(context.state.deferrals.get(&(instance_key, key)).expect("it was just found"));
-        let value = DeferralValue::take(&bytes).expect("rows contain valid values");
-        context.event(
-            key,
-            ValueType::Deferral,
-            DeferralIntent::Released,
-            &DeferralValue { payload: &[], ..value },
-        );
-        continue_work(context, &value, is_terminating);
-        context.buffers.give(bytes);
-    }
-    suspension::request_release(context, instance_key);
+    resumption::release(context, key, value.attempt);
     Ok(())
-}
-
-fn is_terminating(context: &Context<'_, '_, '_>, key: i64) -> bool {
-    context.state.element(key).is_none_or(|row| row.element_state() == ElementState::Terminating)
-}
-
-/// Continues what was deferred. A process instance that is terminating continues only what its termination may wait for.
-fn continue_work(context: &mut Context<'_, '_, '_>, value: &DeferralValue<'_>, is_ending: bool) {
-    let (key, intent) = (value.target_key, Intent(value.intent as u8));
-    let is_listener = value.value_type == ValueType::UserTask
-        || (value.value_type == ValueType::ProcessInstance
-            && intent == Element::CompleteExecutionListener.into());
-    match value.value_type {
-        // The next sweep finds it.
-        ValueType::Timer => {}
-        ValueType::Job => {
-            let row = context.state.job(key).filter(|row| row.job_state() == JobState::Activatable);
-            if row.is_some_and(|row| !is_ending || is_terminating(context, row.job.element_instance_key)) {
-                push::publish_again(context, key);
-            }
-        }
-        _ if is_ending && !is_listener => {}
-        ValueType::ProcessMessageSubscription => {
-            subscriptions::reopen(
-                context,
-                key,
-                std::str::from_utf8(value.payload).expect("copied from a text"),
-            );
-        }
-        value_type => {
-            let written = context.log.raw_command(key, value_type, intent, value.payload);
-            context.queue.push_back(FollowUp { written, target: None });
-        }
-    }
 }

@@ -3,7 +3,9 @@
 use tidemill_model::ElementIndex;
 use tidemill_record::value::Value;
 
-use super::{ElementRow, ElementState, LabelsRow, State, TriggerRow};
+use tidemill_record::List;
+
+use super::{ElementRow, ElementState, FormerProcessesRow, LabelsRow, State, TriggerRow};
 
 /// An event trigger of a scope.
 #[derive(Clone, Copy, Debug)]
@@ -34,6 +36,14 @@ impl State {
             return LabelsRow::default();
         }
         self.labels.row(&process_instance_key).unwrap_or_default()
+    }
+
+    /// The process ids that an instance had before its migrations.
+    pub fn former_process_ids(&self, process_instance_key: i64) -> List<'_, &str> {
+        if self.former_processes.is_empty() {
+            return List::EMPTY;
+        }
+        self.former_processes.row::<FormerProcessesRow<'_>>(&process_instance_key).unwrap_or_default().ids
     }
 
     /// An element instance.

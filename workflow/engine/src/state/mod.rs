@@ -41,10 +41,10 @@ pub use jobs::{JobPosition, prioritized_type, timer_owner};
 pub use messages::{retention_slot, texts_hash};
 pub use resources::resource_hashes;
 pub use rows::{
-    BatchFailureRow, BatchLifecycleRow, BatchProgressRow, BytesRow, ElementRow, GrowthSourceRow, JobRow,
-    LabelsRow, LatestDecisionRow, LatestFormRow, LatestProcessRow, MessageSubscriptionRow, MultiInstanceRow,
-    NumberRow, ProcessMessageSubscriptionRow, StartSubscriptionRow, StartingMessageRow, TriggerRow,
-    VariableRow,
+    BatchFailureRow, BatchLifecycleRow, BatchProgressRow, BytesRow, ElementRow, FormerProcessesRow,
+    GrowthSourceRow, JobRow, LabelsRow, LatestDecisionRow, LatestFormRow, LatestProcessRow,
+    MessageSubscriptionRow, MultiInstanceRow, NumberRow, ProcessMessageSubscriptionRow, StartSubscriptionRow,
+    StartingMessageRow, TriggerRow, VariableRow,
 };
 pub use signals::signal_owner;
 pub use states::{BatchState, ElementState, JobState, SubscriptionState};
@@ -258,7 +258,7 @@ tables! {
         155 => suspended: Ordered<i64> = Ordered::new;
         /// Work that waits for a resumption, by process instance and key of the deferral: `DeferralValue`.
         156 => deferrals: Table<(i64, i64)> = Table::ordered;
-        /// Input collections that no longer follow their variables, by multi-instance body: `DeferralValue`.
+        /// Input collections that release 0.3 stored during a suspension, by multi-instance body: `DeferralValue`.
         157 => frozen_collections: Table<i64> = Table::new;
         /// Runtime instructions: the process instance, and the hash of the element id after which it is terminated.
         158 => runtime_instructions: Ordered<(i64, u128)> = Ordered::new;
@@ -266,6 +266,12 @@ tables! {
         159 => interrupted_instances: Ordered<i64> = Ordered::new;
         /// Processes in `deleting` whose history will be deleted with them.
         160 => deleting_history: Ordered<i64> = Ordered::new;
+        /// The deferrals that have a time, in the order of their release: process instance, time, rank, key.
+        164 => deferral_order: Ordered<(i64, i64, i64, i64)> = Ordered::new;
+        /// Input collections by multi-instance body: `MultiInstanceValue`.
+        165 => input_collections: Table<i64> = Table::spilling;
+        /// The process ids that instances had before their migrations: [`FormerProcessesRow`].
+        166 => former_processes: Table<i64> = Table::spilling;
         /// The identity directory by the revision that wrote each row, only on partition 1: `IdentityRowValue`.
         170 => identity_rows: Table<i64> = Table::ordered;
         /// The revisions of these rows by hash of the name.

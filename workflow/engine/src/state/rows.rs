@@ -158,6 +158,14 @@ record_value! {
 }
 
 record_value! {
+    /// The process ids that an instance had before its migrations.
+    FormerProcessesRow {
+        /// The ids, the most recent first.
+        shown ids: List<'a, &'a str> = List::EMPTY, "ids";
+    }
+}
+
+record_value! {
     /// The last change of a batch operation, and its state.
     BatchLifecycleRow {
         /// The number of a [`super::BatchState`].

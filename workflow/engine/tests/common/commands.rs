@@ -8,6 +8,13 @@ use serde_json::{Value, json};
 pub const KEY_BASE: i64 = 1 << 51;
 
 impl Harness {
+    /// A partition with these resources.
+    pub fn deployed(resources: &[(String, Vec<u8>)]) -> Self {
+        let mut harness = Self::new();
+        assert_eq!(rejection(&harness.deploy_bytes(resources)), "");
+        harness
+    }
+
     pub fn deploy(&mut self, files: &[&str]) -> Vec<Value> {
         let resources: Vec<(String, Vec<u8>)> =
             files.iter().map(|file| (file.to_string(), super::process(file))).collect();
@@ -126,6 +133,41 @@ impl Harness {
         };
         let record = self.records.iter().rev().find(is_it);
         record.unwrap_or_else(|| panic!("'{element}' was never reached"))["key"].as_i64().expect("a key")
+    }
+
+    /// The ids of the elements that have an open job, sorted.
+    pub fn open_jobs(&self) -> Vec<String> {
+        let job = |key: &i64| self.engine.state().job(*key).map(|row| row.job.element_id.to_owned());
+        let mut ids: Vec<String> = self.keys_of("JOB", "CREATED").iter().filter_map(job).collect();
+        ids.sort_unstable();
+        ids
+    }
+
+    /// Completes the oldest job of a type.
+    pub fn complete_next(&mut self, job_type: &str, variables: Value) {
+        let job = *self.activate(job_type, 1).first().unwrap_or_else(|| panic!("no job '{job_type}'"));
+        self.complete(job, variables);
+    }
+
+    /// Resolves the only incident.
+    pub fn resolve_incident(&mut self) {
+        let open: Vec<i64> = self.engine.state().incidents.keys().range_from(0).collect();
+        assert_eq!(open.len(), 1, "the number of incidents");
+        assert_eq!(rejection(&self.resolve(open[0])), "");
+    }
+
+    /// Checks that only deployed resources and buffered messages are left, and that a replay has the same state.
+    pub fn check_no_instance(&self) {
+        let is_kept = |table: &str| {
+            let prefixes =
+                ["process_versions", "processes", "latest_", "message_starts", "messages", "cluster_"];
+            prefixes.iter().any(|prefix| table.starts_with(prefix))
+                || ["message_deadlines", "correlated"].contains(&table)
+        };
+        let left: Vec<_> =
+            self.row_counts().into_iter().filter(|(table, count)| *count > 0 && !is_kept(table)).collect();
+        assert_eq!(left, []);
+        self.check_replay();
     }
 
     /// Whether the process instance has completed.

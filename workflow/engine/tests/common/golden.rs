@@ -98,7 +98,7 @@ impl Golden {
             harness.command(&text("valueType"), &text("intent"), key, &value);
         }
         let mut normaliser = Normaliser::new(KEY_BASE + 1, 1);
-        harness.records.iter().map(|record| normaliser.record(record)).collect()
+        known_to_zeebe(&harness.records).iter().map(|record| normaliser.record(record)).collect()
     }
 
     /// Advances the time to the next due date until there were `count` scheduled commands.
@@ -112,6 +112,24 @@ impl Golden {
             harness.drain();
         }
     }
+}
+
+/// The records without what Zeebe 8.6 does not store: input collections, and the former ids of migrated instances.
+fn known_to_zeebe(records: &[Value]) -> Vec<Value> {
+    let (omitted, mut known): (Vec<Value>, Vec<Value>) =
+        records.iter().cloned().partition(|record| record["valueType"] == "MULTI_INSTANCE");
+    for record in &mut known {
+        record["value"].as_object_mut().expect("a value").remove("formerProcessIds");
+        if record["intent"] == "ELEMENT_MIGRATED" {
+            record["recordVersion"] = json!(1);
+        }
+        for name in ["position", "sourceRecordPosition"] {
+            let position = record[name].as_i64().expect("a position");
+            let shift = omitted.iter().filter(|other| other["position"].as_i64() < Some(position)).count();
+            record[name] = json!(position - shift as i64);
+        }
+    }
+    known
 }
 
 fn open_stream(harness: &mut Harness, step: &Value) {

@@ -88,3 +88,36 @@ pub fn timer(kind: &str, text: &str) -> String {
 pub fn for_each(collection: &str, more: &str) -> String {
     super::bpmn::multi_instance_of(&format!(r#"inputCollection="{}" {more}"#, escaped(collection)), false, "")
 }
+
+/// Execution listeners: `event type`.
+pub fn listeners(all: &[&str]) -> String {
+    let line = |listener: &&str| {
+        let (event, job_type) = listener.split_once(' ').expect("an event and a type");
+        format!(r#"<zeebe:executionListener eventType="{event}" type="{}"/>"#, escaped(job_type))
+    };
+    format!(
+        "<zeebe:executionListeners>{}</zeebe:executionListeners>",
+        all.iter().map(line).collect::<String>()
+    )
+}
+
+/// The extensions of a process. They have to be its first part.
+pub fn of_process(extensions: &str) -> String {
+    format!("<bpmn:extensionElements>{extensions}</bpmn:extensionElements>")
+}
+
+/// An event sub-process whose start event `on_ID` leads to the first of these elements, which has the id `first`.
+pub fn on_event(id: &str, interrupts: bool, definition: &str, first: &str, parts: &[String]) -> String {
+    let start =
+        node("startEvent", &format!("on_{id}"), &format!(r#"isInterrupting="{interrupts}""#), definition);
+    let inside = start + &flow(&format!("on_{id}"), first, "") + &parts.concat();
+    node("subProcess", id, r#"triggeredByEvent="true""#, &inside)
+}
+
+/// A conditional event definition.
+pub fn condition(expression: &str) -> String {
+    let expression = escaped(expression);
+    format!(
+        "<bpmn:conditionalEventDefinition><bpmn:condition>{expression}</bpmn:condition></bpmn:conditionalEventDefinition>"
+    )
+}

@@ -49,6 +49,10 @@ record_value! {
         hidden causes: List<'a, ConditionCause<'a>> = List::EMPTY, "causes";
         /// In a TRIGGER command: the first key that was generated after these causes.
         hidden end_key: i64 = -1, "endKey";
+        /// Whether the last evaluation has failed.
+        since_0_4 has_failed: bool = false, "failed";
+        /// In a TRIGGER command: the condition was true while the process instance was suspended.
+        since_0_4 is_satisfied: bool = false, "satisfied";
     }
 }
 

@@ -18,5 +18,11 @@ record_value! {
         hidden intent: i32 = -1, "intent";
         /// The encoded value of the command, the name of the message, or the items of a frozen collection.
         hidden payload: &'a [u8] = &[], "payload";
+        /// When the work would have been done without the suspension, epoch ms; -1 if earlier releases deferred it.
+        since_0_4 occurred_at: i64 = -1, "occurredAt";
+        /// Orders deferrals that occurred at the same time, before their keys do.
+        since_0_4 rank: i64 = 0, "rank";
+        /// In a RELEASE command: how many commands before it have waited for the instance to reach its wait states.
+        since_0_4 attempt: i32 = 0, "attempt";
     }
 }

@@ -76,6 +76,13 @@ record_value! {
         newest message_business_id: &'a str = "", "messageBusinessId";
         /// In commands of a topic that has grown: the slot of the correlation key. Otherwise -1.
         newest slot: i32 = -1, "slot";
+        /// The process ids that the instance had before its migrations. It has seen the messages that they have received.
+        since_0_4 former_process_ids: List<'a, &'a str> = List::EMPTY, "formerProcessIds";
+        /// Whether the instance orders its messages after a resumption. It needs their publication times, and a response
+        /// when no further message waits.
+        since_0_4 is_ordered: bool = false, "ordered";
+        /// When the correlated message was published, epoch ms, if the subscription is ordered. Otherwise -1.
+        since_0_4 published_at: i64 = -1, "publishedAt";
     }
 }
 
@@ -108,6 +115,12 @@ record_value! {
         newest business_id: &'a str = "", "businessId";
         /// Orders the messages that a non-interrupting subscription receives from other partitions. Otherwise 0.
         newest delivery_sequence: i64 = 0, "deliverySequence";
+        /// See [`MessageSubscriptionValue::former_process_ids`].
+        since_0_4 former_process_ids: List<'a, &'a str> = List::EMPTY, "formerProcessIds";
+        /// See [`MessageSubscriptionValue::is_ordered`].
+        since_0_4 is_ordered: bool = false, "ordered";
+        /// In a CORRELATE command: see [`MessageSubscriptionValue::published_at`].
+        since_0_4 published_at: i64 = -1, "publishedAt";
     }
 }
 

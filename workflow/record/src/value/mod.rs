@@ -29,6 +29,7 @@ mod job;
 mod job_result;
 mod message;
 mod metadata;
+mod multi_instance;
 mod process_instance;
 mod process_instance_migration;
 mod process_instance_modification;
@@ -76,6 +77,7 @@ pub use message::{
     MessageValue, ProcessMessageSubscriptionValue,
 };
 pub use metadata::{MetadataValue, RECOVERY_ENTRY, claims_entry};
+pub use multi_instance::MultiInstanceValue;
 pub use process_instance::{
     ElementKind, ElementTemplate, ProcessEventValue, ProcessInstanceBatchValue, ProcessInstanceCreationValue,
     ProcessInstanceResultValue, ProcessInstanceValue, StartInstruction,

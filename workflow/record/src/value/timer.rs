@@ -20,5 +20,8 @@ record_value! {
         shown process_definition_key: i64 = -1, "processDefinitionKey";
         /// The tenant that owns this entity.
         shown tenant_id: &'a str = DEFAULT_TENANT, "tenantId";
+        /// Why the next repetition of a cycle could not be calculated. Such a timer triggers nothing, and only keeps the
+        /// cycle's progress until the calculation is retried.
+        since_0_4 error_message: &'a str = "", "errorMessage";
     }
 }

@@ -1,0 +1,221 @@
+//! Resumed process instances. An instance *catches up*: it processes the messages, timers and conditions of its
+//! suspension one at a time, in the order in which they occurred, so that it takes the path that it would have taken.
+//!
+//! - The messages are buffered on other partitions. Each subscription that the instance opens is therefore deferred as
+//!   *unanswered* until that partition has sent its oldest message, or has confirmed that there is none. Unanswered
+//!   subscriptions come first in the order, and block everything behind them.
+//! - A message that arrives is deferred with the time of its publication. Its partition keeps it for this subscription.
+//! - Before the next event is released, the instance runs until it waits, because it may open further subscriptions.
+//! - A mark with the time of the resumption ends all this. It is the deferral that has the key of the process instance.
+
+use tidemill_core::level::Level;
+use tidemill_record::value::{DeferralValue, ProcessMessageSubscriptionValue, TimerValue, Value};
+use tidemill_record::{
+    DeferralIntent, Intent, ProcessInstanceIntent, ProcessMessageSubscriptionIntent, RecordHeader,
+    RecordView, ValueType,
+};
+
+use super::suspension::{self, UNANSWERED};
+use super::{events, push, subscriptions, timers};
+use crate::backlog::root_of;
+use crate::context::{Context, FollowUp};
+use crate::instance::Instance;
+use crate::limits::{
+    BATCH_BYTES_SOFT, LEFTOVERS_SEARCHED_MAX, RELEASE_ATTEMPTS_MAX, RELEASED_PER_COMMAND_MAX,
+};
+use crate::state::{BytesRow, ElementState, JobState};
+
+/// Writes PROCESS_INSTANCE RESUMED and requests the release of the deferrals.
+pub fn resume(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
+    context.element_event(instance, ProcessInstanceIntent::Resumed, 1);
+    let key = instance.key;
+    if context.state.first_deferral(key).is_none() {
+        return;
+    }
+    if context.level >= Level::RELEASE_0_4 {
+        let mark = DeferralValue {
+            process_instance_key: key,
+            value_type: ValueType::Deferral,
+            target_key: key,
+            occurred_at: context.now_ms(),
+            rank: i64::MAX,
+            ..DeferralValue::default()
+        };
+        suspension::defer(context, key, &mark);
+    }
+    request_release(context, key, 0);
+}
+
+fn request_release(context: &mut Context<'_, '_, '_>, process_instance_key: i64, attempt: i32) {
+    let value = DeferralValue { process_instance_key, attempt, ..Default::default() };
+    context.command(process_instance_key, ValueType::Deferral, DeferralIntent::Release, &value);
+}
+
+/// Defers the current command, which correlates a message to the subscription `key` of an instance that catches up.
+pub fn defer_message(
+    context: &mut Context<'_, '_, '_>,
+    key: i64,
+    command: &ProcessMessageSubscriptionValue<'_>,
+    body: &[u8],
+) {
+    let process_instance_key = command.process_instance_key;
+    let previous = context.state.deferral(process_instance_key, key);
+    if previous.is_some_and(|previous| previous.rank == command.message_key) {
+        // The command was sent again.
+        return;
+    }
+    let was_unanswered = previous.is_some_and(|previous| previous.rank == UNANSWERED);
+    let value = DeferralValue {
+        process_instance_key,
+        value_type: ValueType::ProcessMessageSubscription,
+        // The key tells the released command from those that arrive.
+        target_key: key,
+        intent: ProcessMessageSubscriptionIntent::Correlate as i32,
+        payload: body,
+        occurred_at: if command.published_at >= 0 { command.published_at } else { context.now_ms() },
+        rank: command.message_key,
+        ..DeferralValue::default()
+    };
+    suspension::defer(context, key, &value);
+    if was_unanswered {
+        continue_if_unblocked(context, process_instance_key);
+    }
+}
+
+/// No message waits for a subscription, or it was closed.
+pub fn subscription_settled(context: &mut Context<'_, '_, '_>, process_instance_key: i64, key: i64) {
+    if context.state.deferral(process_instance_key, key).is_some_and(|value| value.rank == UNANSWERED) {
+        released(context, process_instance_key, key);
+        continue_if_unblocked(context, process_instance_key);
+    }
+}
+
+fn continue_if_unblocked(context: &mut Context<'_, '_, '_>, process_instance_key: i64) {
+    let next = context.state.next_deferral(process_instance_key);
+    if next.is_some_and(|(_, next)| next.rank != UNANSWERED)
+        && !context.state.is_suspended(process_instance_key)
+    {
+        request_release(context, process_instance_key, 0);
+    }
+}
+
+fn released(context: &mut Context<'_, '_, '_>, process_instance_key: i64, key: i64) {
+    let value = context.state.deferral(process_instance_key, key).expect("the caller has found it");
+    let value = DeferralValue { payload: &[], ..value };
+    let written = context.log.event(key, ValueType::Deferral, DeferralIntent::Released, &value);
+    context.apply(written);
+}
+
+/// Releases the next deferrals of an instance that is not suspended. A further command continues with the rest, unless
+/// they wait for a subscription.
+pub fn release(context: &mut Context<'_, '_, '_>, instance_key: i64, attempt: i32) {
+    let is_ending = is_terminating(context, instance_key);
+    for count in 0..RELEASED_PER_COMMAND_MAX {
+        let Some((key, next)) = context.state.next_deferral(instance_key) else { return };
+        if context.log.overflowed() || (count > 0 && context.log.end() >= BATCH_BYTES_SOFT) {
+            break;
+        }
+        let is_ordered = !is_ending && context.state.is_catching_up(instance_key);
+        if is_ordered && next.rank == UNANSWERED {
+            return;
+        }
+        let is_event = is_ordered && is_event(&next);
+        if is_event {
+            match other_command(context, instance_key) {
+                _ if count > 0 => break,
+                Some(OtherCommand::Release) => return,
+                Some(OtherCommand::Step) if attempt < RELEASE_ATTEMPTS_MAX => {
+                    return request_release(context, instance_key, attempt + 1);
+                }
+                _ => {}
+            }
+        }
+        let bytes = context
+            .buffers
+            .copy(context.state.deferrals.get(&(instance_key, key)).expect("it was just found"));
+        released(context, instance_key, key);
+        continue_work(context, &DeferralValue::take(&bytes).expect("rows contain valid values"), is_ending);
+        context.buffers.give(bytes);
+        if is_event && key != instance_key {
+            break;
+        }
+    }
+    request_release(context, instance_key, 0);
+}
+
+/// Whether a deferral has to wait for the consequences of those before it: an event, or the mark of the resumption.
+fn is_event(value: &DeferralValue<'_>) -> bool {
+    match value.value_type {
+        ValueType::Timer | ValueType::ConditionalSubscription | ValueType::Deferral => true,
+        ValueType::ProcessMessageSubscription => value.intent >= 0,
+        _ => false,
+    }
+}
+
+/// A command that is written but not processed.
+enum OtherCommand {
+    /// Another RELEASE for the same instance, which takes over.
+    Release,
+    /// Possibly a step of the instance or of one that it has called.
+    Step,
+}
+
+fn other_command(context: &Context<'_, '_, '_>, instance_key: i64) -> Option<OtherCommand> {
+    let state = &*context.state;
+    let queued = context.queue.iter().filter_map(|follow_up| context.log.view(follow_up.written));
+    let positions =
+        context.backlog.positions(root_of(state, instance_key)).chain(context.backlog.unindexed(state));
+    let left_over = positions.filter_map(|position| {
+        let row: BytesRow<'_> = state.pending.row(&position)?;
+        Some(RecordView::read(row.bytes).expect("pending commands are complete records").0)
+    });
+    let classify = |header: RecordHeader| match header.value_type {
+        ValueType::Deferral => (header.key == instance_key).then_some(OtherCommand::Release),
+        _ => Some(OtherCommand::Step),
+    };
+    queued.chain(left_over).take(LEFTOVERS_SEARCHED_MAX).find_map(|record| classify(record.header))
+}
+
+fn is_terminating(context: &Context<'_, '_, '_>, key: i64) -> bool {
+    context.state.element(key).is_none_or(|row| row.element_state() == ElementState::Terminating)
+}
+
+/// Continues what was deferred. A process instance that is terminating continues only what its termination may wait for.
+fn continue_work(context: &mut Context<'_, '_, '_>, value: &DeferralValue<'_>, is_ending: bool) {
+    let (key, intent) = (value.target_key, Intent(value.intent as u8));
+    let is_listener = value.value_type == ValueType::UserTask
+        || (value.value_type == ValueType::ProcessInstance
+            && intent == ProcessInstanceIntent::CompleteExecutionListener.into());
+    match value.value_type {
+        ValueType::Deferral => {}
+        ValueType::Job => {
+            let row = context.state.job(key).filter(|row| row.job_state() == JobState::Activatable);
+            if row.is_some_and(|row| !is_ending || is_terminating(context, row.job.element_instance_key)) {
+                push::publish_again(context, key);
+            }
+        }
+        _ if is_ending && !is_listener => {}
+        // The next sweep finds a timer that is not fired here.
+        ValueType::Timer if value.occurred_at < 0 => {}
+        ValueType::Timer => fire(context, key),
+        ValueType::ProcessMessageSubscription if value.intent < 0 => {
+            subscriptions::reopen(
+                context,
+                key,
+                std::str::from_utf8(value.payload).expect("copied from a text"),
+            );
+        }
+        value_type => {
+            let written = context.log.raw_command(key, value_type, intent, value.payload);
+            context.queue.push_back(FollowUp { written, target: None });
+        }
+    }
+}
+
+fn fire(context: &mut Context<'_, '_, '_>, key: i64) {
+    let Some(bytes) = context.state.timers.get(&key).map(<[u8]>::to_vec) else { return };
+    let timer = TimerValue::take(&bytes).expect("rows contain valid values");
+    if events::can_trigger(context, timer.element_instance_key) {
+        timers::fire(context, key, &timer);
+    }
+}
