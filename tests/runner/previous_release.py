@@ -4,6 +4,7 @@ python3 -m tests.runner.previous_release BINARY STEP...
 """
 
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -40,6 +41,11 @@ CORRECTIONS = [
     ),
 ]
 
+# Scenarios whose outcome was corrected; see tests/records/corrected/README.md. Their current versions are used.
+CORRECTED_SCENARIOS = [
+    "boundary_key_incident", "event_sub_error", "event_sub_error_outer", "listener_again", "listener_gateways", "multi_changed",
+]
+
 
 def main(binary: str, *steps: str) -> int:
     with tempfile.TemporaryDirectory(prefix="tidemill-previous-") as directory:
@@ -49,6 +55,10 @@ def main(binary: str, *steps: str) -> int:
             text = (source / path).read_text()
             assert text.count(old) == 1, f"the correction does not apply to {path}: {reason}"
             (source / path).write_text(text.replace(old, new))
+        scenarios = [path for name in CORRECTED_SCENARIOS for path in (f"scenarios/{name}.json", f"corrected/{name}.jsonl")]
+        # The normalisation leaves out the records and fields that were added.
+        for path in [*scenarios, "normalise.py"]:
+            shutil.copy(Path(__file__).parents[1] / "records" / path, source / "tests" / "records" / path)
         # The current binary takes the place of that release's development build.
         (source / "build").write_text("#!/bin/sh\n")
         (source / "target" / "debug").mkdir(parents=True)

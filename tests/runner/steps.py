@@ -219,6 +219,7 @@ def compatibility() -> Iterator[Step]:
     yield suite("compat/grown", "released.grown", cores=0.3)
     yield suite("compat/restored", "released.restored", cores=0.3)
     yield suite("compat/joined", "released.joined", cores=0.3)
+    yield suite("compat/running", "released.running", cores=0.3)
     yield shared("compat/data", "compat/check.py")
     yield shared("compat/stores", "compat/stores.py")
     for release, commit in RELEASES.items():
@@ -229,6 +230,7 @@ def compatibility() -> Iterator[Step]:
     timed = SHARED / "findings" / "multi_instance_quadratic.py"
     yield shared("findings/fixed", "findings/run.py", *sorted(set(timed.parent.glob("*.py")) - {timed}))
     yield shared("findings/engine", "findings/run.py", timed.parent / "engine")
+    yield shared("findings/semantics", "findings/run.py", timed.parent / "semantics")
     yield optimised(shared("findings/timed", "findings/run.py", timed))
     for name in ("safety", "history", "cluster"):
         step = shared(f"findings/{name}", "findings/run.py", timed.parent / name)
