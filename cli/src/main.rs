@@ -38,6 +38,7 @@ mod login;
 mod migrate;
 mod modify;
 mod output;
+mod plan;
 mod processes;
 mod profile;
 mod publish;

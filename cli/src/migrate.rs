@@ -1,19 +1,16 @@
 //! `tidemill migrate`: moves a running process instance to another process definition.
 //!
-//! The broker needs a mapping for every active element. This command maps elements to the same ID unless the user specifies
-//! otherwise. It does the same for the events that they wait for, because a timer that is not mapped starts again.
+//! The broker maps elements by ID when it migrates the instance. A dry run before that provides the warnings.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use clap::Args;
 use serde_json::{Value, json};
-use tidemill_grpc::proto::gateway::MigrateProcessInstanceRequest;
-use tidemill_grpc::proto::gateway::migrate_process_instance_request::{MappingInstruction, MigrationPlan};
-use tonic::{Code, Status};
+use tonic::Code;
 
-use super::connection::{Connection, block_on};
+use super::connection::Connection;
 use super::json::{items, key_of};
-use super::{CliError, instance, modify, output};
+use super::{CliError, instance, modify, output, plan};
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -35,122 +32,71 @@ pub struct Arguments {
     /// subscriptions are created from the target process
     #[arg(long)]
     reset_events: bool,
+    /// Show the mappings and the warnings, but do not migrate the instance. Fails if the migration would fail
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     connection: Connection,
 }
 
-/// The mappings from source element IDs to target element IDs.
-#[derive(Debug, Default)]
-struct Plan {
-    mappings: BTreeMap<String, String>,
-    /// Active elements that were mapped automatically.
-    elements: BTreeSet<String>,
-    /// Events that were mapped automatically. The target process does not need to have them.
-    events: BTreeSet<String>,
-}
-
-impl Plan {
-    fn new(arguments: &Arguments, instance: &Value) -> Result<Self, CliError> {
-        let mut plan = Self::default();
-        for (source, target) in &arguments.mappings {
-            if plan.mappings.insert(source.clone(), target.clone()).is_some_and(|other| other != *target) {
+impl Arguments {
+    fn request(&self, target: i64) -> Result<Value, CliError> {
+        let mut mappings = BTreeMap::new();
+        for (source, target) in &self.mappings {
+            if mappings.insert(source, target).is_some_and(|other| other != target) {
                 return Err(CliError::Coded(
                     Code::InvalidArgument,
                     format!("--map maps '{source}' more than once"),
                 ));
             }
         }
-        // The list also has the elements of called process instances, which are not migrated.
-        let is_own = |element: &&Value| element["processInstanceKey"] == instance["processInstanceKey"];
-        let own = || items(&instance["elements"]).iter().filter(is_own);
-        let mut add = |item: &Value| {
-            let id = item["elementId"].as_str().filter(|id| !plan.mappings.contains_key(*id))?.to_owned();
-            plan.mappings.insert(id.clone(), id.clone());
-            Some(id)
-        };
-        let needs_mapping = |element: &&Value| {
-            !matches!(
-                element["bpmnElementType"].as_str(),
-                Some("PROCESS" | "AD_HOC_SUB_PROCESS_INNER_INSTANCE")
-            )
-        };
-        plan.elements = own().filter(needs_mapping).filter_map(&mut add).collect();
-        if !arguments.reset_events {
-            let is_event = |wait: &&Value| {
-                matches!(wait["type"].as_str(), Some("TIMER" | "MESSAGE" | "SIGNAL" | "CONDITION"))
-            };
-            plan.events = own()
-                .flat_map(|element| items(&element["waitsFor"]))
-                .filter(is_event)
-                .filter_map(add)
-                .collect();
-        }
-        Ok(plan)
+        let mappings =
+            mappings.into_iter().map(|(from, to)| json!({"sourceElementId": from, "targetElementId": to}));
+        Ok(json!({
+            "targetProcessDefinitionKey": target.to_string(),
+            "mappingInstructions": mappings.collect::<Value>(),
+            "autoMapping": if self.reset_events { "ELEMENTS" } else { "ELEMENTS_AND_EVENTS" },
+        }))
     }
-
-    /// Removes the automatic mapping of an event that the broker has rejected, because the target process does not have
-    /// that event in the same place. Returns whether there was one.
-    fn drop_rejected_event(&mut self, status: &Status) -> bool {
-        let is_rejected = |id: &&String| {
-            is_missing(status, id)
-                || status.message().contains(&format!("has a catch event with id '{id}' that is mapped"))
-        };
-        let Some(id) = self.events.iter().find(is_rejected).cloned() else { return false };
-        self.events.remove(&id);
-        self.mappings.remove(&id);
-        true
-    }
-}
-
-/// Whether the broker has rejected a mapping because the target process has no element with this ID.
-fn is_missing(status: &Status, id: &str) -> bool {
-    status.message().contains(&format!("non-existing target element id '{id}'"))
 }
 
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    let key = arguments.key;
-    let instance = instance::running(&arguments.connection, key)?;
-    let instance = instance.ok_or_else(|| CliError::unknown_key("active process instance", key))?;
-    let (mut plan, target) = (Plan::new(arguments, &instance)?, target_key(arguments)?);
-    block_on(migrate(arguments, target, &mut plan))?;
-    let mappings =
-        plan.mappings.iter().map(|(from, to)| json!({"sourceElementId": from, "targetElementId": to}));
-    let data = json!({"processInstanceKey": key, "processDefinitionKey": target, "mappings": mappings.collect::<Vec<_>>()});
-    output::result(data, &format!("migrated process instance {key} to process definition {target}"));
-    Ok(())
-}
-
-/// A rejected migration changes nothing. Each further attempt has one mapping less, so the loop ends.
-async fn migrate(arguments: &Arguments, target: i64, plan: &mut Plan) -> Result<(), CliError> {
-    let mut client = arguments.connection.client().await?;
-    let failure = format!("cannot migrate process instance {}", arguments.key);
-    loop {
-        let instructions = plan.mappings.clone().into_iter();
-        let instructions = instructions.map(|(source_element_id, target_element_id)| MappingInstruction {
-            source_element_id,
-            target_element_id,
-        });
-        let request = MigrateProcessInstanceRequest {
-            process_instance_key: arguments.key,
-            migration_plan: Some(MigrationPlan {
-                target_process_definition_key: target,
-                mapping_instructions: instructions.collect(),
-            }),
-            operation_reference: None,
-        };
-        let Err(status) = client.migrate_process_instance(request).await else { return Ok(()) };
-        if let Some(id) = plan.elements.iter().find(|id| is_missing(&status, id)) {
-            let message = format!(
-                "{failure}: the element '{id}' is active, but the target process has no element with that ID; map it with \
-                 --map {id}=TARGET"
-            );
-            return Err(CliError::Coded(Code::InvalidArgument, message));
-        }
-        if !plan.drop_rejected_event(&status) {
-            return Err(CliError::not_done(failure)(status));
-        }
+    let (key, connection) = (arguments.key, &arguments.connection);
+    instance::running(connection, key)?
+        .ok_or_else(|| CliError::unknown_key("active process instance", key))?;
+    let target = target_key(arguments)?;
+    let (path, request) = (format!("/v2/process-instances/{key}/migration"), arguments.request(target)?);
+    let failure = format!("cannot migrate process instance {key}");
+    let plan =
+        connection.post_body(&format!("{path}/plan"), &request).map_err(|error| error.context(&failure))?;
+    let unmapped = items(&plan["unmappedElementIds"]).first().and_then(Value::as_str);
+    // An invalid --map is reported first.
+    if let Some(id) = unmapped.filter(|_| plan["rejection"]["status"] == 409) {
+        let message = format!(
+            "{failure}: the element '{id}' is active, but the target process has no element with that ID and type; map it \
+             with --map {id}=TARGET"
+        );
+        return Err(CliError::Coded(Code::InvalidArgument, message));
     }
+    plan::check(&plan).map_err(|error| error.context(&failure))?;
+    if !arguments.dry_run {
+        connection.post_body(&path, &request).map_err(CliError::not_done_over_http(failure))?;
+    }
+    let mut mappings = items(&plan["mappingInstructions"]).to_vec();
+    mappings.sort_by_key(|it| output::cell(&it["sourceElementId"]));
+    let text = match arguments.dry_run {
+        true => {
+            plan::show(["SOURCE", "TARGET"], ["sourceElementId", "targetElementId"], &mappings);
+            format!(
+                "process instance {key} can be migrated to process definition {target}; nothing was changed"
+            )
+        }
+        false => format!("migrated process instance {key} to process definition {target}"),
+    };
+    let data = json!({"processInstanceKey": key, "processDefinitionKey": target, "mappings": mappings});
+    plan::report(&plan, data, &text);
+    Ok(())
 }
 
 fn target_key(arguments: &Arguments) -> Result<i64, CliError> {

@@ -1,14 +1,21 @@
 //! `tidemill modify`: activates, terminates and moves elements of a running process instance.
 
+use std::time::Duration;
+
 use clap::{ArgGroup, Args};
-use serde_json::json;
+use serde_json::{Value, json};
 use tidemill_grpc::proto::gateway::ModifyProcessInstanceRequest;
 use tidemill_grpc::proto::gateway::modify_process_instance_request::{
     ActivateInstruction, MoveInstruction, TerminateInstruction, VariableInstruction,
 };
+use ureq::http::Method;
 
 use super::connection::{Connection, block_on};
-use super::{CliError, output, variables};
+use super::json::items;
+use super::{CliError, output, plan, variables};
+
+/// How long a modification waits for its warnings.
+const PLAN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -35,6 +42,9 @@ pub struct Arguments {
     /// active instances
     #[arg(long, value_name = "KEY", requires = "activations")]
     ancestor: Option<i64>,
+    /// Show the affected elements and the warnings, but do not modify the instance. Fails if the modification would fail
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     connection: Connection,
 }
@@ -95,15 +105,77 @@ impl Arguments {
     }
 }
 
+/// The same request for the REST API.
+fn rest_body(request: &ModifyProcessInstanceRequest) -> String {
+    // The variables are inserted as text, so that their numbers keep all digits. No other string can contain this one.
+    const PLACEHOLDER: &str = "\0";
+    let mut given = None;
+    let mut variables = |list: &[VariableInstruction]| -> Value {
+        given = given.take().or_else(|| list.first().map(|it| it.variables.clone()));
+        list.iter().map(|_| json!({"variables": PLACEHOLDER})).collect()
+    };
+    let key = |key: i64| (key > 0).then(|| key.to_string());
+    let id = |id: &str| (!id.is_empty()).then(|| id.to_owned());
+    let activations = request.activate_instructions.iter().map(|it| {
+        json!({
+            "elementId": it.element_id,
+            "ancestorElementInstanceKey": key(it.ancestor_element_instance_key),
+            "variableInstructions": variables(&it.variable_instructions),
+        })
+    });
+    let activations: Value = activations.collect();
+    let moves = request.move_instructions.iter().map(|it| {
+        json!({
+            "sourceElementInstruction": {
+                "sourceElementId": id(&it.source_element_id),
+                "sourceElementInstanceKey": key(it.source_element_instance_key),
+            },
+            "targetElementId": it.target_element_id,
+            "ancestorScopeInstruction": {
+                "ancestorScopeType": it.infer_ancestor_scope_from_source_hierarchy.then_some("inferred"),
+                "ancestorElementInstanceKey": key(it.ancestor_element_instance_key),
+            },
+            "variableInstructions": variables(&it.variable_instructions),
+        })
+    });
+    let moves: Value = moves.collect();
+    let terminations = request.terminate_instructions.iter();
+    let terminations: Value = terminations
+        .map(
+            |it| json!({"elementId": id(&it.element_id), "elementInstanceKey": key(it.element_instance_key)}),
+        )
+        .collect();
+    let body = json!({"activateInstructions": activations, "moveInstructions": moves, "terminateInstructions": terminations});
+    let given = given.filter(|text| !text.trim().is_empty());
+    body.to_string().replacen(&json!(PLACEHOLDER).to_string(), given.as_deref().unwrap_or("{}"), 1)
+}
+
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    let key = arguments.key;
+    let (key, connection) = (arguments.key, &arguments.connection);
     let request = arguments.request(arguments.variables.as_deref().map(variables::read).transpose()?);
+    let failure = format!("cannot modify process instance {key}");
+    let (path, body) = (format!("/v2/process-instances/{key}/modification/plan"), rest_body(&request));
+    if arguments.dry_run {
+        let plan = connection.post_text(&path, body).and_then(|plan| plan::check(&plan).map(|()| plan));
+        let plan = plan.map_err(|error| error.context(&failure).for_key("process instance", key))?;
+        let (activated, terminated) = (&plan["activatedElements"], &plan["terminatedElements"]);
+        plan::show(["TERMINATE", "COUNT"], ["elementId", "count"], items(terminated));
+        plan::show(["ACTIVATE", "COUNT"], ["elementId", "count"], items(activated));
+        let data = json!({"processInstanceKey": key, "activatedElements": activated, "terminatedElements": terminated});
+        plan::report(&plan, data, &format!("process instance {key} can be modified; nothing was changed"));
+        return Ok(());
+    }
+    // The modification itself needs only the gRPC address, so it does not depend on the plan.
+    let plan = connection.request_within(Method::POST, &path, body, PLAN_TIMEOUT);
     block_on(async {
-        let failed = CliError::not_done(format!("cannot modify process instance {key}"));
-        let response = arguments.connection.client().await?.modify_process_instance(request).await;
-        response.map_err(|status| failed(status).for_key("process instance", key))
+        let response = connection.client().await?.modify_process_instance(request).await;
+        response.map_err(|status| CliError::not_done(failure)(status).for_key("process instance", key))
     })?;
-    output::result(json!({"processInstanceKey": key}), &format!("modified process instance {key}"));
+    let plan = plan.unwrap_or_else(|error| {
+        output::note(&format!("tidemill: cannot get the warnings of the modification: {error}"));
+        Value::Null
+    });
+    plan::report(&plan, json!({"processInstanceKey": key}), &format!("modified process instance {key}"));
     Ok(())
 }

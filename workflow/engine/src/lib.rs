@@ -32,6 +32,7 @@ mod instance;
 mod keys;
 pub mod limits;
 mod log;
+mod plan;
 pub mod positions;
 mod processor;
 pub mod state;

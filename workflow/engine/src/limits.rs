@@ -74,6 +74,10 @@ pub const WAITS_LISTED_MAX: usize = 100;
 pub const COMPILED_FOR_ANSWER_BYTES: usize = 64 << 10;
 /// The number of bytes of a resource that can be searched for a text in the time that it takes to compile one byte.
 pub const SEARCHED_PER_COMPILED_BYTE: usize = 64;
+/// The maximal size of each of the six lists in the plan of a migration or modification, bytes.
+pub const PLAN_LIST_BYTES_MAX: usize = 256 << 10;
+/// The maximal number of elements that a plan visits in search of joins that cannot fire.
+pub const PLAN_JOIN_STEPS_MAX: usize = 1_000_000;
 /// The number of items in a chunk of a batch operation. Only the last chunk may have fewer.
 pub const BATCH_CHUNK_ITEMS: usize = 1_000;
 /// The maximal number of items of a batch operation on a partition.

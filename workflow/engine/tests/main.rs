@@ -44,6 +44,7 @@ mod multi_instance_costs;
 mod outcomes;
 mod partitions;
 mod permitted_jobs;
+mod plans;
 mod properties;
 mod purge;
 mod queries;

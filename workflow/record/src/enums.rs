@@ -204,6 +204,22 @@ named_enum! {
     }
 }
 
+named_enum! {
+    /// What a migration maps by ID, in addition to its explicit mappings.
+    AutoMapping { None = 0 "NONE", Elements = 1 "ELEMENTS", ElementsAndEvents = 2 "ELEMENTS_AND_EVENTS" }
+}
+
+named_enum! {
+    /// The type of a warning in the plan of a migration or modification. The most serious ones come first.
+    PlanWarningType {
+        InstanceTerminated = 0 "INSTANCE_TERMINATED", JoinBlocked = 1 "JOIN_BLOCKED", IncidentRaised = 2 "INCIDENT_RAISED",
+        ScopeTerminated = 3 "SCOPE_TERMINATED", CompensationDropped = 4 "COMPENSATION_DROPPED",
+        TimerRestarted = 5 "TIMER_RESTARTED", TimerCanceled = 6 "TIMER_CANCELED", TimerOutdated = 7 "TIMER_OUTDATED",
+        SubscriptionOutdated = 8 "SUBSCRIPTION_OUTDATED", SubscriptionClosed = 9 "SUBSCRIPTION_CLOSED",
+        TimerStarted = 10 "TIMER_STARTED", SubscriptionOpened = 11 "SUBSCRIPTION_OPENED",
+    }
+}
+
 /// Value types are encoded by number and shown in JSON by name.
 impl<'a> Field<'a> for crate::ValueType {
     const EXPECTED: &'static str = "the name of a value type";

@@ -142,6 +142,8 @@ intents! {
     }
     ProcessInstanceModificationIntent of ProcessInstanceModification {
         Modify = 0 "MODIFY", Modified = 1 "MODIFIED",
+        // A request to a partition that is never written to the log.
+        DryRun = 2 "DRY_RUN",
     }
     EscalationIntent of Escalation {
         Escalated = 0 "ESCALATED", NotEscalated = 1 "NOT_ESCALATED",
@@ -203,6 +205,8 @@ intents! {
     }
     ProcessInstanceMigrationIntent of ProcessInstanceMigration {
         Migrate = 0 "MIGRATE", Migrated = 1 "MIGRATED",
+        // Requests to a partition that are never written to the log.
+        DryRun = 2 "DRY_RUN", MapAndMigrate = 3 "MAP_AND_MIGRATE",
     }
     CompensationSubscriptionIntent of CompensationSubscription {
         Created = 0 "CREATED", Triggered = 1 "TRIGGERED", Completed = 2 "COMPLETED", Deleted = 3 "DELETED",
@@ -272,6 +276,8 @@ intents! {
     }
     BatchOperationExecutionIntent of BatchOperationExecution {
         Executed = 2 "EXECUTED", Failed = 100 "FAILED", Watched = 101 "WATCHED", Removed = 102 "REMOVED",
+        // A request to a partition that is never written to the log.
+        DryRun = 103 "DRY_RUN",
     }
     BatchOperationLifecycleIntent of BatchOperationLifecycleManagement {
         Cancel = 8 "CANCEL", Canceled = 9 "CANCELED", Suspend = 10 "SUSPEND", Suspended = 11 "SUSPENDED",

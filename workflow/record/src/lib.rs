@@ -41,9 +41,9 @@ mod value_type;
 
 pub use codec::{Field, Input, Malformed, Out, SliceOut};
 pub use enums::{
-    BatchOperationItemState, BatchOperationType, BpmnElementType, BpmnEventType, ChangeCause,
+    AutoMapping, BatchOperationItemState, BatchOperationType, BpmnElementType, BpmnEventType, ChangeCause,
     ClusterVariableScope, ErrorType, GrowthStep, HistoryDeletionType, JobKind, JobListenerEventType,
-    JobResultType, RecordType, RejectionType, TopicStage, VariableDocumentUpdateSemantic,
+    JobResultType, PlanWarningType, RecordType, RejectionType, TopicStage, VariableDocumentUpdateSemantic,
 };
 pub use header::{FLAG_PROCESSED, HEADER_BYTES, RawRecord, RecordHeader, RecordView, put_record, records};
 pub use intent::*;

@@ -17,12 +17,14 @@ pub struct Operation {
     pub audit: Option<AuditKind>,
     /// Whether a request can stay open for long, so that its credentials are checked again while it runs.
     pub is_long_lived: bool,
+    /// Whether it only previews a change. It needs the permission for the change, but no audit kind.
+    pub is_dry_run: bool,
 }
 
 impl Operation {
     /// A short-lived operation without audit entries.
     pub fn new(method: Method, path: impl Into<String>, requirement: Requirement) -> Self {
-        Self { method, path: path.into(), requirement, audit: None, is_long_lived: false }
+        Self { method, path: path.into(), requirement, audit: None, is_long_lived: false, is_dry_run: false }
     }
 
     /// Checks a finished declaration.
@@ -31,7 +33,12 @@ impl Operation {
     /// If a change by people or administrators has no audit kind.
     pub fn assert_audited(&self) {
         let needs_audit = self.requirement.permission().is_some_and(|it| !it.is_read() && !it.is_everyday());
-        assert!(self.audit.is_some() || !needs_audit, "{} {} has no audit kind", self.method, self.path);
+        assert!(
+            self.audit.is_some() || self.is_dry_run || !needs_audit,
+            "{} {} has no audit kind",
+            self.method,
+            self.path
+        );
     }
 }
 

@@ -26,7 +26,7 @@ pub struct RequestContext {
 
 impl RequestContext {
     /// A request without options, with authentication disabled.
-    pub(crate) fn unrestricted() -> Self {
+    pub fn unrestricted() -> Self {
         Self { principal: Principal::unrestricted(), options: CallOptions::default() }
     }
 }

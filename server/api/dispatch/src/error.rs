@@ -48,6 +48,22 @@ impl ErrorCode {
     }
 }
 
+impl From<RejectionType> for ErrorCode {
+    fn from(rejection_type: RejectionType) -> Self {
+        match rejection_type {
+            RejectionType::InvalidArgument => Self::InvalidArgument,
+            RejectionType::NotFound => Self::NotFound,
+            RejectionType::AlreadyExists => Self::AlreadyExists,
+            RejectionType::InvalidState => Self::FailedPrecondition,
+            RejectionType::ProcessingError => Self::Internal,
+            RejectionType::Unauthorized | RejectionType::Forbidden => Self::PermissionDenied,
+            // Zeebe returns UNKNOWN, which hides that a retry can never succeed.
+            RejectionType::ExceededBatchRecordSize => Self::InvalidArgument,
+            RejectionType::NullVal => Self::Unknown,
+        }
+    }
+}
+
 /// The reason why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
@@ -230,17 +246,7 @@ pub fn upgrade_unfinished() -> ApiError {
 /// Converts a rejection to an error.
 #[cold]
 pub fn rejection(answer: &AnswerFrame<'_>) -> ApiError {
-    let code = match answer.rejection_type {
-        RejectionType::InvalidArgument => ErrorCode::InvalidArgument,
-        RejectionType::NotFound => ErrorCode::NotFound,
-        RejectionType::AlreadyExists => ErrorCode::AlreadyExists,
-        RejectionType::InvalidState => ErrorCode::FailedPrecondition,
-        RejectionType::ProcessingError => ErrorCode::Internal,
-        RejectionType::Unauthorized | RejectionType::Forbidden => ErrorCode::PermissionDenied,
-        // Zeebe returns UNKNOWN, which hides that a retry can never succeed.
-        RejectionType::ExceededBatchRecordSize => ErrorCode::InvalidArgument,
-        RejectionType::NullVal => ErrorCode::Unknown,
-    };
+    let code = ErrorCode::from(answer.rejection_type);
     let intent =
         u8::try_from(answer.intent).map_or("UNKNOWN", |number| Intent(number).name(answer.value_type));
     let text = format!(

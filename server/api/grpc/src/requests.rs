@@ -193,6 +193,7 @@ pub fn migrate(request: MigrateProcessInstanceRequest) -> Converted<MigrateProce
             .into_iter()
             .map(|it| (it.source_element_id, it.target_element_id))
             .collect(),
+        auto_mapping: tidemill_record::AutoMapping::None,
         operation_reference: request.operation_reference,
     })
 }

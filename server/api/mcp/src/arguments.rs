@@ -63,6 +63,13 @@ impl Arguments {
         self.0.get(name).is_none_or(|json| is_blank(json.get()))
     }
 
+    /// Adds a string argument if it is missing.
+    pub(crate) fn set_default(&mut self, name: &str, text: &str) {
+        self.0
+            .entry(name.to_owned())
+            .or_insert_with(|| serde_json::value::to_raw_value(text).expect("a string is JSON"));
+    }
+
     pub(crate) fn extend(&mut self, other: Self) {
         self.0.extend(other.0);
     }

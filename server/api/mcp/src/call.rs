@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::api::{Api, Problem};
 use crate::arguments::Arguments;
-use crate::schema::{ASSIGNEE, ASSIGNMENT_OPTIONS, TRUNCATE_VALUES};
+use crate::schema::{ASSIGNEE, ASSIGNMENT_OPTIONS, AUTO_MAPPING, TRUNCATE_VALUES};
 use crate::tools::{Kind, Tool, key_name};
 
 /// Runs a tool. A failure is a result too, so that the model can read it and correct its call.
@@ -37,6 +37,10 @@ async fn run(tool: &Tool, mut arguments: Arguments, api: &Api) -> Result<String,
     match tool.kind {
         Kind::Plain if method == Method::GET => api.send(method, &path, Vec::new()).await,
         Kind::Plain => api.send(method, &path, arguments.into_body()).await,
+        Kind::Migration => {
+            arguments.set_default(AUTO_MAPPING, "ELEMENTS_AND_EVENTS");
+            api.send(method, &path, arguments.into_body()).await
+        }
         Kind::Search(entity) => {
             if arguments.take_flag(TRUNCATE_VALUES)? == Some(false) {
                 path += "?truncateValues=false";

@@ -10,6 +10,8 @@ use crate::tools::Kind;
 
 pub(crate) const ASSIGNEE: &str = "assignee";
 pub(crate) const ASSIGNMENT_OPTIONS: &str = "assignmentOptions";
+pub(crate) const AUTO_MAPPING: &str = "autoMapping";
+const MAPPING_INSTRUCTIONS: &str = "mappingInstructions";
 pub(crate) const TRUNCATE_VALUES: &str = "truncateValues";
 
 /// The schema of a tool. `key` is the route's path parameter, and `body` is the OpenAPI schema of its request body.
@@ -18,6 +20,15 @@ pub(crate) fn input(kind: Kind, key: Option<&str>, body: &Value, openapi: &Value
     let mut properties = match kind {
         Kind::Plain | Kind::Status | Kind::Resolution => body_properties(),
         Kind::Search(entity) => search(entity),
+        Kind::Migration => {
+            let mut properties = body_properties();
+            properties[AUTO_MAPPING]["description"] =
+                "By default, elements and events are mapped by ID, so timers keep their due dates. ELEMENTS restarts the timers \
+                 of boundary events and event sub-processes. NONE uses only mappingInstructions.".into();
+            properties[MAPPING_INSTRUCTIONS]["description"] =
+                "The mappings of elements whose IDs have changed.".into();
+            properties
+        }
         Kind::Assignment => {
             let mut options = body_properties();
             let assignee = options.remove(ASSIGNEE).expect("an assignment has an assignee");

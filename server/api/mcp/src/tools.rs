@@ -1,4 +1,4 @@
-//! The tools, with the names and arguments of Camunda's MCP server.
+//! The tools. Those that Camunda's MCP server also has use its names and arguments.
 
 use rmcp::model::ToolAnnotations;
 use serde_json::Value;
@@ -22,6 +22,8 @@ pub(crate) enum Kind {
     Resolution,
     /// Unassigns the task if there is no assignee.
     Assignment,
+    /// Maps elements and events by ID unless the caller chooses otherwise.
+    Migration,
 }
 
 const VALUES_ARE_JSON: &str = "Values are JSON text, so a string includes its quotes.";
@@ -45,6 +47,15 @@ const DECLARATIONS: &[(&str, &str, Kind, &str)] = &[
     ("createProcessInstance", "POST /v2/process-instances", Kind::Plain,
         "Pass either processDefinitionId or processDefinitionKey. An instance keeps running if the wait times out; \
          give it a unique tag so that you can search for it."),
+    ("planProcessInstanceMigration", "POST /v2/process-instances/{processInstanceKey}/migration/plan", Kind::Migration,
+        "Changes nothing. Returns the mappings, the warnings, and the rejection if the migration would fail."),
+    ("migrateProcessInstance", "POST /v2/process-instances/{processInstanceKey}/migration", Kind::Migration,
+        "Call planProcessInstanceMigration with the same arguments first, and check its warnings."),
+    ("planProcessInstanceModification", "POST /v2/process-instances/{processInstanceKey}/modification/plan", Kind::Plain,
+        "Changes nothing. Returns the affected elements, the warnings, and the rejection if the modification would fail."),
+    ("modifyProcessInstance", "POST /v2/process-instances/{processInstanceKey}/modification", Kind::Plain,
+        "Skips or repeats steps. Give each move the ancestorScopeType inferred. Call planProcessInstanceModification with \
+         the same arguments first, and check its warnings."),
     ("searchUserTasks", "POST /v2/user-tasks/search", Kind::Search(&USER_TASKS), "Open tasks have the state CREATED."),
     ("getUserTask", "GET /v2/user-tasks/{userTaskKey}", Kind::Plain, ""),
     ("assignUserTask", "POST /v2/user-tasks/{userTaskKey}/assignment", Kind::Assignment,
@@ -87,7 +98,7 @@ pub(crate) fn build(operations: &[&Operation], openapi: &Value, registry: &Regis
         }
         let body = &documented["requestBody"]["content"]["application/json"]["schema"];
         let input = schema::input(kind, key_name(operation), body, openapi);
-        let is_read = permission.is_none_or(|permission| permission.is_read());
+        let is_read = operation.is_dry_run || permission.is_none_or(|permission| permission.is_read());
         let annotations = ToolAnnotations::new().read_only(is_read).destructive(!is_read).idempotent(is_read);
         let counter = |outcome| {
             let labels = [("tool", name), ("outcome", outcome)];

@@ -120,13 +120,13 @@ pub fn routers(config: RestConfig, backends: Backends, mut routes: Routes, regis
 
 /// One entry of the permission table.
 fn describe(operation: &Operation, summary: Option<&str>) -> Value {
-    let Operation { method, path, requirement, audit, is_long_lived } = operation;
+    let Operation { method, path, requirement, audit, is_long_lived, is_dry_run } = operation;
     json!({
         "method": method.as_str(), "path": path, "summary": summary,
         "isPublic": *requirement == Requirement::Public,
         "permission": requirement.permission().map(|permission| permission.name()),
         "allowsLimitedRoles": matches!(requirement, Requirement::ById(_)),
-        "isAudited": audit.is_some(), "isLongLived": is_long_lived,
+        "isAudited": audit.is_some(), "isLongLived": is_long_lived, "isDryRun": is_dry_run,
     })
 }
 

@@ -57,6 +57,12 @@ impl Route {
         self
     }
 
+    /// Declares that the route only previews a change.
+    pub(crate) fn dry_run(&mut self) -> &mut Self {
+        self.operation.is_dry_run = true;
+        self
+    }
+
     /// Replaces the label in metrics, which by default is the path with `{key}` for a key.
     pub(crate) fn metric_label(&mut self, label: impl Into<String>) -> &mut Self {
         self.metric_label = label.into();

@@ -90,12 +90,13 @@ fn apply_completed(context: &mut ApplierContext<'_, '_>) {
 }
 
 /// The applier for an intent of BATCH_OPERATION_EXECUTION.
-pub fn execution_applier(intent: Execution) -> Applier {
+pub fn execution_applier(intent: Execution) -> Option<Applier> {
     match intent {
-        Execution::Executed => apply_executed,
-        Execution::Failed => apply_failed,
-        Execution::Watched => apply_watched,
-        Execution::Removed => apply_removed,
+        Execution::Executed => Some(apply_executed),
+        Execution::Failed => Some(apply_failed),
+        Execution::Watched => Some(apply_watched),
+        Execution::Removed => Some(apply_removed),
+        Execution::DryRun => None,
     }
 }
 

@@ -330,7 +330,7 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
             Some(batch_operation::apply_chunk)
         }
         (ValueType::BatchOperationExecution, 1) => {
-            Some(batch_operation::execution_applier(BatchOperationExecutionIntent::from_intent(intent)?))
+            batch_operation::execution_applier(BatchOperationExecutionIntent::from_intent(intent)?)
         }
         (ValueType::BatchOperationLifecycleManagement, 1) => {
             batch_operation::lifecycle_applier(BatchOperationLifecycleIntent::from_intent(intent)?)

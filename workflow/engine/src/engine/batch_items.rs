@@ -1,19 +1,23 @@
 //! What a batch operation does with an item: the same commands that a client would send.
 
+use std::collections::BTreeSet;
+
 use tidemill_model::ElementIndex;
+use tidemill_record::frame::encoded;
 use tidemill_record::value::{
-    ActivateInstruction, HistoryDeletionValue, IncidentValue, JobValue, MappingInstruction,
-    ProcessInstanceMigrationValue, ProcessInstanceModificationValue, ProcessInstanceValue,
-    TerminateInstruction, Value,
+    HistoryDeletionValue, IncidentValue, JobValue, MappingInstruction, MigrationRequestValue,
+    MoveInstruction, ProcessInstanceModificationValue, ProcessInstanceValue, Value,
 };
 use tidemill_record::{
-    BatchOperationType, HistoryDeletionIntent, IncidentIntent, Intent, JobIntent, ListBuffer,
+    BatchOperationType, HistoryDeletionIntent, IncidentIntent, Intent, JobIntent, List, ListBuffer,
     ProcessInstanceIntent, ProcessInstanceMigrationIntent, ProcessInstanceModificationIntent, ValueType,
 };
 
 use super::Engine;
 use crate::active_elements;
-use crate::state::{BatchItem, ElementRow, ElementState};
+use crate::definition::Definition;
+use crate::plan::Mapping;
+use crate::state::{BatchItem, ElementState, State};
 
 /// A command for an item.
 #[derive(Debug)]
@@ -22,13 +26,15 @@ pub(super) struct ItemCommand {
     pub value_type: ValueType,
     pub intent: Intent,
     pub value: Vec<u8>,
+    /// The mapping, if it is a migration.
+    pub mapping: Mapping,
 }
 
 impl ItemCommand {
     fn new<'a>(key: i64, value_type: ValueType, intent: impl Into<Intent>, value: &impl Value<'a>) -> Self {
         let mut bytes = Vec::new();
         value.put(&mut bytes);
-        Self { key, value_type, intent: intent.into(), value: bytes }
+        Self { key, value_type, intent: intent.into(), value: bytes, mapping: Mapping::default() }
     }
 }
 
@@ -114,23 +120,23 @@ impl Engine {
                 if root.process_definition_key == operation.target_process_definition_key {
                     return Work::none("the process instance has the target definition already");
                 }
-                let value = ProcessInstanceMigrationValue {
+                let request = encoded(&MigrationRequestValue {
                     process_instance_key: item.key,
                     target_process_definition_key: operation.target_process_definition_key,
                     mapping_instructions: operation.mapping_instructions,
-                };
-                let intent = ProcessInstanceMigrationIntent::Migrate;
-                Work::command(ItemCommand::new(item.key, ValueType::ProcessInstanceMigration, intent, &value))
+                    auto_mapping: operation.auto_mapping,
+                });
+                let (mapping, value) =
+                    self.map_migration(&Value::take(&request).expect("it was just encoded"));
+                let (value_type, intent) =
+                    (ValueType::ProcessInstanceMigration, ProcessInstanceMigrationIntent::Migrate.into());
+                Work::command(ItemCommand { key: item.key, value_type, intent, value, mapping })
             }
             BatchOperationType::ModifyProcessInstance => {
-                let moves: Vec<(String, String)> = operation
-                    .mapping_instructions
-                    .iter()
-                    .map(|MappingInstruction { source_element_id, target_element_id }| {
-                        (source_element_id.to_owned(), target_element_id.to_owned())
-                    })
-                    .collect();
-                self.moves(item.key, &root, &moves)
+                let Some(definition) = self.definitions.get(&self.state, root.process_definition_key) else {
+                    return Work::none(HAS_ENDED);
+                };
+                moves(&self.state, &definition, item.key, operation.mapping_instructions)
             }
             BatchOperationType::ResolveIncident
             | BatchOperationType::UpdateJob
@@ -155,43 +161,36 @@ impl Engine {
         commands.push(ItemCommand::new(key, ValueType::Incident, IncidentIntent::Resolve, &value));
         Work::Commands { commands, watched: if watches { incident.element_instance_key } else { -1 } }
     }
+}
 
-    /// Terminates the active instances of some elements and activates other elements in their places.
-    fn moves(&mut self, key: i64, root: &ElementRow, moves: &[(String, String)]) -> Work {
-        let definition = self.definitions.get(&self.state, root.process_definition_key);
-        let Some(definition) = definition else { return Work::none(HAS_ENDED) };
-        let process = &definition.process;
-        let is_left = |id: &str| moves.iter().any(|(source, _)| source == id);
-        let found = match active_elements::find(&self.state, &definition, key, is_left) {
-            Ok(found) => found,
-            Err(reason) => return Work::None(reason),
-        };
-        let (mut terminated, mut activated) = (ListBuffer::default(), ListBuffer::default());
-        for child in found {
-            let row = self.state.element(child).expect("it was just found");
-            let element = definition.element(ElementIndex(row.element_index as u32));
-            let (_, target) =
-                moves.iter().find(|(source, _)| *source == *element.id).expect("it was looked for");
-            terminated.push(&TerminateInstruction(child));
-            // In the same scope, the place is clear even if that scope has several instances.
-            let is_beside = process.find(target).is_some_and(|target| target.scope == element.scope);
-            let ancestor_scope_key = if is_beside { row.flow_scope_key } else { 0 };
-            activated.push(&ActivateInstruction {
-                element_id: target,
-                ancestor_scope_key,
-                ..ActivateInstruction::default()
-            });
+/// Moves the tokens of those source elements that are active. The other moves do not apply to this instance.
+fn moves(state: &State, definition: &Definition, key: i64, moves: List<'_, MappingInstruction<'_>>) -> Work {
+    let found = match active_elements::find(state, definition, key, |id| {
+        moves.iter().any(|it| it.source_element_id == id)
+    }) {
+        Ok(found) => found,
+        Err(reason) => return Work::None(reason),
+    };
+    let rows = found.into_iter().filter_map(|key| state.element(key));
+    let active: BTreeSet<&str> =
+        rows.map(|row| &*definition.element(ElementIndex(row.element_index as u32)).id).collect();
+    let mut instructions = ListBuffer::default();
+    instructions.extend(moves.iter().filter(|it| active.contains(it.source_element_id)).map(|it| {
+        MoveInstruction {
+            source_element_id: it.source_element_id,
+            target_element_id: it.target_element_id,
+            infers_ancestor_scope: true,
+            ..MoveInstruction::default()
         }
-        if terminated.is_empty() {
-            return Work::none("none of the elements to move from is active any more");
-        }
-        let value = ProcessInstanceModificationValue {
-            process_instance_key: key,
-            terminate_instructions: terminated.as_list(),
-            activate_instructions: activated.as_list(),
-            ..ProcessInstanceModificationValue::default()
-        };
-        let intent = ProcessInstanceModificationIntent::Modify;
-        Work::command(ItemCommand::new(key, ValueType::ProcessInstanceModification, intent, &value))
+    }));
+    if instructions.is_empty() {
+        return Work::none("none of the elements to move from is active any more");
     }
+    let value = ProcessInstanceModificationValue {
+        process_instance_key: key,
+        move_instructions: instructions.as_list(),
+        ..ProcessInstanceModificationValue::default()
+    };
+    let intent = ProcessInstanceModificationIntent::Modify;
+    Work::command(ItemCommand::new(key, ValueType::ProcessInstanceModification, intent, &value))
 }

@@ -255,7 +255,7 @@ impl Engine {
             }
         };
         for command in commands {
-            let ItemCommand { key: target, value_type, intent, value } = &command;
+            let ItemCommand { key: target, value_type, intent, value, .. } = &command;
             let position = log.next_position;
             log.source_position = -1;
             let written = log.raw_command(*target, *value_type, *intent, value);

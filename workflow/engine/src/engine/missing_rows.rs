@@ -23,7 +23,7 @@ use crate::state::{BytesRow, State, StateSavepoint};
 use crate::table::{MissingRows, WantedRows};
 
 /// Everything outside of the current entry that processing it can change.
-struct EntrySavepoint {
+pub(super) struct EntrySavepoint {
     effects: EffectsSavepoint,
     state: StateSavepoint,
     definition_count: u64,
@@ -67,16 +67,7 @@ impl Engine {
             self.missing.is_empty() && self.missing_model.is_none(),
             "missing rows and models are taken before the next entry"
         );
-        let savepoint = EntrySavepoint {
-            effects: effects.savepoint(),
-            state: self.state.savepoint(),
-            definition_count: self.definitions.count(),
-            document_capacity: self.document_order.capacity(),
-            unprocessed_due: self.unprocessed_due,
-            resend: (self.resend_at_ms, self.resend_from),
-            first_position: self.next_position(),
-            resumed,
-        };
+        let savepoint = self.entry_savepoint(resumed, effects);
         match catch_unwind(AssertUnwindSafe(|| process(self, out, effects))) {
             Ok(processed) => processed,
             Err(cause)
@@ -88,6 +79,35 @@ impl Engine {
         }
     }
 
+    #[inline]
+    pub(super) fn entry_savepoint(&self, resumed: Option<i64>, effects: &Effects) -> EntrySavepoint {
+        EntrySavepoint {
+            effects: effects.savepoint(),
+            state: self.state.savepoint(),
+            definition_count: self.definitions.count(),
+            document_capacity: self.document_order.capacity(),
+            unprocessed_due: self.unprocessed_due,
+            resend: (self.resend_at_ms, self.resend_from),
+            first_position: self.next_position(),
+            resumed,
+        }
+    }
+
+    /// Undoes an entry, except for its records and the models that it has compiled.
+    pub(super) fn roll_back_entry(&mut self, savepoint: &EntrySavepoint, effects: &mut Effects) {
+        self.state.return_to(savepoint.state);
+        self.counters = None;
+        effects.roll_back_to(savepoint.effects);
+        self.queue.clear();
+        self.streams.entry_failed();
+        self.awaiting.entry_failed();
+        self.document_order.restore_capacity(savepoint.document_capacity);
+        self.input_collections.clear();
+        self.unprocessed_due = savepoint.unprocessed_due;
+        (self.resend_at_ms, self.resend_from) = savepoint.resend;
+        self.chain_lengths.abandon(savepoint.first_position, savepoint.resumed);
+    }
+
     /// Rolls the entry back. `cause` is the payload with which it has unwound.
     #[cold]
     fn abandon(
@@ -97,18 +117,8 @@ impl Engine {
         out: &mut SliceOut<'_>,
         effects: &mut Effects,
     ) -> Processed {
-        self.state.return_to(savepoint.state);
-        self.counters = None;
-        effects.roll_back_to(savepoint.effects);
-        self.queue.clear();
-        self.streams.entry_failed();
-        self.awaiting.entry_failed();
+        self.roll_back_entry(savepoint, effects);
         self.definitions.remove_since(savepoint.definition_count);
-        self.document_order.restore_capacity(savepoint.document_capacity);
-        self.input_collections.clear();
-        self.unprocessed_due = savepoint.unprocessed_due;
-        (self.resend_at_ms, self.resend_from) = savepoint.resend;
-        self.chain_lengths.abandon(savepoint.first_position, savepoint.resumed);
         self.missing_model = cause.downcast_ref::<MissingModel>().map(|model| model.key);
         match (cause.downcast_ref::<MissingRows>(), savepoint.resumed) {
             _ if self.missing_model.is_some() => {}

@@ -5,6 +5,7 @@ mod batch_items;
 mod batch_operations;
 mod compilation;
 mod counters;
+mod dry_run;
 mod due;
 mod leftovers;
 mod memory;
@@ -220,7 +221,7 @@ impl Engine {
     /// Processes a command and its follow-ups in one entry. `entry_index` has to increase with each call. `out` has to
     /// be empty and receives the records. The caller has to hold back `effects` until the entry is committed.
     ///
-    /// Without a record, the command was refused, has missed cold rows or a model, or was preempted: see
+    /// Without a record, the command was refused, was a dry run, has missed cold rows or a model, or was preempted: see
     /// [`Self::take_missing`], [`Self::take_missing_model`] and [`Self::take_preempted`].
     pub fn process(
         &mut self,
@@ -247,7 +248,11 @@ impl Engine {
             if command.request_id >= 0 {
                 engine.preemption.abandons = Abandons::Batch;
             }
-            engine.run_client_command(command, &mut log, effects);
+            if dry_run::is_planned(command) {
+                engine.run_planned(command, &mut log, effects);
+            } else {
+                engine.run_client_command(command, &mut log, effects);
+            }
             engine.end_entry(&log)
         })
     }

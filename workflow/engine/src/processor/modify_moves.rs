@@ -1,9 +1,8 @@
-//! Instructions of a modification that name elements instead of their instances: the activations and terminations that
-//! they come to.
+//! Expands the moves of a modification into activations and terminations.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use tidemill_model::{ElementIndex, ElementType};
+use tidemill_model::{Element, ElementIndex, ElementType};
 use tidemill_record::ListBuffer;
 use tidemill_record::value::{
     ActivateInstruction, MoveInstruction, ProcessInstanceModificationValue, TerminateInstruction,
@@ -12,6 +11,7 @@ use tidemill_record::value::{
 use crate::active_elements;
 use crate::context::Context;
 use crate::definition::Definition;
+use crate::state::{ElementState, State};
 
 /// All instructions of a modification.
 #[derive(Default)]
@@ -35,28 +35,30 @@ pub fn expand(
         value.terminate_instructions.iter().map(|instruction| instruction.0).collect();
     value.activate_instructions.iter().for_each(|instruction| all.activations.push(&instruction));
     value.terminate_instructions.iter().for_each(|instruction| all.terminations.push(&instruction));
-    let mut left_bodies = Vec::new();
+    let mut moved = Vec::new();
     for instruction in value.move_instructions.iter() {
-        for key in sources(context, definition, value.process_instance_key, &instruction)? {
-            if !ended.insert(key) {
+        let keys = sources(context, definition, value.process_instance_key, &instruction)?;
+        moved.extend(keys.into_iter().filter(|key| ended.insert(*key)).map(|key| (key, instruction)));
+    }
+    let mut left_bodies: BTreeMap<(i64, &str), Vec<_>> = BTreeMap::new();
+    for (key, instruction) in moved {
+        all.terminations.push(&TerminateInstruction(key));
+        if let Some(body) = left_body(context, definition, &instruction, key) {
+            let earlier = left_bodies.entry((body, instruction.target_element_id)).or_default();
+            let variables = instruction.variable_instructions;
+            // Clients attach the variables of a whole modification to its first move only.
+            if earlier.contains(&variables) || variables.is_empty() && !earlier.is_empty() {
                 continue;
             }
-            all.terminations.push(&TerminateInstruction(key));
-            if let Some(body) = left_body(context, definition, &instruction, key) {
-                let merged = (body, instruction.target_element_id, instruction.variable_instructions);
-                if left_bodies.contains(&merged) {
-                    continue;
-                }
-                left_bodies.push(merged);
-            }
-            if !instruction.target_element_id.is_empty() {
-                all.activations.push(&ActivateInstruction {
-                    element_id: instruction.target_element_id,
-                    ancestor_scope_key: ancestor_scope_key(context, definition, &instruction, key),
-                    variable_instructions: instruction.variable_instructions,
-                    ..ActivateInstruction::default()
-                });
-            }
+            earlier.push(variables);
+        }
+        if !instruction.target_element_id.is_empty() {
+            all.activations.push(&ActivateInstruction {
+                element_id: instruction.target_element_id,
+                ancestor_scope_key: ancestor_scope_key(context, definition, &instruction, key, &ended),
+                variable_instructions: instruction.variable_instructions,
+                ..ActivateInstruction::default()
+            });
         }
     }
     Ok(all)
@@ -114,12 +116,13 @@ fn sources(
     Ok(found)
 }
 
-/// The scope in which an element begins for one that ends; 0 when that is left to the activation.
+/// The scope in which the target of a move is activated; 0 if that is left to the activation.
 fn ancestor_scope_key(
     context: &Context<'_, '_, '_>,
     definition: &Definition,
     instruction: &MoveInstruction<'_>,
     source: i64,
+    ended: &BTreeSet<i64>,
 ) -> i64 {
     let Some(source) = context.state.element(source) else { return instruction.ancestor_scope_key };
     if instruction.uses_source_scope {
@@ -133,9 +136,40 @@ fn ancestor_scope_key(
     while let Some(row) = context.state.element(key) {
         let index = ElementIndex(row.element_index as u32);
         if definition.process.scopes(target.index).any(|scope| scope.index == index) {
-            return key;
+            return match key == source.flow_scope_key {
+                true => running_scope(context.state, definition, (key, index), target, ended),
+                false => key,
+            };
         }
         key = row.flow_scope_key;
     }
     instruction.ancestor_scope_key
+}
+
+/// The innermost scope of `target` that runs exactly once below `outer`. A token that moves into a running sub-process next
+/// to it joins that sub-process instead of starting a second one.
+fn running_scope(
+    state: &State,
+    definition: &Definition,
+    (mut key, outer): (i64, ElementIndex),
+    target: &Element,
+    ended: &BTreeSet<i64>,
+) -> i64 {
+    let path: Vec<&Element> =
+        definition.process.scopes(target.index).take_while(|scope| scope.index != outer).collect();
+    for scope in
+        path.into_iter().rev().take_while(|it| it.element_type != ElementType::AdHocSubProcessInnerInstance)
+    {
+        let children =
+            state.children.range_from((key, i64::MIN)).take_while(move |(parent, _)| *parent == key);
+        let mut running = children.map(|(_, child)| child).filter(|child| {
+            let row = state.element(*child).expect("indexed children exist");
+            row.element_index == scope.index.0 as i32
+                && row.element_state() == ElementState::Activated
+                && !ended.contains(child)
+        });
+        let (Some(only), None) = (running.next(), running.next()) else { break };
+        key = only;
+    }
+    key
 }

@@ -2,7 +2,7 @@
 //! where it has them.
 
 use super::{MappingInstruction, nested_value, record_value};
-use crate::{BatchOperationItemState, BatchOperationType, DEFAULT_TENANT, List};
+use crate::{AutoMapping, BatchOperationItemState, BatchOperationType, DEFAULT_TENANT, List};
 
 record_value! {
     /// What a batch operation does.
@@ -34,6 +34,8 @@ record_value! {
         newest timeout: i64 = -1, "timeout";
         /// The new priority of the jobs.
         newest priority: i32 = 0, "priority";
+        /// What a migration maps by ID in each instance.
+        since_0_4 auto_mapping: AutoMapping = AutoMapping::None, "autoMapping";
     }
 }
 

@@ -30,6 +30,7 @@ mod job_result;
 mod message;
 mod metadata;
 mod multi_instance;
+mod plan;
 mod process_instance;
 mod process_instance_migration;
 mod process_instance_modification;
@@ -78,6 +79,7 @@ pub use message::{
 };
 pub use metadata::{MetadataValue, RECOVERY_ENTRY, claims_entry};
 pub use multi_instance::MultiInstanceValue;
+pub use plan::{ElementCount, MigrationRequestValue, PlanValue, PlanWarning};
 pub use process_instance::{
     ElementKind, ElementTemplate, ProcessEventValue, ProcessInstanceBatchValue, ProcessInstanceCreationValue,
     ProcessInstanceResultValue, ProcessInstanceValue, StartInstruction,

@@ -5,7 +5,7 @@ use tidemill_record::value::{
     BatchOperationChunkValue, BatchOperationCreationValue, BatchOperationLifecycleValue,
 };
 use tidemill_record::{
-    BatchOperationChunkIntent, BatchOperationCreationIntent, BatchOperationLifecycleIntent,
+    AutoMapping, BatchOperationChunkIntent, BatchOperationCreationIntent, BatchOperationLifecycleIntent,
     BatchOperationType, ValueType,
 };
 
@@ -21,6 +21,8 @@ pub struct CreateBatchOperation {
     pub target_process_definition_key: i64,
     /// Pairs of source and target element ids, for a migration or modification.
     pub mappings: Vec<(String, String)>,
+    /// For a migration.
+    pub auto_mapping: AutoMapping,
     /// For jobs that have no retries left.
     pub retries: i32,
     /// For an update of jobs.
@@ -40,6 +42,7 @@ impl Command for CreateBatchOperation {
             batch_operation_type: self.operation_type,
             target_process_definition_key: self.target_process_definition_key,
             mapping_instructions: scratch.list.as_list(),
+            auto_mapping: self.auto_mapping,
             retries: self.job_changes.retries.unwrap_or(self.retries),
             changed_attributes: scratch.other_list.as_list(),
             timeout: self.job_changes.timeout.unwrap_or(-1),

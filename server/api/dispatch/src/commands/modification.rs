@@ -1,11 +1,13 @@
 //! Commands that modify or migrate a running process instance.
 
 use tidemill_record::value::{
-    ActivateInstruction, MappingInstruction, MoveInstruction, ProcessInstanceMigrationValue,
-    ProcessInstanceModificationValue, TerminateInstruction, VariableInstruction,
+    ActivateInstruction, BatchOperationExecutionValue, MappingInstruction, MigrationRequestValue,
+    MoveInstruction, ProcessInstanceMigrationValue, ProcessInstanceModificationValue, TerminateInstruction,
+    VariableInstruction,
 };
 use tidemill_record::{
-    Document, ListBuffer, ProcessInstanceMigrationIntent, ProcessInstanceModificationIntent, ValueType,
+    AutoMapping, BatchOperationExecutionIntent, Document, Intent, ListBuffer, ProcessInstanceMigrationIntent,
+    ProcessInstanceModificationIntent, ValueType,
 };
 
 use super::{Command, Header, Lane, Scratch, Subject, check_name, put_value};
@@ -119,28 +121,53 @@ fn encode_variables(scopes: &[ScopeVariables], document: &mut Vec<u8>) -> Result
     Ok(list)
 }
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct MigrateProcessInstance {
     pub process_instance_key: i64,
     pub target_process_definition_key: i64,
     /// Pairs of source and target element ids.
     pub mappings: Vec<(String, String)>,
+    pub auto_mapping: AutoMapping,
     pub operation_reference: Option<u64>,
+}
+
+impl MigrateProcessInstance {
+    fn encode_as(
+        &self,
+        intent: ProcessInstanceMigrationIntent,
+        scratch: &mut Scratch,
+    ) -> Result<Header, ApiError> {
+        push_mappings(&mut scratch.list, &self.mappings)?;
+        let Self { process_instance_key, target_process_definition_key, auto_mapping, .. } = *self;
+        let mapping_instructions = scratch.list.as_list();
+        if intent == ProcessInstanceMigrationIntent::Migrate {
+            let value = ProcessInstanceMigrationValue {
+                process_instance_key,
+                target_process_definition_key,
+                mapping_instructions,
+            };
+            put_value(&value, &mut scratch.value);
+        } else {
+            let value = MigrationRequestValue {
+                process_instance_key,
+                target_process_definition_key,
+                mapping_instructions,
+                auto_mapping,
+            };
+            put_value(&value, &mut scratch.value);
+        }
+        let header =
+            Header::for_key(ValueType::ProcessInstanceMigration, intent, process_instance_key, Lane::Normal);
+        Ok(header.with_reference(self.operation_reference))
+    }
 }
 
 impl Command for MigrateProcessInstance {
     fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
-        push_mappings(&mut scratch.list, &self.mappings)?;
-        let key = self.process_instance_key;
-        let value = ProcessInstanceMigrationValue {
-            process_instance_key: key,
-            target_process_definition_key: self.target_process_definition_key,
-            mapping_instructions: scratch.list.as_list(),
-        };
-        put_value(&value, &mut scratch.value);
-        let intent = ProcessInstanceMigrationIntent::Migrate;
-        let header = Header::for_key(ValueType::ProcessInstanceMigration, intent, key, Lane::Normal);
-        Ok(header.with_reference(self.operation_reference))
+        match self.auto_mapping {
+            AutoMapping::None => self.encode_as(ProcessInstanceMigrationIntent::Migrate, scratch),
+            _ => self.encode_as(ProcessInstanceMigrationIntent::MapAndMigrate, scratch),
+        }
     }
 
     fn subject(&self) -> Option<Subject<'_>> {
@@ -148,6 +175,53 @@ impl Command for MigrateProcessInstance {
             id: "",
             keys: [self.process_instance_key, self.target_process_definition_key],
         })
+    }
+}
+
+/// Processes a command and rolls it back. The response is a [`tidemill_record::value::PlanValue`], even if the command would
+/// be rejected.
+#[derive(Clone, Debug)]
+pub enum DryRun {
+    Migration(MigrateProcessInstance),
+    Modification(ModifyProcessInstance),
+    /// The command of a batch operation for one of its items. The request is rejected if the item would be skipped.
+    BatchItem {
+        operation_key: i64,
+        process_instance_key: i64,
+    },
+}
+
+impl Command for DryRun {
+    fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
+        match self {
+            Self::Migration(command) => command.encode_as(ProcessInstanceMigrationIntent::DryRun, scratch),
+            Self::Modification(command) => Ok(Header {
+                intent: Intent::from(ProcessInstanceModificationIntent::DryRun),
+                ..command.encode(scratch)?
+            }),
+            Self::BatchItem { operation_key, process_instance_key: key } => {
+                let value = BatchOperationExecutionValue {
+                    batch_operation_key: *operation_key,
+                    item_key: *key,
+                    ..Default::default()
+                };
+                put_value(&value, &mut scratch.value);
+                Ok(Header::for_key(
+                    ValueType::BatchOperationExecution,
+                    BatchOperationExecutionIntent::DryRun,
+                    *key,
+                    Lane::Normal,
+                ))
+            }
+        }
+    }
+
+    fn subject(&self) -> Option<Subject<'_>> {
+        match self {
+            Self::Migration(command) => command.subject(),
+            Self::Modification(command) => command.subject(),
+            Self::BatchItem { .. } => None,
+        }
     }
 }
 

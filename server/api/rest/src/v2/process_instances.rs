@@ -1,13 +1,12 @@
-//! Process instances: created, cancelled, modified and migrated; their variables and incidents.
+//! Process instances: their creation, cancellation and suspension, their variables and their incidents.
 
 use axum::Json;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use tidemill_auth::declare::*;
 use tidemill_dispatch::commands::{
-    Activation, AssignBusinessId, AwaitResult, CancelProcessInstance, CreateProcessInstance, Elements,
-    MigrateProcessInstance, ModifyProcessInstance, Move, ResolveIncident, ScopeVariables, SetSuspended,
-    SetVariables,
+    AssignBusinessId, AwaitResult, CancelProcessInstance, CreateProcessInstance, ResolveIncident,
+    SetSuspended, SetVariables,
 };
 use tidemill_dispatch::variables::document_text;
 use tidemill_dispatch::{RequestContext, call};
@@ -34,10 +33,6 @@ pub(super) fn routes(routes: &mut Routes) {
         "Suspend a process instance").audit(AuditKind::new(EntityType::ProcessInstance, Suspend));
     routes.add("POST /v2/process-instances/{processInstanceKey}/resumption", ById(ProcessChange), set_suspended::<false>,
         "Resume a suspended process instance").audit(AuditKind::new(EntityType::ProcessInstance, Resume));
-    routes.add("POST /v2/process-instances/{processInstanceKey}/modification", ById(ProcessChange), modify,
-        "Modify a process instance").audit(AuditKind::new(EntityType::ProcessInstance, Modify));
-    routes.add("POST /v2/process-instances/{processInstanceKey}/migration", ById(ProcessChange), migrate,
-        "Migrate a process instance").audit(AuditKind::new(EntityType::ProcessInstance, Migrate));
     routes.add("POST /v2/process-instances/{processInstanceKey}/business-id-assignment", ById(ProcessChange), assign_business_id,
         "Assign a business ID to a process instance").audit(AuditKind::new(EntityType::ProcessInstance, Update));
     routes.tag = "Element instance";
@@ -232,184 +227,6 @@ async fn set_suspended<const IS_SUSPENDED: bool>(
         &context,
     )
     .await?;
-    Ok(Done)
-}
-
-/// The elements to activate, move and terminate.
-#[derive(Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct ModificationRequest {
-    activate_instructions: Option<Vec<ActivateInstruction>>,
-    move_instructions: Option<Vec<MoveInstruction>>,
-    terminate_instructions: Option<Vec<TerminateInstruction>>,
-    operation_reference: Option<u64>,
-}
-
-#[derive(Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct ActivateInstruction {
-    element_id: String,
-    variable_instructions: Option<Vec<VariableInstruction>>,
-    ancestor_element_instance_key: Option<Key>,
-}
-
-#[derive(Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct VariableInstruction {
-    variables: Variables,
-    scope_id: Option<String>,
-}
-
-/// Terminates the source element instances and activates the target element for each of them.
-#[derive(Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct MoveInstruction {
-    source_element_instruction: SourceElement,
-    target_element_id: String,
-    ancestor_scope_instruction: Option<AncestorScope>,
-    variable_instructions: Option<Vec<VariableInstruction>>,
-}
-
-words! {
-    /// How the source elements are identified.
-    SourceType { ById = "byId", ByKey = "byKey" }
-}
-
-#[derive(Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct SourceElement {
-    #[serde(rename = "sourceType")]
-    _source_type: Option<SourceType>,
-    source_element_id: Option<String>,
-    source_element_instance_key: Option<Key>,
-}
-
-words! {
-    /// The scope of the activated element: a given one, the nearest common ancestor with the source, or the source's own.
-    AncestorScopeType { Direct = "direct", Inferred = "inferred", SourceParent = "sourceParent" }
-}
-
-#[derive(Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct AncestorScope {
-    ancestor_scope_type: Option<AncestorScopeType>,
-    ancestor_element_instance_key: Option<Key>,
-}
-
-#[derive(Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct TerminateInstruction {
-    element_instance_key: Option<Key>,
-    element_id: Option<String>,
-}
-
-fn activation(
-    element_id: String,
-    ancestor: Option<Key>,
-    variables: Option<Vec<VariableInstruction>>,
-) -> Activation {
-    let scope = |it: VariableInstruction| ScopeVariables {
-        scope_id: it.scope_id.unwrap_or_default(),
-        variables: it.variables.0,
-    };
-    Activation {
-        element_id,
-        ancestor_key: ancestor.map_or(0, |key| key.0),
-        variables: variables.into_iter().flatten().map(scope).collect(),
-    }
-}
-
-fn elements(id: Option<String>, key: Option<Key>) -> Elements {
-    Elements { id: id.unwrap_or_default(), key: key.map_or(0, |key| key.0) }
-}
-
-impl MoveInstruction {
-    fn validated(self, checks: &mut Checks) -> Move {
-        let source = self.source_element_instruction;
-        let given = [source.source_element_id.is_some(), source.source_element_instance_key.is_some()];
-        checks.one_of(["sourceElementId", "sourceElementInstanceKey"], given);
-        let ancestor = self.ancestor_scope_instruction;
-        let ancestor_type = ancestor.as_ref().and_then(|ancestor| ancestor.ancestor_scope_type);
-        let ancestor_key = ancestor.and_then(|ancestor| ancestor.ancestor_element_instance_key);
-        if ancestor_type == Some(AncestorScopeType::Direct) {
-            checks.required("ancestorElementInstanceKey", ancestor_key);
-        }
-        Move {
-            source: elements(source.source_element_id, source.source_element_instance_key),
-            target: activation(self.target_element_id, ancestor_key, self.variable_instructions),
-            infers_ancestor_scope: ancestor_type == Some(AncestorScopeType::Inferred),
-            uses_source_scope: ancestor_type == Some(AncestorScopeType::SourceParent),
-        }
-    }
-}
-
-impl TerminateInstruction {
-    fn validated(self, checks: &mut Checks) -> Elements {
-        checks.one_of(
-            ["elementInstanceKey", "elementId"],
-            [self.element_instance_key.is_some(), self.element_id.is_some()],
-        );
-        elements(self.element_id, self.element_instance_key)
-    }
-}
-
-async fn modify(
-    KeyOf(key): KeyOf,
-    Context(context): Context,
-    Body(request): Body<ModificationRequest>,
-) -> ApiResult<Done> {
-    let mut checks = Checks::default();
-    let activations = request.activate_instructions.into_iter().flatten();
-    let moves = request.move_instructions.into_iter().flatten();
-    let terminations = request.terminate_instructions.into_iter().flatten();
-    let message = ModifyProcessInstance {
-        process_instance_key: key,
-        activations: activations
-            .map(|it| activation(it.element_id, it.ancestor_element_instance_key, it.variable_instructions))
-            .collect(),
-        moves: moves.map(|instruction| instruction.validated(&mut checks)).collect(),
-        terminations: terminations.map(|instruction| instruction.validated(&mut checks)).collect(),
-        operation_reference: request.operation_reference,
-    };
-    checks.finish()?;
-    call(message, &context).await?;
-    Ok(Done)
-}
-
-/// The target definition and the element mappings.
-#[derive(Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct MigrationRequest {
-    #[schema(required = true)]
-    target_process_definition_key: Option<Key>,
-    #[schema(required = true)]
-    mapping_instructions: Option<Vec<Mapping>>,
-    operation_reference: Option<u64>,
-}
-
-#[derive(Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Mapping {
-    source_element_id: String,
-    target_element_id: String,
-}
-
-async fn migrate(
-    KeyOf(key): KeyOf,
-    Context(context): Context,
-    Body(request): Body<MigrationRequest>,
-) -> ApiResult<Done> {
-    let mut checks = Checks::default();
-    let target = checks.required("targetProcessDefinitionKey", request.target_process_definition_key);
-    let mappings = checks.required("mappingInstructions", request.mapping_instructions);
-    checks.finish()?;
-    let message = MigrateProcessInstance {
-        process_instance_key: key,
-        target_process_definition_key: target.0,
-        mappings: mappings.into_iter().map(|it| (it.source_element_id, it.target_element_id)).collect(),
-        operation_reference: request.operation_reference,
-    };
-    call(message, &context).await?;
     Ok(Done)
 }
 

@@ -148,7 +148,7 @@ const VALUES: &[(ValueType, Fields)] = &[
     ]),
     (ValueType::BatchOperationChunk, &[(Long, "batchOperationKey firstIndex itemKeys processInstanceKeys")]),
     (ValueType::BatchOperationCreation, &[
-        (Keyword, "changedAttributes"),
+        (Keyword, "changedAttributes autoMapping"),
         (Long, "timeout priority"),
         (Keyword, "batchOperationType actorType actorId tenantId"),
         (Text, "entityFilter"),

@@ -13,13 +13,14 @@ use tidemill_dispatch::commands::{
 use tidemill_dispatch::tenant::Tenants;
 use tidemill_dispatch::{RequestContext, call, topics};
 use tidemill_identity::CallerKind;
-use tidemill_record::BatchOperationType;
+use tidemill_record::{AutoMapping, BatchOperationType};
 use tidemill_search::entity::{DECISION_INSTANCES, INCIDENTS, JOBS, PROCESS_INSTANCES};
 use tidemill_search::{Condition, Query};
 use tokio::time::sleep;
 use utoipa::ToSchema;
 
 use super::Pace;
+use super::dry_run::BatchDryRun;
 use super::selection::{Criteria, Filter, Plan, Selection, select};
 use crate::extract::Context;
 use crate::json_body::{Body, Optional};
@@ -27,6 +28,8 @@ use crate::key::{Key, KeyOf};
 use crate::problem::{ApiResult, Problem};
 use crate::state::{AppState, RestState};
 use crate::v2::jobs::{self, JobChangeset};
+use crate::v2::migration;
+use crate::v2::plan::Mapping;
 use crate::v2::search::searched_partitions;
 use crate::validation::Checks;
 
@@ -110,7 +113,7 @@ creation_request! {
 creation_request! {
     /// Process instances to modify by moving their tokens.
     BatchModificationRequest {
-        move_instructions: Option<Vec<ElementMapping>>,
+        move_instructions: Option<Vec<Mapping>>,
     }
 }
 
@@ -129,18 +132,9 @@ creation_request! {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct MigrationPlan {
     target_process_definition_key: Option<Key>,
-    mapping_instructions: Option<Vec<ElementMapping>>,
-}
-
-#[derive(Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct ElementMapping {
-    source_element_id: String,
-    target_element_id: String,
-}
-
-fn pairs(mappings: Vec<ElementMapping>) -> Vec<(String, String)> {
-    mappings.into_iter().map(|it| (it.source_element_id, it.target_element_id)).collect()
+    /// Required unless `autoMapping` is set.
+    mapping_instructions: Option<Vec<Mapping>>,
+    auto_mapping: Option<migration::AutoMapping>,
 }
 
 /// The operation that was created.
@@ -152,6 +146,9 @@ pub(super) struct BatchCreationResponse {
     /// The plan. It is present only if `planOnly` was set.
     #[serde(skip_serializing_if = "Option::is_none")]
     plan: Option<Plan>,
+    /// The consequences of a migration or modification. They are present only if `planOnly` was set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    dry_run: Option<BatchDryRun>,
     /// Partitions whose history is lagging. Their most recent items may be missing. Not part of Camunda's API.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     incomplete_partitions: Vec<u32>,
@@ -220,11 +217,13 @@ pub(super) async fn migrate(
     let mut checks = Checks::default();
     let plan = checks.required("migrationPlan", request.migration_plan.take());
     let target = checks.required("targetProcessDefinitionKey", plan.target_process_definition_key);
-    let mappings = pairs(checks.required("mappingInstructions", plan.mapping_instructions));
+    let (mappings, auto_mapping) =
+        migration::mappings(&mut checks, plan.mapping_instructions, plan.auto_mapping);
     checks.finish()?;
     let operation = CreateBatchOperation {
         target_process_definition_key: target.0,
         mappings,
+        auto_mapping,
         ..operation(BatchOperationType::MigrateProcessInstance)
     };
     Creation::of_instances(request.common(), operation)?.run(&state, context).await
@@ -237,7 +236,7 @@ pub(super) async fn modify(
 ) -> ApiResult<Json<BatchCreationResponse>> {
     let mut checks = Checks::default();
     let moves = request.move_instructions.take().filter(|moves| !moves.is_empty());
-    let mappings = pairs(checks.required("moveInstructions", moves));
+    let mappings = Mapping::pairs(checks.required("moveInstructions", moves));
     checks.finish()?;
     let operation = CreateBatchOperation { mappings, ..operation(BatchOperationType::ModifyProcessInstance) };
     Creation::of_instances(request.common(), operation)?.run(&state, context).await
@@ -274,6 +273,7 @@ fn operation(operation_type: BatchOperationType) -> CreateBatchOperation {
         operation_type,
         target_process_definition_key: -1,
         mappings: Vec::new(),
+        auto_mapping: AutoMapping::None,
         retries: 1,
         job_changes: JobChanges::default(),
         filter: String::new(),
@@ -388,6 +388,11 @@ impl Creation {
         context.options.topic = Some(topic.name);
         let pace = pace.checked(selection.largest_partition())?;
         let batch_operation_type = operation.operation_type.name();
+        let has_dry_run = plan_only
+            && matches!(
+                operation.operation_type,
+                BatchOperationType::MigrateProcessInstance | BatchOperationType::ModifyProcessInstance
+            );
         let key =
             call(CreateBatchOperation { actor: actor(&context.principal), ..operation }, &context).await?.key;
         let started = start(key, &selection, (!plan_only).then_some(pace), &context).await;
@@ -398,10 +403,12 @@ impl Creation {
             return Err(problem);
         }
         let plan = plan_only.then(|| selection.plan());
+        let dry_run = if has_dry_run { Some(BatchDryRun::of(key, &selection.items).await) } else { None };
         Ok(Json(BatchCreationResponse {
             batch_operation_key: Key(key),
             batch_operation_type,
             plan,
+            dry_run,
             incomplete_partitions: selection
                 .incomplete_partitions
                 .iter()

@@ -8,6 +8,7 @@
 
 mod cause;
 mod creation;
+mod dry_run;
 mod listing;
 mod progress;
 mod selection;
