@@ -344,9 +344,9 @@ class World:
             r"v2/process-instances": [{"processDefinitionId": name, "tenantId": tenant} for name, tenant in owners]
             + [{"processDefinitionId": name, "tenantId": tenant, "processDefinitionVersionTag": "v"} for name, tenant in owners]
             + [{"processDefinitionKey": key} for key in self.keys["process-definitions"]],
-            r"}/modification": [{"activateInstructions": [{"elementId": "a"}]}],
+            r"}/modification(/plan)?": [{"activateInstructions": [{"elementId": "a"}]}],
             r"}/activation": [{"elements": [{"elementId": "a"}]}],
-            r"}/migration": [plan],
+            r"}/migration(/plan)?": [plan],
             r"}/business-id-assignment": [{"businessId": "late"}],
             r"cluster-variables/(global|tenants/{tenantId})": [{"name": "new", "value": 1}],
             r"cluster-variables/.*{name}": [{"value": 1}],

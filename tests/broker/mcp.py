@@ -17,7 +17,8 @@ from tests.harness import TARGET, Api, Broker, Cluster, Suite, add_user, eventua
 suite = Suite("mcp")
 FLAGS = ["--mcp"]
 HEADERS = {"content-type": "application/json", "accept": "application/json, text/event-stream"}
-CHANGES = {"resolveIncident", "createProcessInstance", "assignUserTask", "completeUserTask"}
+CHANGES = {"resolveIncident", "createProcessInstance", "assignUserTask", "completeUserTask", "migrateProcessInstance",
+           "modifyProcessInstance"}
 # The REST resource behind each pair of search and get tools.
 RESOURCES = {
     "Incident": "incidents",
@@ -142,6 +143,7 @@ def sample(schema):
 def check_tools(client):
     tools = {tool["name"]: tool for tool in client.sdk("listTools")["result"]["tools"]}
     others = {"getClusterStatus", "getTopology", "getProcessDefinitionXml", "searchUserTaskVariables"}
+    others |= {"planProcessInstanceMigration", "planProcessInstanceModification"}
     same(set(tools), CHANGES | others | {name for it in RESOURCES for name in (f"get{it}", f"search{it}s")})
     same({name for name, tool in tools.items() if not tool["annotations"]["readOnlyHint"]}, CHANGES)
     expect("$ref" not in json.dumps(tools) and "oneOf" not in json.dumps(tools), "a schema is not self-contained")

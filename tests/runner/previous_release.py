@@ -32,6 +32,14 @@ CORRECTIONS = [
     ),
     Correction("the new route /config has no data of tenants", "tests/broker/isolation.py", "|/sinks|", "|/sinks|/config|"),
     Correction("the name in /config/{name} has no owner", "tests/broker/isolation.py", "clients console", "clients config console"),
+    Correction("the new dry runs take the same request", "tests/broker/isolation.py", 'r"}/migration":', 'r"}/migration(/plan)?":'),
+    Correction(
+        "there are new MCP tools for migrations and modifications",
+        "tests/broker/mcp.py",
+        "    same(set(tools), CHANGES",
+        '    tools = {name: tool for name, tool in tools.items() if not name.startswith(("plan", "migrate", "modify"))}\n'
+        "    same(set(tools), CHANGES",
+    ),
     Correction(
         "adding a sink writes METADATA records, and the first two may precede the sink's start",
         "tests/sinks/basics.py",

@@ -4,6 +4,7 @@ import { signal } from "@preact/signals";
 
 import { type Call, type Json, ask } from "./api";
 import { type Named, withNames } from "./names";
+import type { Unmapped, Warning } from "./plan";
 
 export type BatchState = "CREATED" | "ACTIVE" | "SUSPENDED" | "COMPLETED" | "CANCELED";
 
@@ -47,6 +48,14 @@ export interface Plan {
   examples: { itemKey: string; processInstanceKey: string }[];
 }
 
+/** The dry runs of a sample of the instances in a migration. */
+export interface DryRun extends Unmapped {
+  checkedItemsCount: number;
+  rejectedItemsCount: number;
+  rejections: { message: string; itemsCount: number }[];
+  warnings: Warning[];
+}
+
 /** How fast, and how many first. */
 export interface Pace {
   itemsPerSecond?: number;
@@ -71,10 +80,10 @@ export const changeCall = (key: string, change: "suspension" | "resumption" | "c
 });
 
 /** Has the broker find what an action is about. Nothing is done before it is resumed. */
-export async function planned(call: Call): Promise<{ key: string; plan: Plan }> {
+export async function planned(call: Call): Promise<{ key: string; plan: Plan; dryRun?: DryRun }> {
   const body = { ...(call.body as Body), planOnly: true };
-  const { batchOperationKey: key, plan } = await ask<{ batchOperationKey: string; plan: Plan }>({ ...call, body });
-  return { key, plan: { ...plan, groups: await withNames(plan.groups) } };
+  const { batchOperationKey: key, plan, dryRun } = await ask<{ batchOperationKey: string; plan: Plan; dryRun?: DryRun }>({ ...call, body });
+  return { key, dryRun, plan: { ...plan, groups: await withNames(plan.groups) } };
 }
 
 /** The batch whose progress is shown on every page. */

@@ -5,7 +5,7 @@ import { useEffect, useState } from "preact/hooks";
 
 import { href } from "./address";
 import { type Call, type Problem, ask, get, problemOf } from "./api";
-import { type Batch, type BatchKind, type Body, type Plan, batchCall, changeCall, isOver, passed, planned, watched } from "./batches";
+import { type Batch, type BatchKind, type Body, type DryRun, type Plan, batchCall, changeCall, isOver, passed, planned, watched } from "./batches";
 import { refresh, useData } from "./live";
 import { Act, CopyAs, Dialog, InstanceLink, Trouble } from "./parts";
 import { may } from "./session";
@@ -21,6 +21,7 @@ interface Planned {
   for: string;
   key?: string;
   plan?: Plan;
+  dryRun?: DryRun;
   problem?: Problem;
 }
 
@@ -91,6 +92,8 @@ export function BatchDialog(props: {
   body?: Body;
   onStart?: () => void;
   children?: ComponentChildren;
+  /** Content that depends on the dry run, which is undefined while it loads. */
+  details?: (dryRun?: DryRun) => ComponentChildren;
   onClose: () => void;
 }) {
   const { title, what, onClose } = props;
@@ -98,9 +101,10 @@ export function BatchDialog(props: {
   const { planned, keep } = usePlan(call);
   const [isTried, setTried] = useState(true);
   const [rate, setRate] = useState(100);
-  const { key = "", plan, problem } = planned;
+  const { key = "", plan, dryRun, problem } = planned;
   const { batches, common } = text;
   const count = plan?.itemsCount ?? 0;
+  const failsEverywhere = dryRun !== undefined && count > 0 && dryRun.rejectedItemsCount === count;
   const pace: Body = { itemsPerSecond: rate, ...(isTried && count > CANARY.canaryItems ? CANARY : {}) };
   const start = async () => {
     keep();
@@ -112,6 +116,7 @@ export function BatchDialog(props: {
   return (
     <Dialog title={title} onClose={onClose}>
       {props.children}
+      {props.details?.(dryRun)}
       <Trouble problem={problem} />
       {call && !plan && !problem && <p class="hint">{batches.looking}</p>}
       {plan && (
@@ -145,7 +150,7 @@ export function BatchDialog(props: {
         <button type="button" onClick={onClose}>
           {common.close}
         </button>
-        <Act kind={what === "cancellation" ? "danger" : "main"} do={start} disabled={count === 0}>
+        <Act kind={what === "cancellation" ? "danger" : "main"} do={start} disabled={count === 0 || failsEverywhere}>
           {batches.start}
         </Act>
       </p>

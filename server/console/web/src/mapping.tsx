@@ -1,59 +1,100 @@
-// Which element of one version becomes which one of another.
+// The choices of a migration. The broker maps everything else by ID.
 
-import { INNER_INSTANCE, type Model } from "./model";
-import { Field } from "./parts";
+import { useRef, useState } from "preact/hooks";
+
+import { type Model, type ModelElement, isFlowNode } from "./model";
+import { Choice } from "./parts";
+import type { Unmapped } from "./plan";
 import { text } from "./text";
 
-export type Mapping = { sourceElementId: string; targetElementId: string };
-
-/** Elements of the target that one may become: only those of its own type. */
-function targets(id: string, from: Model, to: Model): string[] {
-  const type = from.elements.get(id)?.type;
-  return [...to.elements.values()].filter((element) => element.type === type).map((element) => element.id);
+export interface Choices {
+  /** The target ID for each source ID that the user has mapped. */
+  targets: Record<string, string>;
+  resetsEvents: boolean;
 }
 
-/** What each element becomes: what was chosen, else its namesake; empty where that is open. */
-export function mapped(ids: string[], from: Model, to: Model, chosen: Record<string, string>): Mapping[] {
-  // The broker maps inner instances along with their ad-hoc subprocess.
-  return ids.filter((id) => !id.endsWith(INNER_INSTANCE)).map((sourceElementId) => {
-    const possible = targets(sourceElementId, from, to);
-    const wanted = chosen[sourceElementId] ?? sourceElementId;
-    return { sourceElementId, targetElementId: possible.includes(wanted) ? wanted : "" };
-  });
+export const NO_CHOICES: Choices = { targets: {}, resetsEvents: false };
+
+const explicit = ({ targets }: Choices) => Object.entries(targets).filter(([, target]) => target !== "");
+
+/** The body of a migration, or the `migrationPlan` of a batch operation. */
+export const migrationBody = (targetProcessDefinitionKey: string, choices: Choices) => ({
+  targetProcessDefinitionKey,
+  mappingInstructions: explicit(choices).map(([sourceElementId, targetElementId]) => ({ sourceElementId, targetElementId })),
+  autoMapping: choices.resetsEvents ? "ELEMENTS" : "ELEMENTS_AND_EVENTS",
+});
+
+/** The same choices as options of `tidemill migrate`. */
+export const migrationOptions = (choices: Choices) => [
+  ...explicit(choices).flatMap((pair) => ["--map", pair.join("=")]),
+  ...(choices.resetsEvents ? ["--reset-events"] : []),
+];
+
+/** The name of an element in either version. */
+export const nameIn = (from: Model, to: Model) => (id: string) => (from.elements.get(id) ?? to.elements.get(id))?.name ?? id;
+
+/** Flow nodes, and the sequence flows on which tokens can wait at a join. */
+function mappable(model: Model, process: string): ModelElement[] {
+  const joins = [...Map.groupBy(model.flows, ({ target }) => target)].filter(
+    ([id, flows]) => flows.length > 1 && /^(parallel|inclusive)Gateway$/.test(model.elements.get(id)?.type ?? ""),
+  );
+  const flows = new Set(joins.flatMap(([, flows]) => flows.map(({ id }) => id)));
+  return [...model.elements.values()].filter((element) => element.process === process && (isFlowNode(element) || flows.has(element.id)));
 }
 
-export const isWhole = (mappings: Mapping[]) => mappings.every((mapping) => mapping.targetElementId !== "");
-
-/** A choice for each element; those that only keep their place are told in one line. */
+/** A field for each element. Those that the broker could not map come first, and the others are collapsed. */
 export function MappingFields(props: {
-  mappings: Mapping[];
+  process: string;
   from: Model;
   to: Model;
-  onChoose: (source: string, target: string) => void;
+  unmapped?: Unmapped;
+  choices: Choices;
+  onChoices: (choices: Choices) => void;
 }) {
-  const { mappings, from, to, onChoose } = props;
-  const name = (model: Model, id: string) => model.elements.get(id)?.name ?? id;
-  const namesakes = Map.groupBy(to.elements.values(), (element) => element.name);
-  const label = (id: string) => (namesakes.get(name(to, id))!.length > 1 ? `${name(to, id)} (${id})` : name(to, id));
-  const same = mappings.filter((one) => one.sourceElementId === one.targetElementId);
-  const others = mappings.filter((one) => one.sourceElementId !== one.targetElementId);
+  const { process, unmapped, choices, onChoices } = props;
+  // A field stays in its place once the user has mapped its element.
+  const reported = useRef(new Set<string>()).current;
+  unmapped?.unmappedElementIds.forEach((id) => reported.add(id));
+  if (!choices.resetsEvents) unmapped?.unmappedEventIds.forEach((id) => reported.add(id));
+  const [sources, targets] = [mappable(props.from, process), mappable(props.to, process)];
+  const labeler = (elements: ModelElement[]) => {
+    const byName = Map.groupBy(elements, ({ name }) => name);
+    return ({ id, name }: ModelElement) => (byName.get(name)!.length > 1 ? `${name} (${id})` : name);
+  };
+  const [sourceLabel, targetLabel] = [labeler(sources), labeler(targets)];
+  const byType = Map.groupBy(targets, ({ type }) => type);
+  const field = (source: ModelElement) => {
+    const candidates = byType.get(source.type) ?? [];
+    const isAutomatic = !reported.has(source.id) && candidates.some(({ id }) => id === source.id);
+    return (
+      <Choice
+        key={source.id}
+        label={text.migrate.becomes(sourceLabel(source))}
+        value={Object.hasOwn(choices.targets, source.id) ? choices.targets[source.id]! : ""}
+        options={[
+          ["", isAutomatic ? text.migrate.sameId : text.migrate.unmapped],
+          ...candidates.map((target): [string, string] => [target.id, targetLabel(target)]),
+        ]}
+        onValue={(target) => onChoices({ ...choices, targets: { ...choices.targets, [source.id]: target } })}
+      />
+    );
+  };
+  const [isOpen, setOpen] = useState(false);
   return (
     <>
-      {same.length > 0 && (
-        <p class="hint">{text.migrate.same(same.map((one) => name(from, one.sourceElementId)).join(", "))}</p>
-      )}
-      {others.map(({ sourceElementId: id, targetElementId }) => (
-        <Field key={id} label={text.migrate.becomes(name(from, id))}>
-          <select value={targetElementId} onChange={(event) => onChoose(id, event.currentTarget.value)}>
-            <option value="">{text.common.choose}</option>
-            {targets(id, from, to).map((target) => (
-              <option key={target} value={target} selected={target === targetElementId}>
-                {label(target)}
-              </option>
-            ))}
-          </select>
-        </Field>
-      ))}
+      {sources.filter(({ id }) => reported.has(id)).map(field)}
+      <details class="mappings" onToggle={(event) => setOpen(event.currentTarget.open)}>
+        <summary>{text.migrate.others}</summary>
+        {isOpen && sources.filter(({ id }) => !reported.has(id)).map(field)}
+      </details>
+      <label class="inline">
+        <input
+          type="checkbox"
+          checked={choices.resetsEvents}
+          onChange={(event) => onChoices({ ...choices, resetsEvents: event.currentTarget.checked })}
+        />
+        {text.migrate.resetEvents}
+      </label>
     </>
   );
 }

@@ -15,6 +15,7 @@ import { lists } from "./lists.mjs";
 import { models } from "./models.mjs";
 import { night } from "./night.mjs";
 import { people } from "./people.mjs";
+import { plans } from "./plans.mjs";
 import { standby } from "./standby.mjs";
 import { targets } from "./targets.mjs";
 import { button, client, deploy, drop, open, page, run, see, shoot, start, step, told, until, visit, work } from "./tools.mjs";
@@ -168,6 +169,6 @@ async function withoutHistory() {
   });
 }
 
-const TESTS = { operator, withoutHistory, standby, night, targets, developer, models, lists, clerk, documents, people, atProvider };
+const TESTS = { operator, withoutHistory, standby, night, targets, developer, models, plans, lists, clerk, documents, people, atProvider };
 const chosen = process.env.ONLY?.split(",") ?? Object.keys(TESTS);
 await run(chosen.map((name) => TESTS[name]));

@@ -2,23 +2,21 @@
 
 import { useState } from "preact/hooks";
 
-import { type Call, type Definition, type Instance, type Step, ask, getText, search } from "../api";
+import { type Call, type Definition, type Instance, ask, getText, search } from "../api";
 import { tidemill } from "../command";
 import { useData } from "../live";
-import { MappingFields, isWhole, mapped } from "../mapping";
+import { MappingFields, NO_CHOICES, migrationBody, migrationOptions, nameIn } from "../mapping";
 import { type Model, readModel } from "../model";
-import { Act, Choice, CopyAs, Dialog, Loaded, tell } from "../parts";
+import { Act, Choice, CopyAs, Dialog, Loaded, Trouble, tell } from "../parts";
+import { Warnings, useInstancePlan } from "../plan";
 import { may } from "../session";
 import { text } from "../text";
 
 interface Change {
   instance: Instance;
-  steps: Step[];
   model: Model;
   onClose: () => void;
 }
-
-const running = (steps: Step[]) => steps.filter((step) => step.state === "ACTIVE" && step.type !== "PROCESS");
 
 function Buttons(props: { call?: Call; command?: string; name: string; told: string; isDanger?: boolean; onClose: () => void }) {
   const { call, name, onClose } = props;
@@ -57,37 +55,39 @@ function Cancel({ instance: { processInstanceKey: key }, onClose }: Change) {
   );
 }
 
-function Plan({ instance, steps, model, target, onClose }: Change & { target: Definition }) {
-  const [chosen, setChosen] = useState<Record<string, string>>({});
-  const { processDefinitionKey: definition } = target;
-  const xml = useData(() => getText(`process-definitions/${definition}/xml`), [definition], true);
-  const ids = [...new Set(running(steps).map((step) => step.elementId))];
+function Plan({ instance, model, target, to, onClose }: Change & { target: string; to: Model }) {
+  const [choices, setChoices] = useState(NO_CHOICES);
+  const key = instance.processInstanceKey;
+  const call: Call = { method: "POST", path: `process-instances/${key}/migration`, body: migrationBody(target, choices) };
+  const { plan, problem } = useInstancePlan(call);
+  const name = nameIn(model, to);
+  const automatic = plan?.mappingInstructions.filter((it) => it.sourceElementId === it.targetElementId) ?? [];
+  const [missing] = plan?.unmappedElementIds ?? [];
   return (
-    <Loaded data={xml}>
-      {(xml) => {
-        const to = readModel(xml);
-        const mappings = mapped(ids, model, to, chosen);
-        const call: Call | undefined = isWhole(mappings)
-          ? {
-              method: "POST",
-              path: `process-instances/${instance.processInstanceKey}/migration`,
-              body: { targetProcessDefinitionKey: definition, mappingInstructions: mappings },
-            }
-          : undefined;
-        return (
-          <>
-            <MappingFields
-              mappings={mappings}
-              from={model}
-              to={to}
-              onChoose={(source, target) => setChosen({ ...chosen, [source]: target })}
-            />
-            <Buttons call={call} name={text.migrate.title} told={text.migrate.done} onClose={onClose} />
-          </>
-        );
-      }}
-    </Loaded>
+    <>
+      {automatic.length > 0 && <p class="hint">{text.migrate.same(automatic.map((it) => name(it.sourceElementId)).join(", "))}</p>}
+      <MappingFields process={instance.processDefinitionId} from={model} to={to} unmapped={plan} choices={choices} onChoices={setChoices} />
+      <Trouble problem={problem} />
+      {plan?.rejection && (
+        <p class="trouble" role="alert">
+          {missing === undefined ? plan.rejection.detail : text.migrate.needsMapping(name(missing))}
+        </p>
+      )}
+      {plan && <Warnings warnings={plan.warnings} name={name} />}
+      <Buttons
+        call={plan && !plan.rejection ? call : undefined}
+        command={tidemill("migrate", key, "--to", target, ...migrationOptions(choices))}
+        name={text.migrate.title}
+        told={text.migrate.done}
+        onClose={onClose}
+      />
+    </>
   );
+}
+
+function Target(props: Change & { target: string }) {
+  const model = useData(async () => readModel(await getText(`process-definitions/${props.target}/xml`)), [props.target], true);
+  return <Loaded data={model}>{(to) => <Plan {...props} to={to} />}</Loaded>;
 }
 
 function Migrate(change: Change) {
@@ -116,7 +116,7 @@ function Migrate(change: Change) {
                 onValue={setWanted}
               />
               {target ? (
-                <Plan key={target.processDefinitionKey} {...change} target={target} />
+                <Target key={target.processDefinitionKey} {...change} target={target.processDefinitionKey} />
               ) : (
                 <Buttons name={text.migrate.title} told={text.migrate.done} onClose={onClose} />
               )}

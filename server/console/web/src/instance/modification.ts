@@ -1,7 +1,6 @@
-// A planned modification of a running instance: its effect and its request.
+// The changes that a user has collected for a modification, and their request.
 
 import { type Json, RawJson } from "../api";
-import { type Model, scopesOf } from "../model";
 import type { EngineState } from "./engine-state";
 
 /** An active element instance. The process instance itself is one too, and has no parent. */
@@ -9,22 +8,20 @@ export interface Token {
   key: string;
   elementId: string;
   parent: string;
-  /** Whether a branch in this scope waits at a joining gateway, which keeps the scope alive. */
-  hasWaitingBranch: boolean;
 }
 
 /** Cancels a token, adds one, or does both, which moves it. */
 export interface Change {
   cancel?: Token;
   activate?: string;
+  /** Whether all tokens of the element move together. The broker merges those that leave a multi-instance activity. */
+  isForAll?: boolean;
 }
 
 export function tokensOf(state: EngineState, instance: string): Token[] {
   return state.elements
     .filter((element) => element.processInstanceKeyText === instance)
-    .map(({ elementInstanceKeyText: key, elementId, flowScopeKeyText: parent, waitsFor = [] }) => ({
-      key, elementId, parent, hasWaitingBranch: waitsFor.some((wait) => wait.type === "JOIN"),
-    }));
+    .map(({ elementInstanceKeyText: key, elementId, flowScopeKeyText: parent }) => ({ key, elementId, parent }));
 }
 
 /** The enclosing scopes of a token, innermost first. */
@@ -33,11 +30,9 @@ function ancestors(token: Token, byKey: Map<string, Token>): Token[] {
   return parent ? [parent, ...ancestors(parent, byKey)] : [];
 }
 
-const index = (tokens: Token[]) => new Map(tokens.map((token) => [token.key, token]));
-
 /** The tokens at an element that the plan does not cancel yet. A multi-instance activity counts as one token. */
 export function tokensAt(elementId: string, tokens: Token[], changes: Change[]): Token[] {
-  const byKey = index(tokens);
+  const byKey = new Map(tokens.map((token) => [token.key, token]));
   const canceled = new Set(changes.map(({ cancel }) => cancel?.key));
   return tokens.filter(
     (token) =>
@@ -47,48 +42,36 @@ export function tokensAt(elementId: string, tokens: Token[], changes: Change[]):
   );
 }
 
-/** If several instances of a subprocess are active, a token that moves within it has to name the one it stays in. */
-function targetScope({ cancel, activate = "" }: Change, tokens: Token[], model: Model): Token | undefined {
-  const scopes = scopesOf(model, activate);
-  const shared = cancel && ancestors(cancel, index(tokens)).find(({ elementId }) => scopes.includes(elementId));
-  return shared && tokens.filter(({ elementId }) => elementId === shared.elementId).length > 1 ? shared : undefined;
-}
-
-/** The scopes that the broker also cancels, because the changes leave them empty. They may include the process instance. */
-export function emptiedScopes(changes: Change[], tokens: Token[], model: Model): Token[] {
-  const byKey = index(tokens);
-  const needed = new Set(
-    changes.flatMap((change) => {
-      if (!change.activate) return [];
-      const [scope, scopes] = [targetScope(change, tokens, model), scopesOf(model, change.activate)];
-      return scope ? [scope, ...ancestors(scope, byKey)] : tokens.filter(({ elementId }) => scopes.includes(elementId));
-    }),
-  );
-  const canceled = changes.flatMap(({ cancel }) => cancel ?? []);
-  const ended = new Set(canceled.map(({ key }) => key));
-  const emptied: Token[] = [];
-  for (const token of canceled) {
-    for (const scope of ancestors(token, byKey)) {
-      const isEmpty = tokens.every(({ key, parent }) => parent !== scope.key || ended.has(key));
-      if (ended.has(scope.key) || needed.has(scope) || scope.hasWaitingBranch || !isEmpty) break;
-      ended.add(scope.key);
-      emptied.push(scope);
-    }
-  }
-  return emptied;
-}
-
 /** The body of the request. The variables are set on the process instance, along with the first activation. */
-export function instructions(changes: Change[], tokens: Token[], model: Model, variables: string): Json {
-  const hasVariables = !/^\s*\{\s*\}\s*$/.test(variables);
+export function instructions(changes: Change[], variables: string): Json {
+  const variableInstructions = /^\s*\{\s*\}\s*$/.test(variables) ? undefined : [{ variables: new RawJson(variables) }];
+  const activations = changes.filter(({ cancel }) => !cancel);
+  const moves = Map.groupBy(
+    changes.filter(({ cancel, activate }) => cancel && activate),
+    ({ cancel, isForAll }) => (isForAll ? cancel!.elementId : cancel!.key),
+  );
   return {
-    activateInstructions: changes
-      .filter(({ activate }) => activate)
-      .map((change, at) => ({
-        elementId: change.activate,
-        ancestorElementInstanceKey: targetScope(change, tokens, model)?.key,
-        variableInstructions: at === 0 && hasVariables ? [{ variables: new RawJson(variables) }] : undefined,
-      })),
-    terminateInstructions: changes.flatMap(({ cancel }) => (cancel ? [{ elementInstanceKey: cancel.key }] : [])),
+    activateInstructions: activations.map(({ activate }, at) => ({
+      elementId: activate,
+      variableInstructions: at === 0 ? variableInstructions : undefined,
+    })),
+    moveInstructions: [...moves].map(([source, [change]], at) => ({
+      sourceElementInstruction: change!.isForAll
+        ? { sourceType: "byId", sourceElementId: source }
+        : { sourceType: "byKey", sourceElementInstanceKey: source },
+      targetElementId: change!.activate,
+      ancestorScopeInstruction: { ancestorScopeType: "inferred" },
+      variableInstructions: at + activations.length === 0 ? variableInstructions : undefined,
+    })),
+    terminateInstructions: changes.flatMap(({ cancel, activate }) => (cancel && !activate ? [{ elementInstanceKey: cancel.key }] : [])),
   };
 }
+
+/** The changes that move these tokens of one element. Several tokens are always all that remain there. */
+export const movesOf = (tokens: Token[], activate: string): Change[] =>
+  tokens.map((cancel) => ({ cancel, activate, isForAll: tokens.length > 1 }));
+
+/** The changes as the user has made them, each with the tokens that it applies to. */
+export const grouped = (changes: Change[]): Change[][] => [
+  ...Map.groupBy(changes, (change): unknown => (change.isForAll ? change.cancel!.elementId : change)).values(),
+];

@@ -1,13 +1,14 @@
 // The panel for modifying a running instance. Changes are collected and previewed on the diagram, then applied together.
 
-import { useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 
 import { type Call, ask } from "../api";
 import { JsonField, fault } from "../json";
 import { type Model, type ModelElement, isFlowNode, isReachable } from "../model";
-import { Act, Choice, CopyAs, Field, tell } from "../parts";
+import { Act, Choice, CopyAs, Field, Trouble, tell } from "../parts";
+import { Warnings, useInstancePlan } from "../plan";
 import { text } from "../text";
-import { type Change, type Token, emptiedScopes, instructions, tokensAt } from "./modification";
+import { type Change, type Token, grouped, instructions, movesOf, tokensAt } from "./modification";
 
 /** The state of the panel. The page owns it, because the diagram displays and changes it too. */
 export interface Draft {
@@ -15,16 +16,18 @@ export interface Draft {
   selected: string;
   /** Tokens that will be moved to the element that is selected next. */
   moving: Token[];
+  /** The element of each token that the broker would add. */
+  added?: string[];
 }
 
 export function withSelection(draft: Draft, selected: string, model: Model): Draft {
   const element = model.elements.get(selected);
   if (draft.moving.length === 0 || !element || !isReachable(element)) return { ...draft, selected };
-  return { changes: [...draft.changes, ...draft.moving.map((cancel) => ({ cancel, activate: selected }))], selected, moving: [] };
+  return { changes: [...draft.changes, ...movesOf(draft.moving, selected)], selected, moving: [] };
 }
 
-export const previewOf = ({ changes }: Draft) => ({
-  added: changes.flatMap(({ activate }) => activate ?? []),
+export const previewOf = ({ changes, added = [] }: Draft) => ({
+  added,
   canceled: changes.flatMap(({ cancel }) => cancel?.elementId ?? []),
 });
 
@@ -32,8 +35,6 @@ interface Props {
   instance: string;
   model: Model;
   tokens: Token[];
-  /** False if the instance has more tokens than the engine lists. The effect on scopes is then unknown. */
-  hasAllTokens: boolean;
   draft: Draft;
   onDraft: (draft: Draft | undefined) => void;
 }
@@ -101,7 +102,7 @@ function ElementActions({ model, tokens, draft, onDraft }: Props) {
           </>
         )}
         {canStart && here.length === 0 && movable.length > 0 &&
-          action(move.moveHere, () => add(...movable.map((cancel) => ({ cancel, activate: selected }))))}
+          action(move.moveHere, () => add(...movesOf(movable, selected)))}
         {canStart && moving.length === 0 && action(move.add, () => add({ activate: selected }))}
       </p>
       {!canStart && here.length === 0 && <p class="hint">{move.unreachable}</p>}
@@ -110,22 +111,28 @@ function ElementActions({ model, tokens, draft, onDraft }: Props) {
 }
 
 export function ModifyPanel(props: Props) {
-  const { instance, model, tokens, draft, onDraft } = props;
+  const { instance, model, draft, onDraft } = props;
   const { changes, moving } = draft;
   const [variables, setVariables] = useState("{}");
   const { move, common } = text;
   const name = (id: string) => model.elements.get(id)?.name ?? id;
   const describe = ({ cancel, activate }: Change) =>
     !cancel ? move.starts(name(activate!)) : activate ? move.moves(name(cancel.elementId), name(activate)) : move.ends(name(cancel.elementId));
-  const emptied = props.hasAllTokens ? emptiedScopes(changes, tokens, model) : [];
-  const endsInstance = emptied.some(({ key }) => key === instance);
   const activates = changes.some(({ activate }) => activate);
-  const isValid = changes.length > 0 && moving.length === 0 && !(activates && fault(variables, true));
+  const isComplete = changes.length > 0 && !(activates && fault(variables, true));
   const call: Call = {
     method: "POST",
     path: `process-instances/${instance}/modification`,
-    body: instructions(changes, tokens, model, variables),
+    body: instructions(changes, variables),
   };
+  const { plan, problem } = useInstancePlan(isComplete ? call : undefined);
+  // If the plan is not available, the broker still validates the modification itself.
+  const isValid = moving.length === 0 && (plan ? !plan.rejection : problem !== undefined);
+  const endsInstance = plan?.warnings.some(({ type }) => type === "INSTANCE_TERMINATED");
+  const added = plan?.activatedElements.flatMap(({ elementId, count }) => Array<string>(count).fill(elementId)) ?? [];
+  useEffect(() => {
+    if (added.join() !== (draft.added ?? []).join()) onDraft({ ...draft, added });
+  });
   const apply = async () => {
     await ask(call);
     onDraft(undefined);
@@ -148,28 +155,26 @@ export function ModifyPanel(props: Props) {
         <>
           <h3>{move.planned}</h3>
           <ul class="planned">
-            {changes.map((change, at) => (
+            {grouped(changes).map((group, at) => (
               <li key={at}>
-                <span>{describe(change)}</span>
-                <button type="button" class="quiet" onClick={() => onDraft({ ...draft, changes: changes.toSpliced(at, 1) })}>
+                <span>
+                  {describe(group[0]!)} {group.length > 1 && <span class="hint">{move.allTokens(group.length)}</span>}
+                </span>
+                <button type="button" class="quiet" onClick={() => onDraft({ ...draft, changes: changes.filter((it) => !group.includes(it)) })}>
                   {move.undo}
                 </button>
               </li>
             ))}
-            {!endsInstance &&
-              [...new Set(emptied.map(({ elementId }) => elementId))].map((id) => (
-                <li key={id} class="hint">
-                  {move.emptied(name(id))}
-                </li>
-              ))}
           </ul>
         </>
       )}
-      {endsInstance && (
+      <Trouble problem={problem} />
+      {plan?.rejection && (
         <p class="trouble" role="alert">
-          {move.terminates}
+          {plan.rejection.detail}
         </p>
       )}
+      {plan && <Warnings warnings={plan.warnings} name={name} />}
       {activates && (
         <details>
           <summary>{move.setVariables}</summary>

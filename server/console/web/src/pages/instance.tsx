@@ -210,7 +210,7 @@ function StartAlike({ instance, records, onClose }: { instance: InstanceItem; re
 
 function Head({ found, records, model, onModify }: { found: Found; records: LogRecord[]; model: Model; onModify?: () => void }) {
   const [isStarting, setStarting] = useState(false);
-  const { instance, callers, steps } = found;
+  const { instance, callers } = found;
   const { processDefinitionId: id, processDefinitionVersion: version } = instance;
   return (
     <header class="head">
@@ -259,7 +259,7 @@ function Head({ found, records, model, onModify }: { found: Found; records: LogR
             </button>
           </May>
         )}
-        {!instance.endDate && <Changes instance={instance} steps={steps} model={model} />}
+        {!instance.endDate && <Changes instance={instance} model={model} />}
         <May do="process:start">
           <button type="button" onClick={() => setStarting(true)}>
             {text.instance.alike}
@@ -310,7 +310,6 @@ function Page({ found, xml }: { found: Found; xml: string }) {
               instance={key}
               model={model}
               tokens={tokensOf(state, key)}
-              hasAllTokens={!state.incomplete.includes("elements")}
               draft={draft}
               onDraft={setDraft}
             />

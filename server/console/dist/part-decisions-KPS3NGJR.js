@@ -1,1 +1,0 @@
-import{a,b}from"./part-chunk-QITXCZZZ.js";import"./part-chunk-4XRXLN5N.js";import"./part-chunk-BBBYDC6L.js";import"./part-chunk-6UZMPO35.js";import"./part-chunk-KHBZSUHE.js";import"./part-chunk-MYFSNEKS.js";import"./part-chunk-DT3JYHAK.js";export{b as Decisions,a as Evaluations};
