@@ -4,7 +4,9 @@ use serde_json::{Value, json};
 use tidemill_record::value::{MigrationRequestValue, PlanValue, Value as _};
 use tidemill_record::{ProcessInstanceMigrationIntent as Migration, ValueType};
 
-use crate::common::bpmn::{boundary, compensated_by, flow, gateway, throw, undo};
+use crate::common::bpmn::{
+    boundary, compensated_by, flow, gateway, multi_instance_of, task_with, throw, undo,
+};
 use crate::common::cold_file::ColdFile;
 use crate::common::commands::rejection;
 use crate::common::harness::Harness;
@@ -265,4 +267,20 @@ fn tokens_that_leave_a_loop_merge_although_only_the_first_move_has_variables() {
     test.harness.command("PROCESS_INSTANCE_MODIFICATION", "MODIFY", test.instance, &value);
     assert_eq!(test.harness.complete_jobs("pay"), 1);
     test.check_completed();
+}
+
+#[test]
+fn a_sequential_loop_is_reported_only_if_its_remaining_items_are_lost() {
+    let each = task_with("work", "", "", &multi_instance_of(r#"inputCollection="=[1,2,3]""#, true, ""));
+    for (target, expected, jobs) in [("", &[][..], 1), ("pay", &["SCOPE_TERMINATED work"], 0)] {
+        let mut test = instance_of(&[each.clone(), task("pay", ""), path("start work pay end")]);
+        let (key, item) = (test.instance, test.harness.instance_of("work"));
+        let value = json!({"processInstanceKey": key,
+            "moveInstructions": [{"sourceElementInstanceKey": item, "targetElementId": target}]});
+        let send =
+            |it: &mut Harness, intent| it.command("PROCESS_INSTANCE_MODIFICATION", intent, key, &value);
+        assert_eq!(warnings(&dry_run(&mut test.harness, |it| send(it, "DRY_RUN"))), expected);
+        send(&mut test.harness, "MODIFY");
+        assert_eq!(test.harness.activate("work", 9).len(), jobs);
+    }
 }
