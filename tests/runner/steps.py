@@ -279,7 +279,14 @@ def simulations() -> Iterator[Step]:
     yield Step("seeds/raft", ALL, raft, ["build-tests"], environment={"SEEDS": "5000"})
     engine = ["nice", *module("cargo", "run", "engine", "--test", "engine", "properties::")]
     yield Step("seeds/engine", ALL, engine, ["build-tests"], environment={"SEEDS": "25"})
-    for name, tests, last, count in (("processes", "random_processes::", 20_000, 4), ("growth", "growth::messages", 500, 2)):
+    for name, tests, last, count in (
+        ("processes", "random_processes::agreement", 20_000, 4),
+        ("suspensions", "equivalence::suspension", 4_000, 2),
+        ("migrations", "equivalence::migration", 4_000, 2),
+        ("incidents", "equivalence::incidents", 4_000, 2),
+        ("spilling", "equivalence::spilling", 4_000, 2),
+        ("growth", "growth::messages", 500, 2),
+    ):
         command = ["nice", *module("cargo", "run", "engine", "--test", "engine", tests)]
         for part, first, end in seed_ranges(range(1, last + 1), count):
             environment = {"FIRST_SEED": str(first), "SEEDS": str(end - 1)}

@@ -21,10 +21,19 @@ pub struct Cluster {
 impl Cluster {
     /// Creates the partitions of a topic. With seed 1 it is the first topic. The partition ids increase with the seed.
     pub fn new(partition_count: u32, seed: u64) -> Self {
+        Self::configured(partition_count, seed, |config| config)
+    }
+
+    /// Like [`Cluster::new`], with a change to the configuration of each partition.
+    pub fn configured(
+        partition_count: u32,
+        seed: u64,
+        change: impl Fn(EngineConfig) -> EngineConfig,
+    ) -> Self {
         let first_partition = 1 + 3 * (seed as u32 - 1);
         let partitions = (0..partition_count).map(|index| {
             let config = EngineConfig::in_topic(first_partition + index, first_partition, partition_count);
-            Harness::with(config)
+            Harness::with(change(config))
         });
         Self {
             partitions: partitions.collect(),
@@ -73,6 +82,17 @@ impl Cluster {
             }
         }
         panic!("partitions never stop talking");
+    }
+
+    /// Delivers the oldest command of the first partition that has sent any, without processing its leftover commands.
+    /// Returns false if there is none.
+    pub fn deliver_next(&mut self) -> bool {
+        let Some(sender) = self.partitions.iter_mut().find(|partition| !partition.sent.is_empty()) else {
+            return false;
+        };
+        let (partition_id, record) = sender.sent.remove(0);
+        self.partitions[(partition_id as u32 - self.first_partition) as usize].receive(&record);
+        true
     }
 
     /// Delivers half of the recorded commands again in random order.

@@ -64,6 +64,8 @@ pub struct Harness {
     pub log: Vec<Entry>,
     /// All records in the format of exporters.
     pub records: Vec<Value>,
+    /// Whether `records` is filled. Long random tests read the log instead, which is much faster.
+    pub keeps_records: bool,
     /// The keys of the records by value type and intent.
     keys: HashMap<(String, String), Vec<i64>>,
     pub answers: Vec<Answer>,
@@ -108,6 +110,7 @@ impl Harness {
             now_ms: START_MS,
             log: Vec::new(),
             records: Vec::new(),
+            keeps_records: true,
             keys: HashMap::new(),
             answers: Vec::new(),
             redirects: Vec::new(),
@@ -276,6 +279,9 @@ impl Harness {
             assert_eq!(record.header.position, position, "positions are contiguous");
             assert_eq!(record.header.timestamp, processed.timestamp);
             position += 1;
+            if !self.keeps_records {
+                continue;
+            }
             let mut line = String::new();
             print_record(self.config.partition_id, &record, &mut line)
                 .expect("a value that the engine wrote");
@@ -382,8 +388,8 @@ impl Harness {
         let undone = self.log.split_off(keep);
         self.entry_index = self.log.last().map_or(0, |entry| entry.index);
         self.engine.undo_after(self.entry_index);
-        let count = self.log.iter().map(|entry| records(&entry.bytes).count()).sum();
-        for record in self.records.split_off(count) {
+        let count: usize = undone.iter().map(|entry| records(&entry.bytes).count()).sum();
+        for record in self.records.split_off(self.records.len().saturating_sub(count)) {
             self.keys.get_mut(&kind_of(&record)).and_then(Vec::pop).expect("each record's key was noted");
         }
         undone

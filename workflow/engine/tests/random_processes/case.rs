@@ -192,19 +192,29 @@ pub struct Case {
     /// Selects the element of a runtime instruction.
     pub stop_after: Option<u64>,
     pub commands_in_batch: usize,
+    pub partition_count: u32,
     pub steps: Vec<Step>,
 }
 
 impl Case {
     /// The cases that differ from this one by a single simplification.
     pub fn simplifications(&self) -> Vec<Self> {
-        let mut all: Vec<Self> =
-            without_one(&self.steps).map(|steps| Self { steps, ..self.clone() }).collect();
+        let mut all = Vec::new();
+        // Whole ranges of steps come first, because most steps are irrelevant.
+        for length in [64, 16, 4] {
+            let rests = (0..self.steps.len())
+                .step_by(length)
+                .rev()
+                .map(|at| [&self.steps[..at], self.steps.get(at + length..).unwrap_or_default()].concat());
+            all.extend(rests.map(|steps| Self { steps, ..self.clone() }));
+        }
         all.extend(
             self.process.simplifications().into_iter().map(|process| Self { process, ..self.clone() }),
         );
+        all.extend(without_one(&self.steps).map(|steps| Self { steps, ..self.clone() }));
         all.extend(self.stop_after.map(|_| Self { stop_after: None, ..self.clone() }));
         all.extend((self.commands_in_batch < 100).then(|| Self { commands_in_batch: 100, ..self.clone() }));
+        all.extend((self.partition_count > 1).then(|| Self { partition_count: 1, ..self.clone() }));
         all
     }
 
@@ -265,13 +275,14 @@ impl Items {
 
 impl Path {
     pub fn simplifications(&self) -> Vec<Self> {
-        let mut lists = simpler_lists(&self.blocks, 0, Block::simplifications);
+        let mut lists: Vec<Vec<Block>> = without_one(&self.blocks).collect();
         for (at, block) in self.blocks.iter().enumerate() {
             let inner = block.paths.iter().chain(block.events.iter().map(|event| &event.path));
             lists.extend(
                 inner.map(|path| [&self.blocks[..at], &path.blocks, &self.blocks[at + 1..]].concat()),
             );
         }
+        lists.extend(simpler_lists(&self.blocks, usize::MAX, Block::simplifications));
         let mut all: Vec<Self> = lists.into_iter().map(|blocks| Self { blocks, ..self.clone() }).collect();
         let handlers = simpler_lists(&self.handlers, 0, Event::simplifications);
         all.extend(handlers.into_iter().map(|handlers| Self { handlers, ..self.clone() }));

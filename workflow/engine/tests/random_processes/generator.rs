@@ -27,6 +27,8 @@ pub struct Profile {
     pub execution_listeners: bool,
     /// Timers of several durations, cycles, shared message names, and the steps of the equivalence tests.
     pub timing: bool,
+    /// Many events that compete with each other, and frequent disturbances.
+    pub races: bool,
 }
 
 impl Profile {
@@ -41,6 +43,7 @@ impl Profile {
         data: false,
         execution_listeners: false,
         timing: false,
+        races: false,
     };
     /// What Operaton also executes.
     pub const OPERATON: Self = Self {
@@ -59,6 +62,13 @@ impl Profile {
         execution_listeners: true,
         timing: true,
         ..Self::OPERATON
+    };
+    pub const RACES: Self = Self {
+        races: true,
+        extensions: false,
+        compensation: false,
+        execution_listeners: false,
+        ..Self::EVERYTHING
     };
 }
 
@@ -124,7 +134,7 @@ impl Generator {
                 Trigger::Timer { hours: 1 + self.random.below(3), repetitions: 1 + self.random.below(3) }
             }
             0 => Trigger::Timer { hours: 1, repetitions: 1 },
-            1 => Trigger::Signal,
+            1 if !self.profile.races => Trigger::Signal,
             3 | 4 => Trigger::Condition(variable, value),
             _ => {
                 Trigger::Message((has_timing && self.one_in(2)).then(|| self.random.below(SHARED_NAME_COUNT)))
@@ -225,6 +235,9 @@ impl Generator {
 
     fn shape(&mut self, may_nest: bool) -> Shape {
         let Profile { waiting, extensions, throws, loops, data, .. } = self.profile;
+        if self.profile.races && may_nest && self.one_in(5) {
+            return Shape::EventGateway;
+        }
         if throws && self.one_in(10) {
             return match self.throw() {
                 throw @ Throw::Error(_) => Shape::Exit(throw),
@@ -297,7 +310,9 @@ impl Generator {
             _ => return block,
         };
         block.items = self.one_in(5).then(|| self.items());
-        if may_nest && self.one_in(2) {
+        if may_nest && self.profile.races {
+            block.events = self.events(depth, (1, 3), catches, false);
+        } else if may_nest && self.one_in(2) {
             block.events = self.events(depth, (1, 2), catches, false);
         }
         let thrown: Vec<Trigger> = block.paths.iter().flat_map(thrown_in).collect();
@@ -331,10 +346,10 @@ impl Generator {
     /// A step that can also happen to a suspended instance.
     fn outside_event(&mut self) -> Step {
         let (pick, (variable, value)) = (self.random.below(60), self.variable_and_value(VALUE_END));
-        match self.random.below(10) {
-            0..4 => Step::Publish {
+        match self.random.below(12) {
+            0..4 | 10 | 11 => Step::Publish {
                 pick,
-                is_buffered: !self.one_in(5),
+                is_buffered: !self.one_in(8),
                 change: self.one_in(2).then_some((variable, value)),
             },
             4..7 => Step::Wait { hours: 1 + self.random.below(3) },
@@ -345,7 +360,7 @@ impl Generator {
 
     fn timed_steps(&mut self) -> Vec<Step> {
         let (pick, (variable, value)) = (self.random.below(60), self.variable_and_value(VALUE_END));
-        vec![match self.random.below(40) {
+        vec![match self.random.below(if self.profile.races { 70 } else { 40 }) {
             0..18 => Step::CompleteJob {
                 pick,
                 choice: self.random.below(12),
@@ -354,13 +369,15 @@ impl Generator {
             18..21 => Step::CompleteTask { pick },
             21 => Step::ThrowError { pick },
             22 => Step::ActivateAdHoc { pick },
-            23 => Step::Break { pick },
-            24..27 => Step::Resolve { pick },
+            23..26 => Step::Break { pick },
+            26 => Step::Resolve { pick },
             27 if self.one_in(8) => Step::Cancel,
             27..34 => self.outside_event(),
             _ => {
                 let delay = if self.one_in(3) { 1 + self.random.below(8) } else { 0 };
-                let events = self.several(0, 4, Self::outside_event);
+                let mut events =
+                    self.several(0, 2, |this| Step::SetVariable(variable, this.random.below(VALUE_END)));
+                events.extend(self.several(0, 4, Self::outside_event));
                 return [&[Step::Disturb { pick, delay }], &events[..]].concat();
             }
         }]
@@ -368,7 +385,7 @@ impl Generator {
 
     fn steps(&mut self) -> Vec<Step> {
         let mut steps = Vec::new();
-        while self.profile.timing && steps.len() < 50 {
+        while self.profile.timing && steps.len() < 80 {
             steps.extend(self.timed_steps());
         }
         while steps.len() < 30 {
@@ -390,6 +407,7 @@ impl Case {
             process: generator.scope(0),
             stop_after: generator.one_in(8).then(|| generator.random.below(60)),
             commands_in_batch: [1, 3, 100, 100][generator.random.below(4) as usize],
+            partition_count: if profile.timing && generator.one_in(2) { 3 } else { 1 },
         }
     }
 }

@@ -1,5 +1,7 @@
 //! The flow graph of a test case.
 
+use std::fmt;
+
 use super::case::{Block, Event, Hooks, Items, Listeners, Path, Shape, Split, Throw, Trigger};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -64,6 +66,34 @@ pub struct Node {
 /// The root process is the first node.
 #[derive(Debug, Default)]
 pub struct Graph(pub Vec<Node>);
+
+/// One line for each node.
+impl fmt::Display for Graph {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (at, node) in self.0.iter().enumerate() {
+            let lists = [("to", &node.next), ("with boundary events", &node.boundary_events)];
+            let details = [
+                node.scope.map(|scope| format!("in n{scope}")),
+                node.trigger.map(|trigger| format!("{trigger:?}")),
+                (!node.interrupts).then(|| "non-interrupting".to_owned()),
+                node.items.map(|items| format!("{items:?}")),
+                node.compensation_handler.map(|handler| format!("compensated by n{handler}")),
+                (node.hooks != Hooks::default()).then(|| format!("{:?}", node.hooks)),
+            ];
+            let lists = lists
+                .into_iter()
+                .filter(|(_, list)| !list.is_empty())
+                .map(|(name, list)| format!("{name} {list:?}"));
+            writeln!(
+                out,
+                "n{at} {:?} {}",
+                node.kind,
+                details.into_iter().flatten().chain(lists).collect::<Vec<_>>().join(" ")
+            )?;
+        }
+        Ok(())
+    }
+}
 
 impl Graph {
     pub fn new(process: &Path) -> Self {

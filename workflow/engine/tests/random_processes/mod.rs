@@ -1,325 +1,99 @@
-//! Random processes, driven by random steps and compared with an independent model after each of them.
-//!
-//! The active elements, their jobs, user tasks, incidents and subscriptions, the variables, and the number of completions of
-//! each element must be an outcome that the model allows. A failure is reduced to a minimal process and list of steps.
+//! Random processes, driven by random steps. A failure is reduced to a minimal process and list of steps.
 //!
 //! `SEEDS` is the last seed, and `FIRST_SEED` the first.
 
 #![allow(clippy::print_stdout, reason = "a long run reports what it has covered")]
 
+mod agreement;
+mod cancellation;
 mod case;
+mod equivalence;
 mod generator;
 mod graph;
 mod model;
 mod observer;
 mod xml;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use serde_json::{Value, json};
-use tidemill_engine::table::SnapshotStep;
-use tidemill_engine::{Engine, EngineConfig, StateLoader};
 
-use crate::common::harness::{Harness, config};
-use case::{Case, Step, VARIABLES};
+use crate::common::harness::Harness;
+use case::{Case, VARIABLES};
 use generator::Profile;
-use graph::{Graph, Kind};
-use model::{Decision, Model, Request, denies};
-use observer::{Observer, Work, node_of};
-use xml::{Xml, message_of};
-
-/// The number of orders of concurrent tokens that are searched for the engine's outcome.
-const SCHEDULE_COUNT: u64 = 2_000;
-/// A step with more outcomes than this may have others that the search has missed. It ends the comparison of its case.
-const OUTCOME_COUNT_MAX: usize = 24;
-
-struct Run<'g> {
-    graph: &'g Graph,
-    harness: Harness,
-    observer: Observer,
-    instance: i64,
-    is_suspended: bool,
-    /// The states of the model that agree with everything that the engine has shown.
-    models: Vec<Model<'g>>,
-}
+use graph::Graph;
+use model::{Decision, denies};
+use observer::Observer;
 
 fn pick_from<T: Clone>(items: &[T], pick: u64) -> Option<T> {
     items.get(pick as usize % items.len().max(1)).cloned()
 }
 
-impl Run<'_> {
-    fn pick_work(&self, pick: u64, is_wanted: impl Fn(&Work) -> bool) -> Option<(i64, usize, Work)> {
-        let all: Vec<_> = self.observer.work.iter().filter(|(_, work)| is_wanted(work)).collect();
-        let (key, work) = pick_from(&all, pick)?;
-        Some((*key, node_of(&self.observer.elements[&work.owner].id)?, work.clone()))
-    }
+/// The instructions that start the first inner flows of an ad-hoc sub-process.
+fn first_elements(graph: &Graph, ad_hoc: usize, count: usize) -> Value {
+    graph.0[ad_hoc].starts.iter().take(count).map(|start| json!({"elementId": format!("n{start}")})).collect()
+}
 
-    fn first_elements(&self, ad_hoc: usize, count: usize) -> Value {
-        self.graph.0[ad_hoc]
-            .starts
-            .iter()
-            .take(count)
-            .map(|start| json!({"elementId": format!("n{start}")}))
-            .collect()
-    }
-
-    fn complete_job(&mut self, pick: u64, choice: u64, change: Option<(usize, u64)>) -> Option<Request> {
-        let (key, node, work) = self.pick_work(pick, |work| work.value_type == "JOB")?;
-        let Decision { start_count, is_fulfilled, cancels } = Decision::new(choice);
-        let value = match (work.label.as_str(), change) {
-            ("work" | "polled", Some((variable, value))) => {
-                json!({"variables": {VARIABLES[variable]: value}})
-            }
-            ("completing", _) => json!({"result": {"type": "USER_TASK", "denied": denies(choice)}}),
-            ("agent", _) => {
-                json!({"result": {"type": "AD_HOC_SUB_PROCESS", "isCancelRemainingInstances": cancels,
-                "activateElements": self.first_elements(node, start_count), "isCompletionConditionFulfilled": is_fulfilled}})
-            }
-            _ => json!({}),
-        };
-        self.harness.command("JOB", "COMPLETE", key, &value);
-        Some(Request::CompleteJob { node, job: work.label, choice, change })
-    }
-
-    fn send_event(&mut self, pick: u64) -> Option<Request> {
-        let is_event =
-            |work: &Work| work.label.starts_with('@') && work.value_type != "CONDITIONAL_SUBSCRIPTION";
-        let (key, _, work) = self.pick_work(pick, is_event)?;
-        match work.value_type.as_str() {
-            "TIMER" => self.harness.command("TIMER", "TRIGGER", key, &json!({})),
-            "SIGNAL_SUBSCRIPTION" => {
-                self.harness.command("SIGNAL", "BROADCAST", -1, &json!({"signalName": work.label[1..]}))
-            }
-            _ => {
-                let (name, key) = message_of(self.graph, node_of(&work.label)?)?;
-                self.harness.publish(&name, &key, 0, json!({}))
-            }
-        };
-        node_of(&work.label).map(Request::SendEvent)
-    }
-
-    /// Sends a step to the engine. Returns `None` if there is nothing to which it applies.
-    fn send(&mut self, step: Step) -> Option<Request> {
-        Some(match step {
-            Step::Restart { .. } => return None,
-            Step::Publish { .. }
-            | Step::Wait { .. }
-            | Step::Break { .. }
-            | Step::Resolve { .. }
-            | Step::Disturb { .. } => {
-                unreachable!("the model's profile has no such steps")
-            }
-            Step::CompleteJob { pick, choice, change } => return self.complete_job(pick, choice, change),
-            Step::CompleteTask { pick } => {
-                let is_idle = |owner| {
-                    !self.observer.work.values().any(|work| work.owner == owner && work.value_type == "JOB")
-                };
-                let (key, node, _) =
-                    self.pick_work(pick, |work| work.label == "task" && is_idle(work.owner))?;
-                self.harness.command("USER_TASK", "COMPLETE", key, &json!({}));
-                Request::CompleteTask(node)
-            }
-            Step::SetVariable(variable, value) => {
-                self.harness.set_variables(self.instance, json!({VARIABLES[variable]: value}), false);
-                Request::SetVariable(variable, value)
-            }
-            Step::Cancel => {
-                self.is_suspended = false;
-                self.harness.cancel(self.instance);
-                Request::Cancel
-            }
-            Step::SuspendOrResume => {
-                self.is_suspended = !self.is_suspended;
-                let (intent, request) = if self.is_suspended {
-                    ("SUSPEND", Request::Suspend)
-                } else {
-                    ("RESUME", Request::Resume)
-                };
-                self.harness.command("PROCESS_INSTANCE", intent, self.instance, &json!({}));
-                request
-            }
-            // The model does not describe the remaining steps for a suspended instance.
-            _ if self.is_suspended => return None,
-            Step::SendEvent { pick } => return self.send_event(pick),
-            Step::ThrowError { pick } => {
-                let (key, node, _) = self.pick_work(pick, |work| work.label == "work")?;
-                self.harness.throw(key, "error0");
-                Request::ThrowError(node)
-            }
-            Step::ActivateAdHoc { pick } => {
-                let all: Vec<_> = self
-                    .observer
-                    .elements
-                    .iter()
-                    .filter(|(_, it)| it.element_type == "AD_HOC_SUB_PROCESS")
-                    .collect();
-                let (key, element) = pick_from(&all, pick)?;
-                let node = node_of(&element.id)?;
-                let value = json!({"activateElements": self.first_elements(node, 1)});
-                self.harness.command("AD_HOC_SUB_PROCESS_INSTRUCTION", "ACTIVATE", *key, &value);
-                Request::ActivateAdHoc(node)
-            }
-            Step::Poll => {
-                self.harness.activate("work", 1);
-                Request::Poll
-            }
-        })
-    }
-
-    /// Replaces the engine by one that has loaded a snapshot or replayed the log.
-    fn restart(&mut self, from_snapshot: bool) -> Result<(), String> {
-        let harness = &mut self.harness;
-        let engine = if from_snapshot {
-            let (mut engine, mut loader) = (Engine::new(harness.config.clone()), StateLoader::default());
-            harness.engine.begin_snapshot(harness.entry_index);
-            let mut progress = SnapshotStep::More;
-            while matches!(progress, SnapshotStep::More) {
-                let mut slice = Vec::new();
-                progress = harness.engine.snapshot_slice(1 << 20, &mut slice);
-                loader.take(&slice).expect("a valid slice");
-            }
-            engine.adopt(loader.finish().expect("a complete snapshot"), harness.entry_index);
-            engine
-        } else {
-            harness.replayed()
-        };
-        if engine.digest() != harness.engine.digest() {
-            return Err("the restarted engine has another state".to_owned());
+/// The value of the command that completes a job of a node.
+fn job_completion(
+    graph: &Graph,
+    node: usize,
+    job_type: &str,
+    choice: u64,
+    change: Option<(usize, u64)>,
+) -> Value {
+    let Decision { start_count, is_fulfilled, cancels } = Decision::new(choice);
+    match (job_type, change) {
+        ("completing", _) => json!({"result": {"type": "USER_TASK", "denied": denies(choice)}}),
+        ("agent", _) => {
+            json!({"result": {"type": "AD_HOC_SUB_PROCESS", "isCancelRemainingInstances": cancels,
+                "activateElements": first_elements(graph, node, start_count), "isCompletionConditionFulfilled": is_fulfilled}})
         }
-        harness.engine = engine;
-        Ok(())
-    }
-
-    /// Keeps the states of the model that can lead to what the engine shows. Returns false if the search is inconclusive.
-    fn compare(&mut self) -> Result<bool, String> {
-        self.observer.update(&self.harness)?;
-        let actual = (self.observer.tree(&self.harness), self.observer.completed.clone());
-        let (mut matching, mut others) = (BTreeMap::new(), BTreeSet::new());
-        for schedule in 0..SCHEDULE_COUNT {
-            for mut model in self.models.iter().cloned() {
-                model.run(schedule);
-                let outcome = (model.tree(false), model.completed.clone());
-                if outcome == actual {
-                    matching.insert(model.tree(true), model);
-                } else {
-                    others.insert(outcome);
-                }
-            }
-            if !matching.is_empty() {
-                self.models = matching.into_values().collect();
-                return Ok(true);
-            }
-        }
-        if others.len() > OUTCOME_COUNT_MAX {
-            return Ok(false);
-        }
-        let allowed: String = others.iter().map(|outcome| format!("\nmodel:  {outcome:?}")).collect();
-        Err(format!("the open work or the completions differ\nengine: {actual:?}{allowed}"))
-    }
-
-    /// Cancels the instance, and checks that nothing remains of it.
-    fn finish(&mut self) -> Result<(), String> {
-        self.harness.cancel(self.instance);
-        self.harness.complete_jobs("canceling");
-        self.harness.wait(1_000);
-        self.observer.update(&self.harness)?;
-        let is_left = |(table, count): &(&str, usize)| {
-            *count > 0
-                && !["processes", "latest_processes", "process_versions", "processes_of_deployment"]
-                    .contains(table)
-        };
-        let left: Vec<_> = self.harness.row_counts().into_iter().filter(is_left).collect();
-        if left.is_empty() { Ok(()) } else { Err(format!("rows remain after the cancellation: {left:?}")) }
+        ("creating" | "canceling", _) | (_, None) => json!({}),
+        (_, Some((variable, value))) => json!({"variables": {VARIABLES[variable]: value}}),
     }
 }
 
-/// Runs a case. Returns the number of steps that were compared, and whether the comparison lasted to the end.
-fn check(case: &Case) -> Result<(usize, bool), String> {
-    let graph = Graph::new(&case.process);
-    let mut harness =
-        Harness::with(EngineConfig { max_commands_in_batch: case.commands_in_batch, ..config() });
-    harness.deploy_bytes(&Xml::plain(&graph).resources());
-    let reason = &harness.answers.last().expect("a response").reason;
-    if !reason.is_empty() {
-        return Err(format!("the deployment was rejected: {reason}"));
-    }
-    let is_activity = |at: &usize| {
-        let kind = graph.0[*at].kind;
-        graph.process_of(*at) == 0
-            && matches!(kind, Kind::Service { .. } | Kind::User(_) | Kind::SubProcess | Kind::Call { .. })
-    };
-    let activities: Vec<usize> = (0..graph.0.len()).filter(is_activity).collect();
-    let stop_after = case.stop_after.and_then(|pick| pick_from(&activities, pick));
-    let instructions: Vec<Value> =
-        stop_after.iter().map(|at| json!({"afterElementId": format!("n{at}")})).collect();
-    let creation =
-        json!({"bpmnProcessId": "n0", "variables": {"x": 0, "y": 0}, "runtimeInstructions": instructions});
-    harness.command("PROCESS_INSTANCE_CREATION", "CREATE", -1, &creation);
-    let (instance, models) = (harness.instance_of("n0"), vec![Model::new(&graph, stop_after)]);
-    let mut run =
-        Run { graph: &graph, harness, observer: Observer::default(), instance, is_suspended: false, models };
-    let (mut count, mut is_conclusive) = (0, run.compare()?);
-    for step in &case.steps {
-        if !is_conclusive || run.observer.elements.is_empty() {
-            break;
-        }
-        if let Step::Restart { from_snapshot } = step {
-            run.restart(*from_snapshot)?;
-        }
-        let Some(request) = run.send(*step) else { continue };
-        run.models = run.models.iter().flat_map(|model| model.receive(&request)).collect();
-        is_conclusive = run.compare().map_err(|problem| format!("{problem}\nafter {request:?}"))?;
-        count += 1;
-    }
-    run.finish()?;
-    Ok((count, is_conclusive))
+/// Checks what holds for every idle partition, whichever steps have led to it.
+fn check_invariants(harness: &mut Harness, observer: &Observer) -> Result<(), String> {
+    cancellation::check(harness, observer)
 }
 
-/// Simplifies a failing case until no simplification fails, and describes the result.
-fn shrink(case: Case, problem: String) -> String {
-    let (case, problem) = case.shrink(problem, |case| check(case).err());
-    let resources = Xml::plain(&Graph::new(&case.process)).resources();
-    let files: Vec<_> = resources.iter().map(|(_, bytes)| String::from_utf8_lossy(bytes)).collect();
-    format!("{problem}\n{case:?}\n{}", files.join("\n"))
-}
-
-#[test]
-fn the_engine_agrees_with_the_model() {
+/// Checks the cases of the selected seeds, and adds up the numbers that they return. Reports a minimal case for each failure.
+fn check_seeds<const N: usize>(
+    profiles: &[Profile],
+    regressions: &[u64],
+    default_count: u64,
+    check: impl Fn(&Case) -> Result<[usize; N], String>,
+) -> [usize; N] {
     let number = |name: &str, default: u64| {
         std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
     };
-    let regressions = [325, 900, 8222, 8777];
-    let seeds = regressions.into_iter().chain(number("FIRST_SEED", 1)..=number("SEEDS", 100));
-    let (mut case_count, mut step_count, mut inconclusive_count) = (0, 0, 0);
-    let mut failed_seeds = Vec::new();
-    for seed in seeds {
-        let case = Case::generate(seed, Profile::MODEL);
-        let (count, is_conclusive) = check(&case).unwrap_or_else(|problem| {
-            println!("seed {seed}: {}", shrink(case, problem));
-            failed_seeds.push(seed);
-            assert!(failed_seeds.len() < 10, "the seeds {failed_seeds:?} failed");
-            (0, true)
-        });
-        (case_count, step_count) = (case_count + 1, step_count + count);
-        inconclusive_count += usize::from(!is_conclusive);
+    let check = |case: &Case| {
+        catch_unwind(AssertUnwindSafe(|| check(case)))
+            .unwrap_or_else(|_| Err("an assertion failed".to_owned()))
+    };
+    let (mut sums, mut failed_seeds) = ([0; N], Vec::new());
+    for seed in regressions.iter().copied().chain(number("FIRST_SEED", 1)..=number("SEEDS", default_count)) {
+        let profile = profiles[(seed / 12) as usize % profiles.len()];
+        let case = Case::generate(seed, profile);
+        match check(&case) {
+            Ok(counts) => sums.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count),
+            Err(problem) => {
+                let (case, problem) = case.shrink(problem, |case| check(case).err());
+                let Case { commands_in_batch, partition_count, stop_after, steps, .. } = &case;
+                println!("seed {seed}: {problem}\n{steps:?}\n{}", Graph::new(&case.process));
+                println!(
+                    "{partition_count} partitions, {commands_in_batch} commands in a batch, stop after {stop_after:?}\n"
+                );
+                failed_seeds.push(seed);
+                assert!(
+                    failed_seeds.len() < number("FAILURES", 10) as usize,
+                    "the seeds {failed_seeds:?} failed"
+                );
+            }
+        }
     }
-    println!("{case_count} processes, {step_count} compared steps, {inconclusive_count} inconclusive");
     assert!(failed_seeds.is_empty(), "the seeds {failed_seeds:?} failed");
-    assert!(inconclusive_count <= 1 + case_count / 100, "too many comparisons were inconclusive");
-}
-
-#[test]
-fn the_processes_of_all_profiles_are_valid() {
-    for (seed, profile) in (1..=50).flat_map(|seed| [(seed, Profile::OPERATON), (seed, Profile::EVERYTHING)])
-    {
-        let graph = Graph::new(&Case::generate(seed, profile).process);
-        let mut harness = Harness::new();
-        harness.deploy_bytes(&Xml::plain(&graph).resources());
-        harness.deploy_bytes(&Xml::breakable(&graph).renamed().resources());
-        assert!(
-            harness.answers.iter().all(|answer| answer.reason.is_empty()),
-            "seed {seed}: {:?}",
-            harness.answers.iter().map(|it| &it.reason).collect::<Vec<_>>()
-        );
-    }
+    sums
 }

@@ -19,7 +19,7 @@ enum Slot {
 }
 
 /// The number of the expression in slot `s` of node `n` is `n * SLOT_COUNT + s`.
-pub const SLOT_COUNT: usize = 12;
+const SLOT_COUNT: usize = 12;
 
 #[derive(Clone, Copy)]
 pub struct Xml<'g> {
@@ -107,6 +107,13 @@ impl<'g> Xml<'g> {
             process_beside(&self.process_id(process), &parts, &(declarations + &codes))
         };
         self.nodes(|_, node| node.kind == Kind::Process).map(resource).collect()
+    }
+
+    /// The numbers of all expressions that can be broken.
+    pub fn expressions(self) -> Vec<usize> {
+        let files: String =
+            self.resources().iter().map(|(_, bytes)| String::from_utf8_lossy(bytes)).collect();
+        files.match_indices("broken #").filter_map(|(at, _)| broken_expression(&files[at..])).collect()
     }
 
     fn expression(self, at: usize, slot: Slot, text: &str) -> String {
@@ -267,9 +274,12 @@ impl<'g> Xml<'g> {
     fn listeners(self, at: usize) -> String {
         let Hooks { start, end, cancel, .. } = self.hooks(at);
         let mut all = String::new();
-        for (first, event, count) in [(0, "start", start), (2, "end", end), (4, "cancel", cancel)] {
+        for (slot, event, count) in [(0, "start", start), (2, "end", end), (4, "cancel", cancel)] {
             for number in 0..count as usize {
-                let job_type = self.text(at, Slot::Numbered(first + number), &format!("{event}{number}"));
+                // As in Camunda, a failed type repeats all listeners of the event, so only the first one can fail.
+                let job_type = format!("{event}{number}");
+                let job_type =
+                    if number == 0 { self.text(at, Slot::Numbered(slot), &job_type) } else { job_type };
                 all += &format!("<zeebe:executionListener eventType='{event}' type='{job_type}'/>");
             }
         }

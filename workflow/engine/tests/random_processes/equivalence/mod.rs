@@ -1,0 +1,173 @@
+//! Each test runs a random process twice with the same actions, and disturbs one of the runs in a way that must not matter.
+//! After each action, both must have executed the same elements, created the same jobs with the same variables, set the same
+//! variables, and wait for the same things. No expected values are needed.
+
+mod incidents;
+mod migration;
+mod run;
+mod script;
+mod spilling;
+mod suspension;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::case::{Case, Step};
+use super::check_seeds;
+use super::generator::Profile;
+use super::graph::Graph;
+use crate::common::harness::Harness;
+use run::{Action, Checked, Run};
+
+/// A kind of disturbance, and its state in one case.
+trait Disturbance: Default {
+    /// The two runs, with their definitions.
+    fn prepare<'g>(&mut self, graph: &'g Graph, case: &Case) -> Result<Runs<'g>, String>;
+
+    /// Handles a [`Step::Disturb`].
+    fn disturb(&mut self, runs: &mut Runs<'_>, pick: u64, delay: u64) -> Checked;
+
+    /// Performs an action in both runs and compares them.
+    fn perform(&mut self, runs: &mut Runs<'_>, action: &Action) -> Checked;
+
+    /// Ends a disturbance that still lasts.
+    fn finish(&mut self, _runs: &mut Runs<'_>) -> Checked {
+        Ok(())
+    }
+}
+
+struct Runs<'g> {
+    undisturbed: Run<'g>,
+    disturbed: Run<'g>,
+    /// Whether the runs may rightly differ from now on.
+    is_over: bool,
+    comparison_count: usize,
+    disturbance_count: usize,
+    /// What has been done, for the report of a failure.
+    history: Vec<String>,
+}
+
+impl<'g> Runs<'g> {
+    fn new(graph: &'g Graph, partition_count: u32, commands_in_batch: [usize; 2]) -> Result<Self, String> {
+        let [undisturbed, disturbed] = commands_in_batch.map(|count| Run::new(graph, partition_count, count));
+        let mut runs = Self {
+            undisturbed,
+            disturbed,
+            is_over: false,
+            comparison_count: 0,
+            disturbance_count: 0,
+            history: Vec::new(),
+        };
+        runs.undisturbed.deploy(false)?;
+        runs.disturbed.deploy(false)?;
+        Ok(runs)
+    }
+
+    /// Compares what has changed since the last comparison, and the open work.
+    fn compare(&mut self) -> Checked {
+        let has_changed = !self.undisturbed.observer.changes.is_empty();
+        let [expected, actual] = [&mut self.undisturbed, &mut self.disturbed].map(|run| {
+            let mut facts: BTreeMap<String, String> = std::mem::take(&mut run.observer.changes);
+            facts.extend(run.observer.work_by_path().into_iter().fold(
+                BTreeMap::new(),
+                |mut open, (path, _)| {
+                    open.entry(path)
+                        .and_modify(|text: &mut String| text.push_str(" and open again"))
+                        .or_insert("open".to_owned());
+                    open
+                },
+            ));
+            run.observer.happenings.clear();
+            facts
+        });
+        if expected != actual {
+            let paths: BTreeSet<&String> = expected.keys().chain(actual.keys()).collect();
+            let differing = paths.into_iter().filter(|path| expected.get(*path) != actual.get(*path));
+            let line = |path| {
+                format!("\n  {path}: {:?} if undisturbed, but {:?}", expected.get(path), actual.get(path))
+            };
+            return Err(format!("the runs differ{}", differing.take(8).map(line).collect::<String>()));
+        }
+        self.comparison_count += usize::from(has_changed);
+        if has_changed { self.check_invariants() } else { Ok(()) }
+    }
+
+    /// Entries that have released their rows to the disk cannot be undone, so the other run stands in for one that spills.
+    fn check_invariants(&mut self) -> Checked {
+        let run = if self.disturbed.home().cold_file.is_some() {
+            &mut self.undisturbed
+        } else {
+            &mut self.disturbed
+        };
+        run.check_invariants()
+    }
+
+    fn record_disturbance(&mut self, description: String) {
+        self.disturbance_count += 1;
+        self.history.push(description);
+    }
+
+    fn perform(&mut self, disturbance: &mut impl Disturbance, action: &Action) -> Checked {
+        if self.is_over {
+            return Ok(());
+        }
+        self.history.push(format!("{action:?}"));
+        disturbance.perform(self, action)
+    }
+
+    /// Advances the time from one due date to the next.
+    fn wait(&mut self, disturbance: &mut impl Disturbance, duration_ms: i64) -> Checked {
+        let end_ms = self.undisturbed.home().now_ms + duration_ms;
+        while self.undisturbed.home().now_ms < end_ms && !self.is_over {
+            let due_dates = self.undisturbed.observer.work.values().filter_map(|work| work.due_ms);
+            let next_ms = due_dates.fold(end_ms, i64::min);
+            if next_ms <= self.undisturbed.home().now_ms {
+                return Err("a timer that is due does not fire".to_owned());
+            }
+            self.perform(disturbance, &Action::AdvanceTo(next_ms))?;
+        }
+        Ok(())
+    }
+
+    fn follow(&mut self, disturbance: &mut impl Disturbance, steps: &[Step]) -> Checked {
+        let mut is_created = false;
+        for step in steps {
+            if self.is_over {
+                break;
+            }
+            if let Step::Disturb { pick, delay } = *step {
+                disturbance.disturb(self, pick, delay)?;
+                continue;
+            }
+            if !matches!(step, Step::Break { .. }) && !std::mem::replace(&mut is_created, true) {
+                self.perform(disturbance, &Action::Create)?;
+            }
+            if is_created && self.undisturbed.observer.elements.is_empty() {
+                break;
+            }
+            let step = script::applicable(&self.undisturbed, *step);
+            self.wait(disturbance, script::duration_ms(step))?;
+            for action in script::actions(&self.undisturbed, step).unwrap_or_default() {
+                self.perform(disturbance, &action)?;
+            }
+        }
+        if !self.is_over {
+            disturbance.finish(self)?;
+        }
+        self.disturbed.partitions().iter().for_each(Harness::check_replay);
+        Ok(())
+    }
+}
+
+/// Runs the seeds with one kind of disturbance.
+fn check<D: Disturbance>(name: &str, regressions: &[u64], default_count: u64) {
+    let [cases, comparisons, disturbances] =
+        check_seeds(&[Profile::EVERYTHING, Profile::RACES], regressions, default_count, |case| {
+            let (graph, mut disturbance) = (Graph::new(&case.process), D::default());
+            let mut runs = disturbance.prepare(&graph, case)?;
+            let followed = runs.follow(&mut disturbance, &case.steps);
+            followed.map_err(|problem| format!("{problem}\nafter\n  {}", runs.history.join("\n  ")))?;
+            Ok([1, runs.comparison_count, runs.disturbance_count])
+        });
+    println!("{cases} processes, {comparisons} compared steps, {disturbances} {name}");
+    assert!(cases < 20 || disturbances > cases, "too few {name} to show anything");
+}
