@@ -236,3 +236,32 @@ fn an_instance_cannot_start_inside_a_multi_instance_activity() {
     assert!(create("pack").contains("inside a multi-instance subprocess"));
     assert_eq!(create("each"), "");
 }
+
+#[test]
+fn an_event_sub_process_keeps_its_message_in_a_migration_at_its_start_listener() {
+    for interrupts in [true, false] {
+        let events = on_event("events", interrupts, &message("m", "=1"), "note", &[task("note", "")]);
+        let events = events.replacen('>', &format!(">{}", of_process(&listeners(&["start before"]))), 1);
+        let from = [path("start idle"), task("idle", ""), events];
+        let to = [&[task("other", "")], &from[..]].concat();
+        let mut test = MigrationTest::new(&from, &to, json!({}));
+        test.harness.publish("m", "1", 0, json!({"amount": 5}));
+        assert_eq!(test.migrate(&[("idle", "idle"), ("events", "events"), ("on_events", "on_events")]), "");
+        test.complete_job("before", json!({}));
+        assert_eq!(test.harness.variable(test.instance, "amount"), Some(json!(5)));
+        test.complete_job("note", json!({}));
+        test.harness.complete_jobs("idle");
+        test.check_completed();
+    }
+}
+
+#[test]
+fn an_interrupted_sub_process_migrates_at_its_end_listener() {
+    let stop = node("endEvent", "stop", "", "<bpmn:terminateEventDefinition/>");
+    let parts =
+        [path("start sub end"), scope("sub", &listeners(&["end after"]), &[path("start1 stop"), stop])];
+    let mut test = MigrationTest::new(&parts, &parts, json!({}));
+    assert_eq!(test.migrate(&[("sub", "sub")]), "");
+    test.complete_job("after", json!({}));
+    test.check_completed();
+}

@@ -192,6 +192,9 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
             ProcessEventIntent::Triggering => Some(process_event::apply_triggering),
             ProcessEventIntent::Triggered => Some(process_event::apply_triggered),
         },
+        (ValueType::ProcessEvent, 2) if intent == ProcessEventIntent::Triggering.into() => {
+            Some(process_event::apply_migrated)
+        }
         (ValueType::Timer, 1) => match TimerIntent::from_intent(intent)? {
             TimerIntent::Created => Some(timer_created::apply),
             TimerIntent::Triggered | TimerIntent::Canceled => Some(timer_removed::apply),
@@ -364,7 +367,7 @@ pub fn level_of((value_type, intent, record_version): (ValueType, Intent, u16)) 
         {
             return Level::RELEASE_0_3;
         }
-        (ValueType::Incident, 2) => return Level::RELEASE_0_4,
+        (ValueType::Incident | ValueType::ProcessEvent, 2) => return Level::RELEASE_0_4,
         (ValueType::ProcessInstance, 2) if intent == Element::ElementMigrated.into() => {
             return Level::RELEASE_0_4;
         }

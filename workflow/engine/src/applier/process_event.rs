@@ -41,6 +41,26 @@ pub fn apply_triggering(context: &mut ApplierContext<'_, '_>) {
     add_trigger(context.state, &event);
 }
 
+/// TRIGGERING, version 2: the stored trigger of an event sub-process gets its start event in another definition.
+pub fn apply_migrated(context: &mut ApplierContext<'_, '_>) {
+    let (key, value): (i64, ProcessEventValue<'_>) = (context.key(), context.value());
+    let state = &mut *context.state;
+    let definition = context
+        .definitions
+        .get(state, value.process_definition_key)
+        .expect("the definition of an event exists");
+    let start =
+        definition.process.find(value.target_element_id).expect("events trigger elements of the process");
+    assert!(state.triggers.contains(&(value.scope_key, key)), "trigger {key} exists when it is migrated");
+    let row = TriggerRow {
+        element_index: start.index.0 as i32,
+        variables: value.variables,
+        process_instance_key: value.process_instance_key,
+        starts: true,
+    };
+    state.triggers.put(&mut state.undo, (value.scope_key, key), &row);
+}
+
 /// Stores the trigger of an event.
 pub fn add_trigger(state: &mut State, event: &Triggering<'_>) {
     let Triggering { scope_key, definition, .. } = *event;

@@ -3,11 +3,16 @@
 //!
 //! The trigger belongs to the scope until the start event is activated.
 
-use tidemill_model::ElementIndex;
+use tidemill_core::level::Level;
+use tidemill_model::{ElementIndex, ElementType};
+use tidemill_record::value::ProcessEventValue;
+use tidemill_record::{ProcessEventIntent, ValueType};
 
+use super::migration::Plan;
 use super::{jobs, scopes, transitions, waiting};
 use crate::context::Context;
 use crate::instance::Instance;
+use crate::state::TriggerRow;
 
 /// An event triggered the start event `start` in a scope.
 pub fn trigger(context: &mut Context<'_, '_, '_>, scope: &Instance<'_>, start: ElementIndex) {
@@ -27,6 +32,34 @@ pub fn trigger(context: &mut Context<'_, '_, '_>, scope: &Instance<'_>, start: E
 fn activate(context: &mut Context<'_, '_, '_>, scope: &Instance<'_>, event_sub_process: ElementIndex) {
     let instance = Instance { flow_scope_key: scope.key, ..scope.sibling(event_sub_process, -1) };
     transitions::request_activation(context, &instance);
+}
+
+/// Migrates the triggers of the event sub-processes in a scope that have not reached their start events yet.
+pub fn migrate_triggers(context: &mut Context<'_, '_, '_>, plan: &Plan<'_>, scope: &Instance<'_>) {
+    if context.level < Level::RELEASE_0_4 {
+        return;
+    }
+    let starting = context.state.triggers_of(scope.key).filter(|trigger| trigger.row.starts);
+    for key in starting.map(|trigger| trigger.key).collect::<Vec<i64>>() {
+        let row: TriggerRow<'_> = context.state.triggers.row(&(scope.key, key)).expect("listed just before");
+        let source = plan.source.element(plan.source.element(ElementIndex(row.element_index as u32)).scope);
+        let target = plan
+            .target_of(&source.id)
+            .and_then(|id| plan.target.process.find_typed(id, ElementType::EventSubProcess));
+        // An active event sub-process without such a target makes the migration fail.
+        let Some(start) = target.and_then(|target| target.start_event) else { continue };
+        let value = ProcessEventValue {
+            scope_key: scope.key,
+            target_element_id: &plan.target.element(start).id,
+            variables: row.variables,
+            process_definition_key: plan.target.key,
+            process_instance_key: scope.process_instance_key,
+            ..ProcessEventValue::default()
+        };
+        let intent = ProcessEventIntent::Triggering.into();
+        let written = context.log.versioned_event(2, key, ValueType::ProcessEvent, intent, &value);
+        context.apply(written);
+    }
 }
 
 /// The last child of an interrupted scope ended. Activates the interrupting event sub-process.

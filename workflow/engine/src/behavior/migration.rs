@@ -8,8 +8,8 @@ use tidemill_record::value::{IncidentValue, JobValue, Value, VariableValue};
 use tidemill_record::{IncidentIntent, JobIntent, PackedValue, ValueType, VariableIntent};
 
 use super::{
-    ad_hoc, conditions, events, signals, subscriptions, timers, transitions, user_task_migration, user_tasks,
-    waiting, waiting_tokens,
+    ad_hoc, conditions, event_sub_processes, events, signals, subscriptions, timers, transitions,
+    user_task_migration, user_tasks, waiting, waiting_tokens,
 };
 use crate::context::Context;
 use crate::definition::Definition;
@@ -53,6 +53,7 @@ pub fn migrate(
         migrate_start(context, plan, &source, instance)?;
     }
     migrate_element(context, plan, instance)?;
+    event_sub_processes::migrate_triggers(context, plan, instance);
     migrate_job(context, instance);
     user_tasks::migrate_of(context, &source, instance);
     user_task_migration::convert(context, &source, instance)?;

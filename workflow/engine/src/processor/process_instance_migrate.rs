@@ -278,6 +278,7 @@ fn check_state(
     let what = if !is_waiting {
         "is not in state 'ELEMENT_ACTIVATED'"
     } else if row.interrupted_by >= 0
+        && state == ElementState::Activated
         && !context.state.has_instance_of(key, ElementIndex(row.interrupted_by as u32))
     {
         "is being interrupted"

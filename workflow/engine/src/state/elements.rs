@@ -119,7 +119,7 @@ impl State {
     }
 
     /// The event triggers of a scope, the oldest first.
-    fn triggers_of(&self, scope_key: i64) -> impl Iterator<Item = Trigger<'_>> {
+    pub fn triggers_of(&self, scope_key: i64) -> impl Iterator<Item = Trigger<'_>> {
         let keys = self.triggers.keys().range_from((scope_key, i64::MIN));
         let keys = keys.take_while(move |(scope, _)| *scope == scope_key);
         keys.map(|key| Trigger {
