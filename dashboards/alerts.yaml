@@ -66,6 +66,13 @@ groups:
         annotations:
           summary: There have been unresolved incidents for 4 hours ({{ $value }} now open)
           runbook: docs/operate/runbook.md#incidentsforgotten
+      - alert: InstancesStuck
+        expr: sum by (cluster, namespace, service, job) (tidemill_stuck_process_instances) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: Nothing can wake {{ $value }} process instances
+          runbook: docs/operate/runbook.md#instancesstuck
       - alert: NobodyWorksOnType
         expr: max by (cluster, namespace, service, job, type) (tidemill_waiting_jobs_seconds) > 600
         for: 1m

@@ -59,6 +59,7 @@ fn normalized(instance: &Value) -> Value {
         "endDate",
     ];
     let mut result = json::selected(instance, &names);
+    result["isStuck"] = false.into();
     result["elements"] = items(&instance["elements"]).iter().map(element).collect();
     result["variables"] = items(&instance["variables"]).iter().map(variable).collect();
     result["incidents"] = items(&instance["incidents"]).iter().map(incident).collect();

@@ -73,6 +73,9 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         process("version"),
         process("state")
     ));
+    if let Some(stuck) = stuck(&instance) {
+        output::line(&format!("stuck: {}", output::cell(&stuck["message"])));
+    }
     let mut elements =
         rows(&instance["elements"], &["elementInstanceKey", "elementId", "bpmnElementType", "state"]);
     for (row, element) in elements.iter_mut().zip(items(&instance["elements"])) {
@@ -94,6 +97,11 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         output::note(&format!("the instance has more {} than can be shown", truncated.join(" and ")));
     }
     Ok(())
+}
+
+/// The wait state that explains why nothing can wake an instance. The first element is the instance itself.
+fn stuck(instance: &Value) -> Option<&Value> {
+    items(&instance["elements"][0]["waitsFor"]).iter().find(|wait| wait["type"] == "STUCK")
 }
 
 fn truncated_lists(instance: &Value) -> Vec<&'static str> {
@@ -125,7 +133,7 @@ fn normalized(instance: &Value) -> Value {
         "processInstanceKey": instance["processInstanceKey"], "processDefinitionKey": instance["processDefinitionKey"],
         "processDefinitionId": instance["bpmnProcessId"], "processDefinitionVersion": instance["version"],
         "state": instance["state"].as_str().filter(|state| ["SET_ASIDE", "SUSPENDED"].contains(state)).unwrap_or("ACTIVE"),
-        "startDate": null, "endDate": null,
+        "isStuck": stuck(instance).is_some(), "startDate": null, "endDate": null,
         "elements": items(&instance["elements"]).iter().map(element).collect::<Value>(),
         "variables": items(&instance["variables"]).iter().map(variable).collect::<Value>(),
         "incidents": items(&instance["incidents"]).iter().map(incidents::normalized).collect::<Value>(),
@@ -148,7 +156,8 @@ fn wait_text(wait: &Value) -> String {
         "SIGNAL" => format!("signal '{}'", text("signalName")),
         "CONDITION" => format!("condition '{}'", text("condition")),
         "CALLED_PROCESS_INSTANCE" => {
-            format!("instance {} of {}", text("processInstanceKey"), text("bpmnProcessId"))
+            let mark = if wait["isStuck"] == true { " (stuck)" } else { "" };
+            format!("instance {} of {}{mark}", text("processInstanceKey"), text("bpmnProcessId"))
         }
         "USER_TASK" if !wait["state"].is_null() => {
             format!("listeners of user task {} ({})", text("userTaskKey"), text("state").to_lowercase())
@@ -160,6 +169,10 @@ fn wait_text(wait: &Value) -> String {
         "INCIDENT" => format!("incident {}: {}", text("incidentKey"), text("errorType")),
         "AD_HOC_ACTIVATION" => "`tidemill activate`".to_owned(),
         "JOIN" => format!("other incoming flows of '{}'", text("elementId")),
+        "STUCK" => format!("nothing (stuck at '{}')", text("elementId")),
+        "COMPENSATION" => "compensation handlers".to_owned(),
+        "RESUMPTION" => "`tidemill resume`".to_owned(),
+        "PROCESSING" => "its next step".to_owned(),
         "JOB" => {
             let state = match text("state").as_str() {
                 "ACTIVATED" => format!("activated by {} until {}", text("worker"), text("deadlineText")),

@@ -25,8 +25,8 @@ const OPERATORS: [(&str, &str); 7] = [
 const NUMBERS: [&str; 5] =
     ["processDefinitionVersion", "priority", "retries", "incidentErrorHashCode", "version"];
 /// Boolean fields.
-const FLAGS: [&str; 4] =
-    ["hasIncident", "hasElementInstanceIncident", "hasFailedWithRetriesLeft", "hasRetriesLeft"];
+const FLAGS: [&str; 5] =
+    ["isStuck", "hasIncident", "hasElementInstanceIncident", "hasFailedWithRetriesLeft", "hasRetriesLeft"];
 
 /// The kind of entity to search for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -55,6 +55,7 @@ impl Kind {
                     ("INCIDENT", "hasIncident"),
                     ("STARTED", "startDate"),
                     ("ENDED", "endDate"),
+                    ("STUCK", "stuckReason"),
                 ],
             ),
             Self::Incidents => (

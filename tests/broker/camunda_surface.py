@@ -292,7 +292,8 @@ def wait_states():
     expect(waits() == expected, f"{waits()}")
     expect(waits(waitStateType={"$in": ["TIMER", "JOB"]}, elementType={"$neq": "SERVICE_TASK"}).keys() == {"timer"}, "filters")
     broker.post(f"jobs/{job['jobKey']}/completion")
-    expect(not waits(elementId="job") and not waits(processInstanceKey=root), "an element that does not wait is listed")
+    expect(not waits(elementId="job"), "an element that does not wait is listed")
+    expect([it["waitStateType"] for it in waits(processInstanceKey=root).values()] == ["CALLED_PROCESS_INSTANCE"], "the caller")
 
 
 @suite.check("usage metrics count root instances, decisions and assignees")

@@ -129,6 +129,7 @@ fn process_id<'a>(record: &RecordView<'a>) -> Option<&'a str> {
     }
     field_of!(
         ConditionalSubscription => ConditionalSubscriptionValue,
+        DeadEnd => DeadEndValue,
         DecisionEvaluation => DecisionEvaluationValue,
         Incident => IncidentValue,
         Job => JobValue,

@@ -126,6 +126,8 @@ macro_rules! draft {
             $(pub $rows: Rows<$row>,)+
             /// Changed items of list variables, by the variable's key: index and JSON.
             pub items: KeyMap<Vec<(usize, String)>>,
+            /// The marks of stuck instances; `None` for one that is removed.
+            pub stuck: KeyMap<Option<Stuck>>,
             /// Ended instances and evaluations, in log order.
             pub ended: Vec<Ended>,
             /// Requested deletions: type and key.
@@ -145,7 +147,7 @@ macro_rules! draft {
         impl Draft {
             /// The number of changed rows.
             pub fn row_count(&self) -> usize {
-                self.ended.len() $(+ self.$rows.0.len())+
+                self.ended.len() + self.stuck.len() $(+ self.$rows.0.len())+
             }
 
             /// Moves the rows of the instances in `documents` there.
@@ -164,7 +166,7 @@ macro_rules! draft {
             /// Writes the rows to the tables of running instances.
             pub fn write_rows(&self, stored: &Stored<'_>) -> rusqlite::Result<()> {
                 $(self.$rows.write(stored)?;)+
-                Ok(())
+                self.write_stuck(stored.connection)
             }
         }
 
@@ -193,6 +195,15 @@ impl Draft {
     /// An instance that is known and has not ended.
     pub fn running(&mut self, instance: i64, stored: &Stored<'_>) -> rusqlite::Result<Option<&mut Instance>> {
         Ok(self.instances.get(instance, stored)?.filter(|instance| instance.is_running()))
+    }
+
+    fn write_stuck(&self, connection: &Connection) -> rusqlite::Result<()> {
+        self.stuck.iter().try_for_each(|(key, mark)| match mark {
+            Some(mark) => mark.put(&mut *connection.prepare_cached(&Stuck::insertion())?),
+            None => {
+                connection.prepare_cached("DELETE FROM main.stuck WHERE key = ?")?.execute([key]).map(drop)
+            }
+        })
     }
 
     /// Applies the changed items. Each list is parsed once, however many of its items have changed.

@@ -201,6 +201,16 @@ rows! {
 }
 
 rows! {
+    /// The mark of a running instance that nothing can wake. It is removed when the instance ends, so it is never archived.
+    /// Release 0.3 ignores this table, whereas it could not write to `instance` with more columns.
+    Stuck "stuck" of key [] {
+        key: i64,
+        reason: i64,
+        element_id: Text,
+    }
+}
+
+rows! {
     /// A version of a process.
     Process "process" of key ["process_id, version"] {
         key: i64,
@@ -372,7 +382,7 @@ macro_rules! instance_tables {
         /// Creates the tables of instances, with their indexes.
         pub fn create_tables(connection: &rusqlite::Connection) -> rusqlite::Result<()> {
             $($row::create(connection)?;)+
-            Ok(())
+            Stuck::create(connection)
         }
 
         /// The index by which the rows of a table, with which `from` begins, are in the order of a column.

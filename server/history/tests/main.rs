@@ -12,3 +12,4 @@ mod replication;
 mod retention;
 mod scale;
 mod searches;
+mod stuck;

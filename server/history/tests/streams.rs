@@ -70,6 +70,14 @@ impl Log {
         }));
     }
 
+    /// Appends an event about the mark of a stuck instance.
+    pub fn append_dead_end(&mut self, intent: &str, key: i64, instance: i64) {
+        self.put(&serde_json::json!({
+            "valueType": "DEAD_END", "intent": intent, "recordType": "EVENT", "rejectionType": "NULL_VAL", "key": key,
+            "value": {"processInstanceKey": instance, "reason": "JOIN", "elementId": "join"},
+        }));
+    }
+
     /// Appends entries that were split off.
     pub fn append_entries(&mut self, entries: Vec<(Vec<u8>, Place)>) {
         for (bytes, _) in entries {

@@ -151,7 +151,7 @@ pub struct Field {
     pub is_sortable: bool,
     /// Whether it is an argument of a statistic: one plain value at the top level of the filter.
     pub is_parameter: bool,
-    /// Whether it is a flag that only items of running instances can have.
+    /// Whether it is a flag or an enumeration that is 0 for all items of ended instances.
     pub is_of_running: bool,
     /// Whether a filter gives it as a plain list of alternatives. An empty list then does not restrict the search.
     pub is_list: bool,

@@ -22,7 +22,7 @@ const COUNTED_IN_LOOK_MAX: usize = 5_000;
 /// Process definitions whose instances are added up in one look.
 const DEFINITIONS_IN_LOOK_MAX: usize = 5_000;
 
-const GAUGES: [(&str, &str); 17] = [
+const GAUGES: [(&str, &str); 18] = [
     ("atomix_role", "Role of this broker in the partition: 3 for leader, 1 for follower, 0 for inactive."),
     ("zeebe_health", "1 if this replica of the partition is healthy, 0 otherwise."),
     ("atomix_partition_raft_commit_index", "Index of the last committed log entry."),
@@ -44,6 +44,7 @@ const GAUGES: [(&str, &str); 17] = [
     ("zeebe_buffered_messages_count", "Buffered messages waiting to be correlated."),
     ("tidemill_process_instances", "Running process instances, including those started by call activities."),
     ("tidemill_user_tasks", "Open user tasks."),
+    ("tidemill_stuck_process_instances", "Process instances that nothing can wake, except for banned ones."),
 ];
 
 /// Gauges of all partitions of a shard.
@@ -197,6 +198,7 @@ impl Shown {
             state.messages.len() as i64,
             self.instances.look(state),
             state.user_tasks.len() as i64,
+            state.repairable_stuck_count() as i64,
         ];
         let of_leader = of_leader.map(|value| if leads { value } else { 0 });
         for (gauge, value) in self.gauges.iter().zip(of_all.into_iter().chain(of_leader)) {

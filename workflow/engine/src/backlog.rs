@@ -11,8 +11,8 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use hashbrown::HashMap;
-use tidemill_record::value::{ProcessInstanceValue, Value};
-use tidemill_record::{ProcessInstanceBatchIntent, ProcessInstanceIntent, RecordView, ValueType};
+use tidemill_record::value::{ProcessInstanceBatchValue, ProcessInstanceValue, Value};
+use tidemill_record::{Intent, ProcessInstanceBatchIntent, ProcessInstanceIntent, RecordView, ValueType};
 
 use crate::engine::Pending;
 use crate::limits::{CALL_DEPTH_MAX, LONG_QUEUE_COMMANDS};
@@ -24,13 +24,51 @@ const NO_INSTANCE: i64 = -1;
 /// The queue of commands that a sweep has left. No further sweep runs before them, so it is never paused.
 pub const SWEEP: i64 = -2;
 
+/// The element instance that a follow-up command continues. For an activation, it is the parent of the new one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Subject {
+    /// The key of the element instance.
+    pub key: i64,
+    /// Whether the command terminates the element instance or its children.
+    pub terminates: bool,
+}
+
+impl Subject {
+    /// The subject of a command. Commands for jobs, timers and subscriptions have none, because their rows remain until
+    /// the command is processed.
+    pub fn of(record: &RecordView<'_>) -> Option<Self> {
+        let header = &record.header;
+        Self::of_parts((header.value_type, header.intent, header.key), record.body)
+    }
+
+    /// Like [`Self::of`], for a command with this value type, intent, key and value.
+    pub fn of_parts((value_type, intent, key): (ValueType, Intent, i64), body: &[u8]) -> Option<Self> {
+        Some(match value_type {
+            ValueType::ProcessInstance if intent == ProcessInstanceIntent::ActivateElement.into() => {
+                let value = ProcessInstanceValue::take(body).ok()?;
+                let is_process = value.flow_scope_key < 0;
+                let key = if is_process { value.parent_element_instance_key } else { value.flow_scope_key };
+                Self { key, terminates: false }
+            }
+            ValueType::ProcessInstance => {
+                Self { key, terminates: intent == ProcessInstanceIntent::TerminateElement.into() }
+            }
+            ValueType::ProcessInstanceBatch => Self {
+                key: ProcessInstanceBatchValue::take(body).ok()?.batch_element_instance_key,
+                terminates: intent == ProcessInstanceBatchIntent::Terminate.into(),
+            },
+            _ => return None,
+        })
+    }
+}
+
 /// The attributes of a leftover command that determine its scheduling.
 #[derive(Clone, Copy, Debug)]
 pub struct Leftover {
     position: i64,
     /// The key of the root process instance, [`NO_INSTANCE`] or [`SWEEP`].
     root: i64,
-    terminates: bool,
+    subject: Option<Subject>,
     terminates_root: bool,
     is_throttled: bool,
 }
@@ -39,29 +77,20 @@ impl Leftover {
     /// Classifies a command. It may read cold rows.
     pub fn of(state: &State, record: &RecordView<'_>, is_throttled: bool) -> Self {
         let header = &record.header;
-        let (root, terminates) = match header.value_type {
-            _ if header.source_position < 0 => (SWEEP, false),
+        let root = match header.value_type {
+            _ if header.source_position < 0 => SWEEP,
+            // A called instance has no row before its activation, but the command names its caller.
             ValueType::ProcessInstance => {
-                // A called instance has no row before its activation, but the command names its caller.
-                let root = ProcessInstanceValue::take(record.body).map_or(NO_INSTANCE, |value| {
+                ProcessInstanceValue::take(record.body).map_or(NO_INSTANCE, |value| {
                     let caller = value.parent_process_instance_key;
                     root_of(state, if caller >= 0 { caller } else { value.process_instance_key })
-                });
-                (root, header.intent == ProcessInstanceIntent::TerminateElement.into())
+                })
             }
-            value_type => (
-                processor::instance_of(state, record).map_or(NO_INSTANCE, |key| root_of(state, key)),
-                value_type == ValueType::ProcessInstanceBatch
-                    && header.intent == ProcessInstanceBatchIntent::Terminate.into(),
-            ),
+            _ => processor::instance_of(state, record).map_or(NO_INSTANCE, |key| root_of(state, key)),
         };
-        Self {
-            position: header.position,
-            root,
-            terminates,
-            terminates_root: terminates && header.key == root,
-            is_throttled,
-        }
+        let subject = Subject::of(record);
+        let terminates_root = subject.is_some_and(|subject| subject.terminates) && header.key == root;
+        Self { position: header.position, root, subject, terminates_root, is_throttled }
     }
 }
 
@@ -132,6 +161,8 @@ pub struct Backlog {
     last_position: i64,
     /// The number of commands by which queues exceed [`LONG_QUEUE_COMMANDS`].
     excess_count: usize,
+    /// The number of commands for each subject that has any.
+    subjects: HashMap<Subject, usize>,
 }
 
 impl Backlog {
@@ -152,11 +183,20 @@ impl Backlog {
         self.excess_count
     }
 
+    /// The number of indexed commands with this subject.
+    pub fn count_of(&self, subject: Subject) -> usize {
+        self.subjects.get(&subject).copied().unwrap_or(0)
+    }
+
     /// Adds the first command that is not in the index yet.
     pub fn push(&mut self, leftover: Leftover) {
-        let Leftover { position, root, terminates, terminates_root, is_throttled } = leftover;
+        let Leftover { position, root, subject, terminates_root, is_throttled } = leftover;
+        let terminates = subject.is_some_and(|subject| subject.terminates);
         assert!(position > self.last_position, "commands are indexed in the order of the log");
         self.last_position = position;
+        if let Some(subject) = subject {
+            *self.subjects.entry(subject).or_default() += 1;
+        }
         let queue = self.queues.entry(root).or_default();
         let is_new = queue.len() == 0;
         let is_urgent = terminates_root || terminates && (queue.is_long() || queue.turn.is_none() && !is_new);
@@ -229,7 +269,14 @@ impl Backlog {
     }
 
     /// Removes the command that had the turn. It has changed the size of the tables by `growth` bytes.
-    pub fn remove(&mut self, root: i64, position: i64, growth: isize) {
+    pub fn remove(&mut self, root: i64, position: i64, subject: Option<Subject>, growth: isize) {
+        if let Some(subject) = subject {
+            let count = self.subjects.get_mut(&subject).expect("the command was counted");
+            *count -= 1;
+            if *count == 0 {
+                self.subjects.remove(&subject);
+            }
+        }
         let queue = self.queues.get_mut(&root).expect("the caller has its command");
         self.excess_count -= usize::from(queue.is_long());
         let is_next = |pending: &mut Pending| pending.position == position;

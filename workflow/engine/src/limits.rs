@@ -68,6 +68,12 @@ pub const VARIABLES_LISTED_MAX: usize = 10_000;
 /// The maximal number of element instances of a process instance that are searched: for incidents, or for those that a
 /// modification names by their elements.
 pub const ELEMENTS_SEARCHED_MAX: usize = 20_000;
+/// The number of rows that one sweep visits in the scan for instances that got stuck under an earlier release.
+pub const DEAD_END_SCAN_SLICE: usize = 256;
+/// The maximal number of rows of such a scan that each new leader visits again. The end of a longer one is recorded.
+pub const DEAD_END_SCAN_REPEATED_MAX: usize = 1_024;
+/// The maximal number of gateways that are followed upstream to find the one that blocks a stuck instance.
+pub const STUCK_JOINS_FOLLOWED_MAX: usize = 16;
 /// The maximal number of wait states that an answer lists for an element instance.
 pub const WAITS_LISTED_MAX: usize = 100;
 /// The size of the resources that are compiled for one answer, bytes. The last resource may exceed it.

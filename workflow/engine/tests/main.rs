@@ -55,6 +55,7 @@ mod resumption;
 mod runtime_instructions;
 mod signals;
 mod snapshots;
+mod stuck_instances;
 mod suspension;
 mod table_allocations;
 mod task_listeners;
@@ -62,6 +63,7 @@ mod time_zones;
 mod topics;
 mod trace_contexts;
 mod variables;
+mod wait_state_check;
 
 use tidemill_core::alloc_counter::CountingAllocator;
 

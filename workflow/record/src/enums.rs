@@ -220,6 +220,14 @@ named_enum! {
     }
 }
 
+named_enum! {
+    /// Why nothing can wake a process instance.
+    StuckReason {
+        Join = 1 "JOIN", MultiInstance = 2 "MULTI_INSTANCE", CalledProcessInstance = 3 "CALLED_PROCESS_INSTANCE",
+        Banned = 4 "BANNED", IdleElement = 5 "IDLE_ELEMENT",
+    }
+}
+
 /// Value types are encoded by number and shown in JSON by name.
 impl<'a> Field<'a> for crate::ValueType {
     const EXPECTED: &'static str = "the name of a value type";

@@ -265,6 +265,9 @@ intents! {
     MetadataIntent of Metadata {
         Put = 0 "PUT", Stored = 1 "STORED",
     }
+    DeadEndIntent of DeadEnd {
+        Marked = 0 "MARKED", Cleared = 1 "CLEARED", Scanned = 2 "SCANNED",
+    }
     PurgeIntent of Purge {
         Purge = 0 "PURGE", Purged = 1 "PURGED",
     }

@@ -43,7 +43,8 @@ pub use codec::{Field, Input, Malformed, Out, SliceOut};
 pub use enums::{
     AutoMapping, BatchOperationItemState, BatchOperationType, BpmnElementType, BpmnEventType, ChangeCause,
     ClusterVariableScope, ErrorType, GrowthStep, HistoryDeletionType, JobKind, JobListenerEventType,
-    JobResultType, PlanWarningType, RecordType, RejectionType, TopicStage, VariableDocumentUpdateSemantic,
+    JobResultType, PlanWarningType, RecordType, RejectionType, StuckReason, TopicStage,
+    VariableDocumentUpdateSemantic,
 };
 pub use header::{FLAG_PROCESSED, HEADER_BYTES, RawRecord, RecordHeader, RecordView, put_record, records};
 pub use intent::*;

@@ -89,6 +89,10 @@ macro_rules! with_value {
                 type $view<'v> = value::MetadataValue<'v>;
                 $use
             }
+            ValueType::DeadEnd => {
+                type $view<'v> = value::DeadEndValue<'v>;
+                $use
+            }
             ValueType::Purge => {
                 type $view<'v> = value::PurgeValue<'v>;
                 $use

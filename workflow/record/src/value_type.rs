@@ -76,6 +76,8 @@ pub enum ValueType {
     Identity = 230,
     /// Not part of Zeebe's protocol: named entries of cluster-wide state.
     Metadata = 231,
+    /// Not part of Zeebe's protocol: an element instance that nothing can wake.
+    DeadEnd = 232,
     /// Not part of Zeebe's protocol: the deletion of all process data, between tests.
     Purge = 248,
     /// Not part of Zeebe's protocol: one item of a long list changed.
@@ -158,6 +160,7 @@ const TABLE: &[(ValueType, &str)] = &[
     (ValueType::ProcessInstanceBusinessId, "PROCESS_INSTANCE_BUSINESS_ID"),
     (ValueType::Identity, "IDENTITY"),
     (ValueType::Metadata, "METADATA"),
+    (ValueType::DeadEnd, "DEAD_END"),
     (ValueType::Purge, "PURGE"),
     (ValueType::VariableItem, "VARIABLE_ITEM"),
     (ValueType::Topic, "TOPIC"),
@@ -201,7 +204,7 @@ impl ValueType {
             Self::GlobalListener | Self::GlobalListenerBatch => Level::RELEASE_0_3,
             Self::HistoryDeletion | Self::Identity | Self::Purge => Level::RELEASE_0_3,
             Self::AdHocSubProcessInstruction | Self::Resource => Level::RELEASE_0_3,
-            Self::Metadata | Self::MultiInstance => Level::RELEASE_0_4,
+            Self::DeadEnd | Self::Metadata | Self::MultiInstance => Level::RELEASE_0_4,
             _ => Level::RELEASE_0_1,
         }
     }

@@ -186,6 +186,8 @@ export interface Instance {
   endDate: string | null;
   state: "ACTIVE" | "SUSPENDED" | "COMPLETED" | "TERMINATED";
   hasIncident: boolean;
+  /** Whether nothing can wake it. */
+  isStuck: boolean;
 }
 
 export interface Step {

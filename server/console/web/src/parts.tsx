@@ -158,8 +158,9 @@ export function Message({ of }: { of: string | null }) {
   );
 }
 
-export function Pill({ state, hasIncident }: { state: string; hasIncident?: boolean }) {
-  const shown = hasIncident && state === "ACTIVE" ? "INCIDENT" : state;
+export function Pill({ state, hasIncident, isStuck }: { state: string; hasIncident?: boolean; isStuck?: boolean }) {
+  const active = isStuck ? "STUCK" : hasIncident ? "INCIDENT" : state;
+  const shown = state === "ACTIVE" ? active : state;
   return <span class={`pill ${shown.toLowerCase()}`}>{named(text.states, shown)}</span>;
 }
 

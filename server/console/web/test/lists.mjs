@@ -120,6 +120,17 @@ export async function lists() {
     await see(keys[3]);
   });
 
+  await step("a stuck instance is found by its state, and its page says why", async () => {
+    await deploy(url, "server/console/web/test/stuck.bpmn");
+    const { processInstanceKey } = await call("process-instances", { processDefinitionId: "stuck" });
+    await visit("#/instances?state=STUCK", "Instances");
+    await see("Showing 1 of 1");
+    await page().locator("tbody .pill", { hasText: "Stuck" }).waitFor();
+    await page().getByRole("link", { name: processInstanceKey }).click();
+    await page().locator(".incident-card", { hasText: "Both approved" }).getByText("can no longer arrive").waitFor();
+    await shoot("stuck");
+  });
+
   await step("the cluster page shows the version of the binary", async () => {
     await visit("#/cluster", "Cluster");
     const [version] = /\d+\.\d+\.\d+\S*/.exec(execFileSync(binary, ["--version"], { encoding: "utf8" }));

@@ -1,10 +1,12 @@
 //! Process instances.
 
 use tidemill_record::value::{
-    BatchOperationChunkValue, BusinessIdValue, ProcessInstanceCreationValue,
+    BatchOperationChunkValue, BusinessIdValue, DeadEndValue, ProcessInstanceCreationValue,
     ProcessInstanceModificationValue, ProcessInstanceValue, Value,
 };
-use tidemill_record::{BusinessIdIntent, ProcessInstanceIntent as Intent, RecordHeader, RecordView};
+use tidemill_record::{
+    BusinessIdIntent, DeadEndIntent, ProcessInstanceIntent as Intent, RecordHeader, RecordView,
+};
 
 use super::{Projected, Projector, json_list, some};
 use crate::draft::{Ended, Stored};
@@ -12,7 +14,7 @@ use crate::limits::ARCHIVED_INSTANCE_BYTES_MAX;
 use crate::row::Row;
 use crate::sampling::Level;
 use crate::settings::Mode;
-use crate::tables::{BatchItem, Instance, state};
+use crate::tables::{BatchItem, Instance, Stuck, state};
 
 impl Projector {
     /// Creates the row of an instance unless it exists. Variables come before the instance's own first event, and after a
@@ -82,6 +84,9 @@ impl Projector {
     fn end_instance(&mut self, header: &RecordHeader, ended_as: i64) {
         let instance = self.draft.instances.0.get_mut(&header.key).expect("it was loaded");
         (instance.state, instance.ended, instance.suspended) = (ended_as, header.timestamp, 0);
+        if instance.is_remarkable != 0 {
+            self.draft.stuck.insert(header.key, None);
+        }
         instance.is_remarkable |= i64::from(ended_as == state::TERMINATED);
         self.draft.counts.of_instances(instance.definition).leave(false);
         let level = match self.mode {
@@ -128,6 +133,21 @@ impl Projector {
         let key = ProcessInstanceModificationValue::take(record.body)?.process_instance_key;
         if let Some(instance) = self.draft.running(key, stored)? {
             instance.is_remarkable = 1;
+        }
+        Ok(())
+    }
+
+    /// Sets or removes the mark of a stuck instance. Only remarkable instances have one.
+    pub(super) fn dead_end(&mut self, record: &RecordView<'_>, stored: &Stored<'_>) -> Projected {
+        let (key, value) = (record.header.key, DeadEndValue::take(record.body)?);
+        if key == value.process_instance_key
+            && let Some(instance) = self.draft.running(key, stored)?
+        {
+            instance.is_remarkable = 1;
+            let mark = Stuck { key, reason: value.reason as i64, element_id: value.element_id.into() };
+            self.draft
+                .stuck
+                .insert(key, (record.header.intent == DeadEndIntent::Marked.into()).then_some(mark));
         }
         Ok(())
     }

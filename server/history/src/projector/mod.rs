@@ -111,6 +111,7 @@ impl Projector {
             ValueType::ProcessInstanceCreation => self.creation(record, stored),
             ValueType::ProcessInstanceBusinessId => self.business_id(record, stored),
             ValueType::ProcessInstanceModification => self.modification(record, stored),
+            ValueType::DeadEnd => self.dead_end(record, stored),
             ValueType::BatchOperationChunk => self.batch_items(record, stored),
             ValueType::Variable => self.variable(record, stored),
             ValueType::VariableItem => self.variable_item(record, stored),

@@ -10,7 +10,8 @@ use tidemill_search::Visibility;
 
 use super::visibility;
 use crate::limits::SEARCH_CONNECTIONS_KEPT_MAX;
-use crate::tables::{TABLES, Table};
+use crate::row::{Row, default_of, existing_columns};
+use crate::tables::{Stuck, TABLES, Table};
 use crate::{database, values};
 
 /// Prepared statements that a connection keeps.
@@ -50,6 +51,13 @@ fn connect(target: &Target) -> rusqlite::Result<Connection> {
     connection.set_prepared_statement_cache_capacity(STATEMENTS_KEPT);
     if let Some(definitions) = &target.definitions {
         connection.execute("ATTACH ? AS d", [definitions.to_string_lossy()])?;
+    }
+    // Only the file of running instances has this table, but the same statements run on ended ones.
+    if existing_columns(&connection, Stuck::TABLE)?.is_empty() {
+        let columns = Stuck::COLUMNS.iter().map(|(name, kind)| format!("{} AS {name}", default_of(kind)));
+        let columns = columns.collect::<Vec<_>>().join(", ");
+        connection
+            .execute_batch(&format!("CREATE TEMP VIEW {} AS SELECT {columns} WHERE 0", Stuck::TABLE))?;
     }
     if let Some(visibility) = &target.visibility {
         connection.execute_batch(&visibility::views(visibility))?;

@@ -145,7 +145,7 @@ fn requires_running(entity: &Entity, field: &Field, test: &Test) -> bool {
         // An ended instance has no active element and no open incident.
         ("e.state", Test::Compare(Eq, state)) => *state == Value::Integer(state::ACTIVE),
         ("i.message" | "i.message_hash", _) => *test != Test::Exists(false),
-        (_, Test::Compare(Eq, Value::Integer(flag))) => *flag == 1 && field.is_of_running,
+        (_, Test::Compare(Eq, Value::Integer(value))) => *value != 0 && field.is_of_running,
         _ => false,
     }
 }

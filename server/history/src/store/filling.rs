@@ -80,6 +80,7 @@ impl Store {
             transaction.execute(&sql, [unsure])?;
         }
         transaction.execute(&format!("DELETE FROM main.instance WHERE NOT {IS_KNOWN}"), [unsure])?;
+        transaction.execute("DELETE FROM main.stuck WHERE key NOT IN (SELECT key FROM main.instance)", [])?;
         let known =
             transaction.prepare("SELECT key FROM main.instance")?.query_map([], |row| row.get(0))?.collect();
         transaction.commit().and(known)

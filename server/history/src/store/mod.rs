@@ -282,7 +282,7 @@ impl Store {
     /// Forgets the running instances. What the log still has replaces the archive from its first record on.
     fn reset(&mut self) -> rusqlite::Result<()> {
         self.running.execute_batch("BEGIN")?;
-        for table in TABLES.iter().map(|table| table.name).chain(["now"]) {
+        for table in TABLES.iter().map(|table| table.name).chain(["now", "stuck"]) {
             self.running.execute(&format!("DELETE FROM main.{table}"), [])?;
         }
         let mut marks = Marks::default();

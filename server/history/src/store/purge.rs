@@ -12,9 +12,13 @@ impl Store {
     pub(super) fn purge(&mut self) -> rusqlite::Result<()> {
         drop(self.projector.take_draft());
         self.running.execute_batch("BEGIN")?;
-        for table in
-            TABLES.iter().map(|table| table.name).chain(["now", "count", "deletion", "erased_resource"])
-        {
+        for table in TABLES.iter().map(|table| table.name).chain([
+            "now",
+            "stuck",
+            "count",
+            "deletion",
+            "erased_resource",
+        ]) {
             self.running.execute(&format!("DELETE FROM main.{table}"), [])?;
         }
         let marks = &mut self.marks;

@@ -93,11 +93,12 @@ pub(crate) struct StateMachine {
 impl StateMachine {
     pub(crate) fn new(
         partition: u32,
-        engine: Engine,
+        mut engine: Engine,
         (applied, undelivered): (u64, UndeliveredJobs),
         (stages, queries): (StageHistograms, QueryMetrics),
         memory_bytes_max: usize,
     ) -> Self {
+        engine.start_dead_end_scan();
         Self {
             partition,
             memory_bytes: engine.memory_bytes(),
@@ -259,6 +260,8 @@ impl StateMachine {
         let keeps = false;
         let last_kept = if keeps { self.applied.max(committed) } else { committed };
         engine.lose_leadership(last_kept, |request_id| refused.push(request_id));
+        // The marks of the scan may have been undone.
+        engine.start_dead_end_scan();
         for request_id in refused.into_iter().filter(|id| *id >= 0) {
             let refusal = RefusalFrame {
                 request_id,

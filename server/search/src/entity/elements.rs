@@ -66,8 +66,13 @@ pub const ELEMENT_INSTANCES: Entity = Entity {
     ..Entity::DEFAULT
 };
 
-const WAIT_STATE_TYPES: &[(i64, &str)] =
-    &[(1, "CONDITION"), (2, "JOB"), (3, "MESSAGE"), (4, "SIGNAL"), (5, "TIMER"), (6, "USER_TASK")];
+#[rustfmt::skip]
+const WAIT_STATE_TYPES: &[(i64, &str)] = &[
+    (1, "CONDITION"), (2, "JOB"), (3, "MESSAGE"), (4, "SIGNAL"), (5, "TIMER"), (6, "USER_TASK"),
+    // Camunda does not have these.
+    (7, "AD_HOC_ACTIVATION"), (8, "CALLED_PROCESS_INSTANCE"), (9, "COMPENSATION"), (10, "INCIDENT"), (11, "JOIN"),
+    (12, "PROCESSING"), (13, "RESUMPTION"), (14, "STUCK"),
+];
 
 /// What active element instances wait for. The history does not store this, so the items are searched in memory.
 pub const WAIT_STATES: Entity = Entity::with_fields(&[

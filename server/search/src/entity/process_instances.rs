@@ -13,6 +13,10 @@ const OF_BATCH: &str = "t.key IN (SELECT b.instance FROM batch_item b WHERE {})"
 const INSTANCE_STATES: &[(i64, &str)] =
     &[(0, "ACTIVE"), (1, "COMPLETED"), (3, "SUSPENDED"), (2, "TERMINATED")];
 
+/// Numbered as in records.
+const STUCK_REASONS: &[(i64, &str)] =
+    &[(1, "JOIN"), (2, "MULTI_INSTANCE"), (3, "CALLED_PROCESS_INSTANCE"), (4, "BANNED"), (5, "IDLE_ELEMENT")];
+
 const HAS_TAG: &str = "EXISTS (SELECT 1 FROM json_each(iif(t.tags = '', '[]', t.tags)) c WHERE {})";
 
 pub const PROCESS_INSTANCES: Entity = Entity {
@@ -41,6 +45,12 @@ pub const PROCESS_INSTANCES: Entity = Entity {
         json("tags", "t.tags", "[]").all_of(HAS_TAG, "c.value"),
         text("businessId", "t.business_id"),
         date("suspendedDate", "t.suspended"),
+        flag("isStuck", "(t.key IN (SELECT key FROM stuck))").of_running().unsortable(),
+        choice("stuckReason", "ifnull((SELECT reason FROM stuck s WHERE s.key = t.key), 0)", STUCK_REASONS)
+            .of_running()
+            .unsortable(),
+        text("stuckElementId", "ifnull((SELECT element_id FROM stuck s WHERE s.key = t.key), '')")
+            .unsortable(),
         variables("variables", "t.key IN (SELECT v.instance FROM variable v WHERE {})"),
         text("elementId", "e.element_id").within(OF_ELEMENT),
         choice("elementInstanceState", "e.state", STATES).within(OF_ELEMENT),
@@ -58,3 +68,14 @@ pub const PROCESS_INSTANCES: Entity = Entity {
     ],
     ..Entity::DEFAULT
 };
+
+#[cfg(test)]
+mod tests {
+    use tidemill_record::StuckReason;
+
+    #[test]
+    fn stuck_reasons_have_the_numbers_of_records() {
+        let of_records = (0..=u8::MAX).filter_map(StuckReason::from_number).map(|it| (it as i64, it.name()));
+        assert_eq!(of_records.collect::<Vec<_>>(), super::STUCK_REASONS);
+    }
+}

@@ -18,6 +18,7 @@ pub fn set_element_state(state: &mut State, key: i64, element_state: ElementStat
 pub fn remove_element(state: &mut State, instance: &Instance<'_>, end: ElementEnd) {
     let (key, scope_key) = (instance.key, instance.flow_scope_key);
     state.remove_element(key);
+    super::dead_end::clear(state, key);
     remove_variables(state, key);
     remove_items(state, key, None);
     remove_taken_flows(state, key);

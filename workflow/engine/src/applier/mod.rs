@@ -12,6 +12,7 @@ mod cluster_changed;
 mod cluster_variable;
 mod compensation_subscription;
 mod conditional_subscription;
+mod dead_end;
 mod decision_created;
 mod decision_deleted;
 mod decision_requirements_created;
@@ -306,6 +307,7 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
         (ValueType::Purge, 1) if intent == PurgeIntent::Purged.into() => Some(purged::apply),
         (ValueType::ProcessInstanceBusinessId, 1) => business_id::applier(intent),
         (ValueType::Metadata, 1) if intent == MetadataIntent::Stored.into() => Some(metadata::stored),
+        (ValueType::DeadEnd, 1) => tidemill_record::DeadEndIntent::from_intent(intent).map(dead_end::applier),
         (ValueType::Identity, 1) => identity::applier(intent),
         (ValueType::ClusterVariable, 1) => cluster_variable::applier(intent),
         (ValueType::Clock, 1) => clock::applier(ClockIntent::from_intent(intent)?),

@@ -13,6 +13,7 @@ use tidemill_record::{ErrorIntent, RecordView, RejectionType, ValueType};
 
 use super::Engine;
 use super::preemption::CommandLimit;
+use crate::backlog::Subject;
 use crate::context::{CommandHeader, Context, FollowUp, Rejected};
 use crate::definition::MissingModel;
 use crate::effects::{Effects, EffectsSavepoint};
@@ -162,6 +163,7 @@ impl Engine {
         self.awaiting.command_begins();
         let current = std::mem::take(&mut self.current);
         let (record, _) = RecordView::read(&current).expect("the engine copies complete records");
+        self.note_owner(&record);
         let failing_on = self.config.failing_on;
         let mut context = self.context(log, effects, &record, request_id);
         let result = catch_unwind(AssertUnwindSafe(|| {
@@ -177,6 +179,9 @@ impl Engine {
             outcome
         }));
         let records = log.record_count as usize;
+        if matches!(result, Ok(Err(_))) {
+            self.note_subject(Subject::of(&record));
+        }
         let rejection = match &result {
             Ok(Err(Rejected::RollBack(rejection_type, reason))) => Some((*rejection_type, reason.clone())),
             _ => None,
@@ -224,6 +229,7 @@ impl Engine {
         let current = std::mem::take(&mut self.current);
         let (record, _) = RecordView::read(&current).expect("the engine copies complete records");
         let instance = processor::instance_of(&self.state, &record).unwrap_or(-1);
+        self.dead_end_checks.noted.push(instance);
         let value = ErrorValue {
             exception_message: message,
             stacktrace: "",

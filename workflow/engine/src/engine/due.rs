@@ -58,6 +58,10 @@ impl Engine {
             .chain(self.next_resend_ms())
             .chain(self.next_batch_ms())
             .chain(self.next_growth_ms())
+            .chain(
+                (self.due_dead_end_scan().is_some() || !self.dead_end_checks.postponed.is_empty())
+                    .then_some(0),
+            )
             .min()
     }
 
@@ -75,9 +79,14 @@ impl Engine {
         });
         if !self.missing.is_empty() {
             let shown_ms = self.state.shown_time().at(now_ms);
+            let mut candidates = Vec::new();
+            if let Some(scan) = self.due_dead_end_scan() {
+                scan.next_slice(&self.state, |key| candidates.push(key));
+            }
             self.want_more(|wanted| {
                 wanted.add_due(shown_ms);
                 wanted.add_batch_items();
+                candidates.into_iter().for_each(|key| wanted.add_element(key));
             });
         }
         processed
@@ -107,7 +116,15 @@ impl Engine {
         if log.record_count as usize <= RECORDS_IN_BATCH_SOFT && log.end() < BATCH_BYTES_SOFT {
             self.run_batch_operations(&mut log, effects);
         }
-        self.end_entry(&log)
+        let scan = self.continue_dead_end_scan(&mut log, effects);
+        let checks = &mut self.dead_end_checks;
+        checks.noted.extend(&checks.postponed);
+        let postponed_count = checks.postponed.len();
+        self.mark_dead_ends(&mut log, effects, None);
+        let processed = self.end_entry(&log);
+        self.dead_end_checks.postponed.drain(..postponed_count);
+        self.dead_end_scan = scan;
+        processed
     }
 
     fn next_growth_ms(&self) -> Option<i64> {

@@ -5,8 +5,11 @@ mod batch_items;
 mod batch_operations;
 mod compilation;
 mod counters;
+mod dead_end_scan;
+mod dead_ends;
 mod dry_run;
 mod due;
+mod in_flight;
 mod leftovers;
 mod memory;
 mod missing_rows;
@@ -40,7 +43,7 @@ use tidemill_record::{Malformed, RecordView, RejectionType, SliceOut};
 use self::counters::Counters;
 use self::preemption::{Abandons, Preemption};
 use crate::awaiting_clients::AwaitingClients;
-use crate::backlog::Backlog;
+use crate::backlog::{Backlog, Subject};
 use crate::buffers::Buffers;
 use crate::command::{Command, Processed};
 use crate::config::EngineConfig;
@@ -114,6 +117,9 @@ pub struct Engine {
     queue: VecDeque<FollowUp>,
     backlog: Backlog,
     chain_lengths: leftovers::ChainLengths,
+    dead_end_checks: dead_ends::DeadEndChecks,
+    /// `None` unless a scan was started and is incomplete.
+    dead_end_scan: Option<dead_end_scan::DeadEndScan>,
     /// Not stored.
     memory_limits: MemoryLimits,
     /// The earliest due date of timers that the current command creates, epoch ms.
@@ -191,6 +197,8 @@ impl Engine {
             queue: VecDeque::new(),
             backlog: Backlog::default(),
             chain_lengths: leftovers::ChainLengths::default(),
+            dead_end_checks: dead_ends::DeadEndChecks::default(),
+            dead_end_scan: None,
             memory_limits: MemoryLimits::NONE,
             earliest_timer_ms: i64::MIN,
             postpones_starts: false,
@@ -253,6 +261,7 @@ impl Engine {
             } else {
                 engine.run_client_command(command, &mut log, effects);
             }
+            engine.mark_dead_ends(&mut log, effects, None);
             engine.end_entry(&log)
         })
     }
@@ -302,6 +311,7 @@ impl Engine {
         self.streams.entry_begins();
         self.awaiting.entry_begins();
         self.state.begin_entry(entry_index);
+        self.dead_end_checks.noted.clear();
         self.level = self.config.level.get();
         let counters = self.counters();
         self.keys = KeyGenerator::new(self.config.partition_id, counters.key, now_ms);
@@ -392,14 +402,20 @@ impl Engine {
         self.earliest_timer_ms = log.timestamp.saturating_add(limits::AUTOMATIC_TIMER_MS_MIN);
         let (record, _) = RecordView::read(&self.current).expect("pending commands are complete records");
         (log.source_position, log.operation_reference) = (position, record.header.operation_reference);
+        let (subject, deferral_count) = (Subject::of(&record), self.state.deferrals.len());
         self.run_batch(&mut log, effects, -1);
         if log.record_count == 0 {
             // A replay removes the pending command when it reads a record that the command has caused.
             let reason = "Expected to process the command, but there was nothing to do";
             self.reject_current(&mut log, effects, -1, (RejectionType::InvalidState, reason));
         }
+        // A command that was deferred is still in flight.
+        if self.state.deferrals.len() <= deferral_count || log.record_count > 1 {
+            self.note_subject(subject);
+        }
+        self.mark_dead_ends(&mut log, effects, subject);
         let processed = self.end_entry(&log);
-        self.backlog.remove(root, position, self.table_bytes() - bytes_before);
+        self.backlog.remove(root, position, subject, self.table_bytes() - bytes_before);
         processed
     }
 

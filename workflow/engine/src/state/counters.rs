@@ -22,6 +22,8 @@ pub enum Counter {
     TopicStages = 12,
     /// The revision of the metadata store, on partition 1.
     Metadata = 20,
+    /// 1 once a scan for dead ends that earlier releases have left is recorded as complete.
+    DeadEndScan = 21,
 }
 
 /// The row of the time at which the clock is pinned. It is missing while the clock runs.

@@ -10,6 +10,7 @@ mod cluster_variables;
 mod compensations;
 mod conditions;
 mod counters;
+mod dead_ends;
 mod decisions;
 mod elements;
 mod forms;
@@ -293,6 +294,12 @@ tables! {
         183 => growing_topics: Ordered<i64> = Ordered::new;
         /// The metadata store by hash of the name, only on partition 1: `MetadataValue`.
         190 => metadata: Table<u128> = Table::ordered;
+        /// Element instances that nothing can wake: `DeadEndValue`.
+        191 => dead_ends: Table<i64> = Table::new;
+        /// The number of dead ends among the children of an element instance. There is no row for 0.
+        192 => dead_end_counts: Table<i64> = Table::new;
+        /// The process instances among the dead ends.
+        193 => stuck_instances: Ordered<i64> = Ordered::new;
         beside
         /// Element instances that the current entry has changed. Their rows in `elements` are old until it ends, so
         /// [`State::element`] and its neighbours are the way to them.

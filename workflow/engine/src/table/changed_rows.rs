@@ -28,11 +28,13 @@ pub struct ChangedRowsSavepoint(usize);
 pub struct ChangedRows<K, R> {
     rows: Vec<(K, Changed<R>)>,
     journal: Vec<(K, Option<Changed<R>>)>,
+    /// The keys of the rows that the table got before the end of the entry.
+    written: Vec<K>,
 }
 
 impl<K, R> Default for ChangedRows<K, R> {
     fn default() -> Self {
-        Self { rows: Vec::new(), journal: Vec::new() }
+        Self { rows: Vec::new(), journal: Vec::new(), written: Vec::new() }
     }
 }
 
@@ -40,6 +42,13 @@ impl<K: Key, R: Copy + for<'r> Value<'r>> ChangedRows<K, R> {
     /// Whether the entry has changed no row, or the table has got all of them.
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty()
+    }
+
+    /// The keys of the rows that the entry has inserted or changed, with the rows that are still decoded. Keys can
+    /// repeat, and a key without a row may have been removed or rolled back since.
+    pub fn changed(&self) -> impl Iterator<Item = (K, Option<&R>)> {
+        let decoded = self.rows.iter().filter_map(|(key, row)| Some((*key, Some(row.as_ref()?))));
+        decoded.chain(self.written.iter().map(|key| (*key, None)))
     }
 
     fn find(&self, key: &K) -> Option<usize> {
@@ -94,6 +103,7 @@ impl<K: Key, R: Copy + for<'r> Value<'r>> ChangedRows<K, R> {
     fn add(&mut self, table: &mut Table<K>, undo: &mut Undo, key: K, row: Changed<R>) {
         if self.rows.len() == ROWS_MAX {
             self.journal.extend(self.rows.iter().map(|(key, row)| (*key, Some(*row))));
+            self.written.extend(self.rows.iter().filter(|(_, row)| row.is_some()).map(|(key, _)| *key));
             self.write(table, undo);
         }
         self.journal.push((key, None));
@@ -114,6 +124,7 @@ impl<K: Key, R: Copy + for<'r> Value<'r>> ChangedRows<K, R> {
     pub fn write_back(&mut self, table: &mut Table<K>, undo: &mut Undo) {
         self.write(table, undo);
         self.journal.clear();
+        self.written.clear();
     }
 
     /// A savepoint at the current state.
@@ -124,6 +135,9 @@ impl<K: Key, R: Copy + for<'r> Value<'r>> ChangedRows<K, R> {
     /// Rolls back the changes since `savepoint`. The caller does the same with the table.
     pub fn roll_back_to(&mut self, savepoint: ChangedRowsSavepoint) {
         assert!(savepoint.0 <= self.journal.len(), "the savepoint is of this entry");
+        if savepoint.0 == 0 {
+            self.written.clear();
+        }
         for (key, before) in self.journal.drain(savepoint.0..).rev() {
             let index = self.rows.iter().rposition(|(other, _)| *other == key);
             match (index, before) {

@@ -14,6 +14,7 @@ mod cluster;
 mod cluster_variable;
 mod compensation;
 mod conditional;
+mod dead_end;
 mod decision;
 mod decision_evaluation;
 mod deferral;
@@ -57,6 +58,7 @@ pub use compensation::CompensationSubscriptionValue;
 pub use conditional::{
     ConditionCause, ConditionalEvaluationValue, ConditionalSubscriptionValue, StartedProcessInstance,
 };
+pub use dead_end::DeadEndValue;
 pub use decision::{DecisionRequirementsMetadata, DecisionRequirementsValue, DecisionValue};
 pub use decision_evaluation::{
     DecisionEvaluationValue, EvaluatedDecisionValue, EvaluatedInputValue, EvaluatedOutputValue,

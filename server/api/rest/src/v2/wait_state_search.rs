@@ -1,12 +1,16 @@
 //! Searches wait states. The history finds the active element instances, and their partitions report what each waits for.
+//!
+//! Camunda's generated clients cannot parse a response with a type of wait state that Camunda does not have. Such types are
+//! therefore returned only if the filter asks for a type, or if the response would otherwise be empty.
 
 use axum::extract::State;
+use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 use tidemill_auth::declare::*;
 use tidemill_dispatch::{RequestContext, query_key};
 use tidemill_search::entity::WAIT_STATES;
 use tidemill_search::memory::{self, Collector};
-use tidemill_search::{self as search, Page, Query, Request, Scope, Visibility};
+use tidemill_search::{self as search, Condition, Coverage, Page, Query, Request, Scope, Visibility};
 
 use super::search::{Found, history, searched_partitions};
 use crate::Routes;
@@ -16,7 +20,7 @@ use crate::json_body::SearchBody;
 use crate::problem::{ApiResult, Problem};
 use crate::state::{AppState, RestState};
 
-/// The number of active element instances that one search inspects.
+/// The number of active element instances that one search inspects. The same number applies to process instances.
 const ELEMENT_COUNT_MAX: usize = 2_000;
 
 /// The filter fields that the history can evaluate, and their names there.
@@ -27,6 +31,16 @@ const ELEMENT_FIELDS: [(&str, &str); 5] = [
     ("elementId", "elementId"),
     ("elementType", "type"),
 ];
+
+/// The same for process instances. The history does not store them as element instances.
+const INSTANCE_FIELDS: [(&str, &str); 4] = [
+    ("elementInstanceKey", "processInstanceKey"),
+    ("processInstanceKey", "processInstanceKey"),
+    ("rootProcessInstanceKey", "rootProcessInstanceKey"),
+    ("elementId", "processDefinitionId"),
+];
+
+const CAMUNDA_TYPES: [&str; 6] = ["CONDITION", "JOB", "MESSAGE", "SIGNAL", "TIMER", "USER_TASK"];
 
 #[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
@@ -42,11 +56,11 @@ async fn search_wait_states(
 ) -> ApiResult<Found> {
     let query = Query::parse(&WAIT_STATES, &body)?;
     let body: Value = serde_json::from_slice(&body).unwrap_or_default();
-    let elements = active_elements(&state, &context, &body["filter"]).await?;
-    let (mut collector, mut total_items) = (Collector::new(&query), 0);
-    for element in &elements.items {
-        let element: Value =
-            serde_json::from_str(element.get()).map_err(|error| Problem::internal(error.to_string()))?;
+    let (elements, coverage) = active_elements(&state, &context, &query, &body["filter"]).await?;
+    let is_type_requested = !body["filter"]["waitStateType"].is_null();
+    // The items, and those of Tidemill's own types that the filter has not asked for.
+    let mut lists = [(); 2].map(|()| (Collector::new(&query), 0));
+    for element in &elements {
         let key = element["elementInstanceKey"].as_str().and_then(|key| key.parse::<i64>().ok());
         let key =
             key.ok_or_else(|| Problem::internal("The history returned an element instance without a key"))?;
@@ -56,6 +70,8 @@ async fn search_wait_states(
         };
         let waits = current["waitsFor"].as_array().into_iter().flatten();
         for (number, details) in waits.filter_map(|wait| details(wait, &current)).enumerate() {
+            let is_fallback =
+                !is_type_requested && CAMUNDA_TYPES.iter().all(|it| details["waitStateType"] != *it);
             let item = json!({
                 "elementInstanceKey": element["elementInstanceKey"], "processInstanceKey": element["processInstanceKey"],
                 "rootProcessInstanceKey": element["rootProcessInstanceKey"], "elementId": element["elementId"],
@@ -63,23 +79,81 @@ async fn search_wait_states(
                 "tenantId": element["tenantId"], "waitStateType": details["waitStateType"], "details": details,
             });
             if memory::holds(&query.filter, &item) {
+                let (collector, count) = &mut lists[usize::from(is_fallback)];
                 collector.push(search::Value::Text(format!("{key:019}-{number:03}")), &item);
-                total_items += 1;
+                *count += 1;
             }
         }
     }
+    let [items, fallback] = lists;
+    let (collector, total_items) = if items.1 > 0 { items } else { fallback };
     let mut page = collector.into_page();
-    (page.page.total_items, page.page.coverage) = (total_items, elements.page.coverage);
+    (page.page.total_items, page.page.coverage) = (total_items, coverage);
     Ok(page.into())
 }
 
-/// The active element instances that the caller may see and that can match a filter.
-async fn active_elements(state: &RestState, context: &RequestContext, filter: &Value) -> ApiResult<Page> {
-    let fields =
-        ELEMENT_FIELDS.iter().map(|(name, in_history)| ((*in_history).to_owned(), filter[*name].clone()));
-    let filter: Map<String, Value> = fields.chain([("state".to_owned(), "ACTIVE".into())]).collect();
+/// The active element instances that the caller may see and that can match a filter, including process instances.
+async fn active_elements(
+    state: &RestState,
+    context: &RequestContext,
+    query: &Query,
+    filter: &Value,
+) -> ApiResult<(Vec<Value>, Coverage)> {
+    let allows = |field: &str, name: &str| {
+        let conditions = query.filter.conjuncts();
+        let mut own =
+            conditions.iter().filter(|it| matches!(it, Condition::Is(tested, _) if tested.name == field));
+        own.all(|condition| memory::holds(condition, &json!({ field: name })))
+    };
+    let is_only_stuck = query.filter.required_values("waitStateType").is_some_and(|types| types.len() == 1)
+        && allows("waitStateType", "STUCK");
+    let mut of_instances = renamed(filter, &INSTANCE_FIELDS[1..]);
+    if !filter["elementInstanceKey"].is_null() {
+        of_instances.insert("$or".to_owned(), json!([renamed(filter, &INSTANCE_FIELDS[..1])]));
+    }
+    of_instances.insert("state".to_owned(), json!({"$in": ["ACTIVE", "SUSPENDED"]}));
+    of_instances.extend(is_only_stuck.then(|| ("isStuck".to_owned(), true.into())));
+    let (mut elements, mut coverage) = (Vec::new(), Coverage::default());
+    let parsed = |item: &RawValue| {
+        serde_json::from_str::<Value>(item.get()).map_err(|error| Problem::internal(error.to_string()))
+    };
+    if is_only_stuck || allows("elementType", "PROCESS") {
+        let page = find(state, context, "process-instances/search", of_instances).await?;
+        for item in &page.items {
+            let mut instance = parsed(item)?;
+            instance["elementInstanceKey"] = instance["processInstanceKey"].clone();
+            instance["elementId"] = instance["processDefinitionId"].clone();
+            instance["type"] = "PROCESS".into();
+            elements.push(instance);
+        }
+        coverage = page.page.coverage;
+    }
+    if !is_only_stuck {
+        let mut of_elements = renamed(filter, &ELEMENT_FIELDS);
+        of_elements.insert("state".to_owned(), "ACTIVE".into());
+        let page = find(state, context, "element-instances/search", of_elements).await?;
+        for item in &page.items {
+            elements.push(parsed(item)?);
+        }
+        coverage = page.page.coverage;
+    }
+    Ok((elements, coverage))
+}
+
+/// The given fields of a filter, under their names in the history.
+fn renamed(filter: &Value, fields: &[(&str, &str)]) -> Map<String, Value> {
+    fields.iter().map(|(name, in_history)| ((*in_history).to_owned(), filter[*name].clone())).collect()
+}
+
+/// Searches the history.
+async fn find(
+    state: &RestState,
+    context: &RequestContext,
+    path: &str,
+    filter: Map<String, Value>,
+) -> ApiResult<Page> {
     let body = json!({"filter": filter, "page": {"limit": ELEMENT_COUNT_MAX + 1}}).to_string();
-    let request = Request::parse("POST", "element-instances/search", "", body.as_bytes())?;
+    let request = Request::parse("POST", path, "", body.as_bytes())?;
     let scope = Scope {
         partitions: searched_partitions(context, &request.required_keys())?,
         visibility: context.principal.allowed_ids().map(|ids| Visibility::Processes(ids.patterns)),
@@ -97,7 +171,7 @@ async fn active_elements(state: &RestState, context: &RequestContext, filter: &V
     }
 }
 
-/// Converts a wait state of a partition. Returns `None` for those that the API does not have, such as incidents.
+/// Converts a wait state of a partition. Returns `None` for a type from a newer broker.
 fn details(wait: &Value, element: &Value) -> Option<Value> {
     let key = |name: &str| wait[name].to_string();
     let mut details = match wait["type"].as_str()? {
@@ -111,6 +185,16 @@ fn details(wait: &Value, element: &Value) -> Option<Value> {
         "TIMER" => json!({"dueDate": wait["dueDate"], "repetitions": wait["repetitions"]}),
         "SIGNAL" => json!({"signalName": wait["signalName"]}),
         "CONDITION" => json!({"expression": wait["condition"], "events": wait["variableEvents"]}),
+        "JOIN" => json!({"gatewayId": wait["elementId"], "sequenceFlowId": wait["sequenceFlowId"]}),
+        "INCIDENT" => json!({"incidentKey": key("incidentKey"), "errorType": wait["errorType"]}),
+        "CALLED_PROCESS_INSTANCE" => {
+            json!({"calledProcessInstanceKey": key("processInstanceKey"), "isStuck": wait["isStuck"] == true})
+        }
+        "STUCK" => json!({
+            "reason": wait["reason"], "message": wait["message"], "elementId": wait["elementId"],
+            "elementInstanceKey": key("elementInstanceKey"), "calledProcessInstanceKey": wait["calledProcessInstanceKeyText"],
+        }),
+        "AD_HOC_ACTIVATION" | "COMPENSATION" | "PROCESSING" | "RESUMPTION" => json!({}),
         _ => return None,
     };
     details["waitStateType"] = wait["type"].clone();

@@ -74,7 +74,11 @@ impl From<Instance> for WaitStatesResponse {
             let is_own = element.process_instance_key == instance.process_instance_key;
             let is_scope = SCOPES.contains(&&*element.bpmn_element_type);
             let is_ad_hoc = element.bpmn_element_type == "AD_HOC_SUB_PROCESS";
-            let counts = |wait: &Wait| !is_ad_hoc || matches!(&*wait.kind, "JOB" | "AD_HOC_ACTIVATION");
+            let counts = |wait: &Wait| match &*wait.kind {
+                "JOB" | "AD_HOC_ACTIVATION" => true,
+                "PROCESSING" => false,
+                _ => !is_ad_hoc,
+            };
             if is_own && !is_scope && element.waits_for.iter().any(counts) {
                 *waiting.entry(element.element_id).or_default() += 1;
             }

@@ -19,6 +19,11 @@ export interface Wait {
   assignee?: string;
   bpmnProcessId?: string;
   processInstanceKeyText?: string;
+  /** Of a called instance. */
+  isStuck?: boolean;
+  /** Why an instance is stuck. */
+  reason?: string;
+  calledProcessInstanceKeyText?: string;
   dueDate?: number;
   recurringTime?: number;
 }

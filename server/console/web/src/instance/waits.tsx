@@ -2,7 +2,7 @@
 
 import { href } from "../address";
 import { USER_TASK_JOB } from "../api";
-import { InstanceLink, Time } from "../parts";
+import { InstanceLink, Pill, Time } from "../parts";
 import { text } from "../text";
 import { WorkerWarning } from "../workers";
 import type { EngineState, Wait } from "./engine-state";
@@ -62,16 +62,43 @@ function reason(wait: Wait) {
     case "CALLED_PROCESS_INSTANCE":
       return (
         <>
-          {waits.called} <InstanceLink of={wait.processInstanceKeyText ?? ""} />
+          {waits.called} <InstanceLink of={wait.processInstanceKeyText ?? ""} /> {wait.isStuck && <Pill state="STUCK" />}
         </>
       );
     case "JOIN":
       return waits.join;
     case "AD_HOC_ACTIVATION":
       return waits.adHoc;
+    case "COMPENSATION":
+      return waits.compensation;
+    case "RESUMPTION":
+      return waits.resumption;
+    case "PROCESSING":
+      return waits.processing;
     default:
       return undefined;
   }
+}
+
+/** Explains why nothing can wake an instance. The first element is the instance itself. */
+export function Stuck({ state, names }: { state: EngineState; names: (id: string) => string }) {
+  const stuck = state.elements[0]?.waitsFor?.find((wait) => wait.type === "STUCK");
+  if (!stuck) return null;
+  const { reasons, remedies } = text.stuck;
+  const kind = (stuck.reason && stuck.reason in reasons ? stuck.reason : "IDLE_ELEMENT") as keyof typeof reasons;
+  return (
+    <section class="incident-card" aria-label={text.states.STUCK}>
+      <div>
+        <h2>
+          {names(stuck.elementId ?? "")} <code class="hint">{stuck.reason}</code>
+        </h2>
+        <p>
+          {reasons[kind]} {stuck.calledProcessInstanceKeyText && <InstanceLink of={stuck.calledProcessInstanceKeyText} />}
+        </p>
+        <p class="hint">{remedies[kind]}</p>
+      </div>
+    </section>
+  );
 }
 
 export function Waits({ state, names }: { state: EngineState; names: (id: string) => string }) {

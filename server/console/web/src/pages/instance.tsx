@@ -21,7 +21,7 @@ import { Steps } from "../instance/steps";
 import { stoppedAt, useRecords } from "../instance/log";
 import { Travel } from "../instance/travel";
 import { changesOf } from "../instance/values";
-import { Waits } from "../instance/waits";
+import { Stuck, Waits } from "../instance/waits";
 import { tidy } from "../json";
 import { useData } from "../live";
 import { type Model, readModel } from "../model";
@@ -154,7 +154,7 @@ function Calls({ called }: { called: InstanceItem[] }) {
           </td>
           <td class="name">{instance.processDefinitionName ?? instance.processDefinitionId}</td>
           <td>
-            <Pill state={instance.state} hasIncident={instance.hasIncident} />
+            <Pill state={instance.state} hasIncident={instance.hasIncident} isStuck={instance.isStuck} />
           </td>
         </Row>
       ))}
@@ -227,7 +227,7 @@ function Head({ found, records, model, onModify }: { found: Found; records: LogR
           </p>
         )}
         <h1>
-          {instance.processDefinitionName ?? id} <Pill state={instance.state} hasIncident={instance.hasIncident} />
+          {instance.processDefinitionName ?? id} <Pill state={instance.state} hasIncident={instance.hasIncident} isStuck={instance.isStuck} />
         </h1>
         <p class="hint">
           {instance.businessId && (
@@ -302,6 +302,7 @@ function Page({ found, xml }: { found: Found; xml: string }) {
     <>
       <Head found={found} records={records} model={model} onModify={state && xml && !draft ? modify : undefined} />
       {!isPast && !draft && <IncidentCards incidents={incidents} instance={key} />}
+      {!isPast && !draft && isActive && state && <Stuck state={state} names={name} />}
       {!isPast && !draft && isActive && state && <Waits state={state} names={name} />}
       {xml && (
         <Diagram xml={xml} counts={counts} flows={flows} preview={draft && previewOf(draft)} chosen={draft?.selected ?? chosen} onChoose={onChoose}>

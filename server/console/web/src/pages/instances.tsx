@@ -37,6 +37,7 @@ async function matchesOf(query: Query): Promise<Matches> {
   const incidentFilter: Filter = {};
   const hasIncident = query.state === "INCIDENT";
   if (hasIncident) Object.assign(filter, { state: "ACTIVE", hasIncident: true });
+  else if (query.state === "STUCK") Object.assign(filter, { state: "ACTIVE", isStuck: true });
   else if (query.state) filter.state = query.state;
   if (query.process) filter.processDefinitionId = query.process;
   if (query.definition) filter.processDefinitionKey = query.definition;
@@ -96,7 +97,7 @@ function InstanceRows({ items, matches }: { items: Instance[]; matches?: Matches
               <span class="hint">v{instance.processDefinitionVersion}</span>
             </td>
             <td>
-              <Pill state={instance.state} hasIncident={instance.hasIncident} />
+              <Pill state={instance.state} hasIncident={instance.hasIncident} isStuck={instance.isStuck} />
             </td>
             <td>
               <Time at={instance.startDate} />

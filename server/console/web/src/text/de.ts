@@ -133,6 +133,7 @@ export const german = ({ number, count }: Words): Text => ({
     COMPLETED: "Abgeschlossen",
     TERMINATED: "Abgebrochen",
     INCIDENT: "Störung",
+    STUCK: "Blockiert",
   },
   jobStates: {
     CREATED: "Wartet",
@@ -306,6 +307,25 @@ export const german = ({ number, count }: Words): Text => ({
     retry: "nächster Versuch",
     jobTask: "wartet auf Bearbeitung",
     openTask: "Aufgabe öffnen",
+    compensation: "wartet auf die Kompensation",
+    resumption: "wartet auf die Fortsetzung",
+    processing: "wartet auf die Verarbeitung des nächsten Schritts",
+  },
+  stuck: {
+    reasons: {
+      JOIN: "Dieses Gateway wartet auf ein Token, das nicht mehr ankommen kann.",
+      MULTI_INSTANCE: "Diese Mehrfachaktivität hat keine aktive Instanz mehr, ist aber nicht abgeschlossen.",
+      CALLED_PROCESS_INSTANCE: "Diese Aufrufaktivität wartet auf eine blockierte Instanz:",
+      BANNED: "Diese Instanz wurde nach einem internen Fehler gesperrt.",
+      IDLE_ELEMENT: "Dieses Element ist aktiv, aber nichts kann es abschließen.",
+    },
+    remedies: {
+      JOIN: "Fügen Sie am Gateway oder im fehlenden Zweig ein Token hinzu, oder brechen Sie die Instanz ab.",
+      MULTI_INSTANCE: "Verschieben Sie das Token zum nächsten Element, oder brechen Sie die Instanz ab.",
+      CALLED_PROCESS_INSTANCE: "Reparieren Sie die aufgerufene Instanz. Diese Instanz läuft dann von selbst weiter.",
+      BANNED: "Sie lässt sich nicht reparieren. Starten Sie eine neue Instanz als Ersatz.",
+      IDLE_ELEMENT: "Verschieben Sie das Token zu einem anderen Element, oder brechen Sie die Instanz ab.",
+    },
   },
   timers: {
     title: "Anstehende Timer",

@@ -132,6 +132,7 @@ export const english = ({ number, count }: Words) => ({
     COMPLETED: "Completed",
     TERMINATED: "Canceled",
     INCIDENT: "Incident",
+    STUCK: "Stuck",
   },
   jobStates: {
     CREATED: "Waiting",
@@ -305,6 +306,25 @@ export const english = ({ number, count }: Words) => ({
     retry: "next attempt",
     jobTask: "is waiting for a user",
     openTask: "Open task",
+    compensation: "is waiting for its compensation handlers",
+    resumption: "is waiting to be resumed",
+    processing: "is waiting for its next step to be processed",
+  },
+  stuck: {
+    reasons: {
+      JOIN: "This gateway is waiting for a token that can no longer arrive.",
+      MULTI_INSTANCE: "This multi-instance activity has no active instance left, but has not completed.",
+      CALLED_PROCESS_INSTANCE: "This call activity is waiting for an instance that is stuck:",
+      BANNED: "This instance was banned after an internal error.",
+      IDLE_ELEMENT: "This element is active, but nothing can complete it.",
+    },
+    remedies: {
+      JOIN: "Modify the instance to add a token at the gateway or on the missing branch, or cancel it.",
+      MULTI_INSTANCE: "Modify the instance to move the token to the next element, or cancel it.",
+      CALLED_PROCESS_INSTANCE: "Repair the called instance. This instance then continues by itself.",
+      BANNED: "It cannot be repaired. Start a new instance to replace it.",
+      IDLE_ELEMENT: "Modify the instance to move the token to another element, or cancel it.",
+    },
   },
   timers: {
     title: "Upcoming timers",

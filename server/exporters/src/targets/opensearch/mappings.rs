@@ -329,6 +329,10 @@ const VALUES: &[(ValueType, Fields)] = &[
     ]),
     (ValueType::Identity, &[(Long, "revision")]),
     (ValueType::Metadata, &[(Keyword, "name"), (Long, "revision")]),
+    (ValueType::DeadEnd, &[
+        (Keyword, "bpmnProcessId reason elementId tenantId"),
+        (Long, "processDefinitionKey processInstanceKey parentElementInstanceKey elementInstanceKey calledProcessInstanceKey"),
+    ]),
     (ValueType::Purge, &[(Keyword, "tenantId")]),
     (ValueType::RuntimeInstruction, &[(Keyword, "elementId tenantId"), (Long, "processInstanceKey")]),
     (ValueType::Deferral, &[

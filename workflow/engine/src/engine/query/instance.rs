@@ -12,6 +12,7 @@ use super::entries::Entries;
 use super::incidents::put_incident;
 use crate::definition::{Definition, Definitions};
 use crate::engine::Engine;
+use crate::engine::in_flight::InFlight;
 use crate::limits::{ANSWER_BYTES_MAX, ELEMENTS_SEARCHED_MAX, LISTED_MAX, VARIABLES_LISTED_MAX};
 use crate::state::{ElementRow, JobRow, NumberRow, VariableRow};
 
@@ -70,10 +71,11 @@ impl Engine {
         put_key("processDefinitionKey", definition.key, &mut json);
         put(&mut json, format_args!(",\"state\":\"{state}\",\"elements\":"));
         let descendants = self.descendants(ElementEntry { key: instance_key, row: root });
+        let in_flight = InFlight::new(self, None);
         let mut elements = Entries::open(&mut json, LISTED_MAX, ELEMENTS_BYTES_MAX);
         let _ = descendants
             .iter()
-            .all(|entry| elements.add(|out| self.put_element(&mut definitions, entry, out)));
+            .all(|entry| elements.add(|out| self.put_element(&mut definitions, &in_flight, entry, out)));
         let (listed, has_all_elements) = (elements.count(), elements.finish());
 
         let mut incidents = String::new();
@@ -99,7 +101,7 @@ impl Engine {
         let Some(row) = self.state.element(key) else { return QueryResult::not_found() };
         let mut definitions = DefinitionLookup { engine: self, compiled: Definitions::default() };
         let mut json = String::new();
-        self.put_element(&mut definitions, &ElementEntry { key, row }, &mut json);
+        self.put_element(&mut definitions, &InFlight::new(self, None), &ElementEntry { key, row }, &mut json);
         QueryResult::complete(json)
     }
 
@@ -136,7 +138,13 @@ impl Engine {
         })
     }
 
-    fn put_element(&self, definitions: &mut DefinitionLookup<'_>, entry: &ElementEntry, out: &mut String) {
+    fn put_element(
+        &self,
+        definitions: &mut DefinitionLookup<'_>,
+        in_flight: &InFlight,
+        entry: &ElementEntry,
+        out: &mut String,
+    ) {
         let row = &entry.row;
         let definition = definitions.of(row);
         let index = ElementIndex(row.element_index as u32);
@@ -159,7 +167,7 @@ impl Engine {
             task.print_keys(KeyForm::NumbersAndTexts, out);
         }
         out.push_str(",\"waitsFor\":");
-        self.put_waits(definitions, entry, out);
+        self.put_waits(definitions, in_flight, entry, out);
         out.push('}');
     }
 

@@ -185,6 +185,11 @@ impl Engine {
                 element.put(out)
             });
         }
+        if let Some(mark) = state.dead_end(key) {
+            events.put(ValueType::DeadEnd, tidemill_record::DeadEndIntent::Marked.into(), key, |out| {
+                mark.put(out)
+            });
+        }
         let labels = Some(key).filter(|key| *key == row.process_instance_key).map(|key| state.labels_of(key));
         if let Some(labels) =
             labels.filter(|labels| !labels.tags.is_empty() || !labels.business_id.is_empty())

@@ -4,14 +4,16 @@ use std::fmt::Write;
 
 use tidemill_feel::temporal::LocalDateTime;
 use tidemill_model::{ElementIndex, ElementType};
-use tidemill_record::value::Value;
-use tidemill_record::{JobListenerEventType, escape_json, put_key};
+use tidemill_record::value::{DeadEndValue, Value};
+use tidemill_record::{JobListenerEventType, StuckReason, escape_json, put_key};
 
 use super::entries::Entries;
 use super::instance::{DefinitionLookup, ElementEntry, put};
 use crate::engine::Engine;
+use crate::engine::dead_ends::handlers;
+use crate::engine::in_flight::{InFlight, has_deferral};
 use crate::limits::WAITS_LISTED_MAX;
-use crate::state::{ElementState, JobState, NumberRow, ProcessMessageSubscriptionRow, SubscriptionState};
+use crate::state::{JobState, NumberRow, ProcessMessageSubscriptionRow, SubscriptionState};
 
 /// The names of wait states in answers.
 const INCIDENT: &str = "INCIDENT";
@@ -24,6 +26,10 @@ const SIGNAL: &str = "SIGNAL";
 const CONDITION: &str = "CONDITION";
 const JOIN: &str = "JOIN";
 const AD_HOC_ACTIVATION: &str = "AD_HOC_ACTIVATION";
+const COMPENSATION: &str = "COMPENSATION";
+const RESUMPTION: &str = "RESUMPTION";
+const PROCESSING: &str = "PROCESSING";
+const STUCK: &str = "STUCK";
 
 impl Engine {
     /// Writes the list of wait states. Events are listed with the id of their own element, for example of a boundary
@@ -31,10 +37,18 @@ impl Engine {
     pub(super) fn put_waits(
         &self,
         definitions: &mut DefinitionLookup<'_>,
+        in_flight: &InFlight,
         entry: &ElementEntry,
         out: &mut String,
     ) {
         let mut waits = Entries::open(out, WAITS_LISTED_MAX, usize::MAX);
+        let (state, ElementEntry { key, row }) = (&self.state, *entry);
+        if let Some(mark) = state.dead_end(key).filter(|_| key == row.process_instance_key) {
+            waits.add(|out| put_stuck(&mark, out));
+        }
+        if state.is_suspended(key) {
+            waits.add(|out| put_wait(RESUMPTION, &[], out));
+        }
         self.add_incidents(entry, &mut waits);
         self.add_job(entry, &mut waits);
         self.add_user_task(entry, &mut waits);
@@ -46,13 +60,16 @@ impl Engine {
                 waits.add(|out| {
                     begin_wait(CALLED_INSTANCE, &[("bpmnProcessId", &called.process.id)], out);
                     put_key("processInstanceKey", child.key, out);
-                    out.push('}');
+                    put(out, format_args!(",\"isStuck\":{}}}", state.dead_end(child.key).is_some()));
                 });
             }
         }
-        let is_idle = entry.row.child_count == 0 && entry.row.job_key < 0;
-        if element.ad_hoc.is_some() && is_idle && entry.row.element_state() == ElementState::Activated {
+        let is_idle = i64::from(row.child_count) == state.dead_end_count(key) && row.job_key < 0;
+        if is_idle && state.accepts_activations(key, &row, element) {
             waits.add(|out| put_wait(AD_HOC_ACTIVATION, &[], out));
+        }
+        if handlers(state, key, &row, element).next().is_some() {
+            waits.add(|out| put_wait(COMPENSATION, &[], out));
         }
         self.add_messages(entry, &mut waits);
         self.add_timers(entry, &mut waits);
@@ -74,6 +91,14 @@ impl Engine {
         for (_, gateway, flow) in tokens.take_while(|(scope, ..)| *scope == entry.key) {
             let id = |index| &*definition.element(ElementIndex(index)).id;
             waits.add(|out| put_wait(JOIN, &[("elementId", id(gateway)), ("sequenceFlowId", id(flow))], out));
+        }
+        let is_in_flight = || {
+            in_flight.has_leftover(self, key)
+                || in_flight.has_outer_termination(self, &row)
+                || !state.is_suspended(row.process_instance_key) && has_deferral(state, key, &row)
+        };
+        if is_idle && waits.count() == 0 && is_in_flight() {
+            waits.add(|out| put_wait(PROCESSING, &[], out));
         }
         waits.finish();
     }
@@ -162,6 +187,28 @@ impl Engine {
             });
         }
     }
+}
+
+/// Writes why nothing can wake a process instance.
+fn put_stuck(mark: &DeadEndValue<'_>, out: &mut String) {
+    let (id, called) = (mark.element_id, mark.called_process_instance_key);
+    let message = match mark.reason {
+        StuckReason::Join => format!("The gateway '{id}' waits for a token that can no longer arrive."),
+        StuckReason::MultiInstance => {
+            format!("The multi-instance activity '{id}' has no active instance left, but has not completed.")
+        }
+        StuckReason::CalledProcessInstance => {
+            format!("The call activity '{id}' waits for the stuck process instance {called}.")
+        }
+        StuckReason::Banned => "The process instance was banned after an internal error.".to_owned(),
+        StuckReason::IdleElement => format!("The element '{id}' is active, but nothing can complete it."),
+    };
+    begin_wait(STUCK, &[("reason", mark.reason.name()), ("message", &message), ("elementId", id)], out);
+    put_key("elementInstanceKey", mark.element_instance_key, out);
+    if called >= 0 {
+        put_key("calledProcessInstanceKey", called, out);
+    }
+    out.push('}');
 }
 
 /// Writes the beginning of the object of a wait state. The caller has to end it.

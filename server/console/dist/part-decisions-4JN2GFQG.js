@@ -1,1 +1,0 @@
-import{a,b}from"./part-chunk-KLIUSDMB.js";import"./part-chunk-SYEM2HCY.js";import"./part-chunk-7SG5L3XG.js";import"./part-chunk-7NXFBLJA.js";import"./part-chunk-GXYDX2YI.js";import"./part-chunk-V2GJZ6YN.js";import"./part-chunk-BAK3SR5V.js";export{b as Decisions,a as Evaluations};

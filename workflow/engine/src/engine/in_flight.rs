@@ -1,0 +1,84 @@
+//! Finds the unprocessed commands that will continue an element instance: leftover commands and deferred ones.
+
+use std::cell::OnceCell;
+
+use hashbrown::HashSet;
+use tidemill_record::value::{DeferralValue, Value};
+use tidemill_record::{Intent, RecordView, ValueType};
+
+use super::Engine;
+use crate::backlog::Subject;
+use crate::state::{BytesRow, ElementRow, State};
+
+/// A view of the unprocessed commands. It is valid until a command is written or processed.
+#[derive(Debug, Default)]
+pub(super) struct InFlight {
+    /// The subject of the leftover command that the current entry has processed. The backlog still counts that command.
+    processed: Option<Subject>,
+    /// The position of the current entry's first record.
+    first_position: i64,
+    /// The subjects of the commands that the current entry leaves.
+    recent: OnceCell<HashSet<Subject>>,
+    /// The subjects of older commands that a new leader has not indexed yet.
+    older: OnceCell<HashSet<Subject>>,
+}
+
+impl InFlight {
+    /// Creates a view for the current entry, or for a query.
+    pub fn new(engine: &Engine, processed: Option<Subject>) -> Self {
+        Self { processed, first_position: engine.next_position(), ..Self::default() }
+    }
+
+    fn has(&self, engine: &Engine, subjects: &[Subject]) -> bool {
+        let (state, backlog) = (&*engine.state, &engine.backlog);
+        if state.pending.is_empty() {
+            return false;
+        }
+        let recent = || subjects_at(state, state.pending.keys().range_from(self.first_position));
+        let older =
+            || subjects_at(state, backlog.unindexed(state).take_while(|at| *at < self.first_position));
+        subjects.iter().any(|it| backlog.count_of(*it) > usize::from(self.processed == Some(*it)))
+            || subjects.iter().any(|it| self.recent.get_or_init(recent).contains(it))
+            || subjects.iter().any(|it| self.older.get_or_init(older).contains(it))
+    }
+
+    /// Whether a leftover command continues an element instance.
+    pub fn has_leftover(&self, engine: &Engine, key: i64) -> bool {
+        self.has(engine, &[false, true].map(|terminates| Subject { key, terminates }))
+    }
+
+    /// Whether a leftover command terminates one of the scopes or callers around an element instance.
+    pub fn has_outer_termination(&self, engine: &Engine, row: &ElementRow) -> bool {
+        let state = &engine.state;
+        let is_terminated = |key| self.has(engine, &[Subject { key, terminates: true }]);
+        let parents =
+            std::iter::successors(Some(parent_of(row)), |key| Some(parent_of(&state.element(*key)?)));
+        !state.pending.is_empty() && parents.take_while(|key| *key >= 0).any(is_terminated)
+    }
+}
+
+/// The flow scope of an element instance, or the call activity of a process instance; -1 for none.
+pub(super) fn parent_of(row: &ElementRow) -> i64 {
+    if row.flow_scope_key >= 0 { row.flow_scope_key } else { row.parent_element_instance_key }
+}
+
+/// The subjects of the leftover commands at these positions.
+pub(super) fn subjects_at(state: &State, positions: impl Iterator<Item = i64>) -> HashSet<Subject> {
+    let subjects = positions.filter_map(|position| {
+        let row: BytesRow<'_> = state.pending.row(&position).expect("an ordered key has a row");
+        Subject::of(&RecordView::read(row.bytes).expect("pending commands are complete records").0)
+    });
+    subjects.collect()
+}
+
+/// Whether a command or a message subscription of an element instance waits for the resumption of its process instance.
+pub(super) fn has_deferral(state: &State, key: i64, row: &ElementRow) -> bool {
+    let instance = row.process_instance_key;
+    let deferrals = state.deferrals.range_from((instance, i64::MIN));
+    deferrals.take_while(|((of, _), _)| *of == instance).any(|(_, bytes)| {
+        let value = DeferralValue::take(bytes).expect("rows contain valid values");
+        let command = (value.value_type, Intent(value.intent as u8), value.target_key);
+        Subject::of_parts(command, value.payload).is_some_and(|subject| subject.key == key)
+            || value.value_type == ValueType::ProcessMessageSubscription && value.target_key == key
+    })
+}
