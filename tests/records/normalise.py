@@ -23,7 +23,7 @@ TYPES_TEXT = re.compile(r"(?<=element types are: \[)[A-Z_, ]+(?=\])")
 TIME_FIELDS = {"deadline", "dueDate", "timestamp", "recurringTime", "timestampMs", "creationTimestamp"}
 DROPPED = {"timestamp", "brokerVersion"}
 TIME_GRAIN_MS = 500
-NEWER_VALUE_TYPES = {"MULTI_INSTANCE"}
+NEWER_VALUE_TYPES = {"DEAD_END", "MULTI_INSTANCE"}
 
 
 def partition_of(number):

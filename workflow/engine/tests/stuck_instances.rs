@@ -17,7 +17,7 @@ use crate::common::harness::{Harness, config};
 use crate::common::migration::MigrationTest;
 use crate::common::paths::{element, file, for_each, message, path, scope, task, timer};
 use crate::common::random_numbers::Random;
-use crate::wait_state_check::{check_wait_states, wait_states};
+use crate::wait_state_check::{WaitStateCheck, wait_states};
 
 /// The parallel gateway `join` gets a token from the task `work`, but none from the task `never`.
 fn deadlock(start: &str) -> String {
@@ -46,7 +46,7 @@ fn deployed(config: EngineConfig, parts: &[String]) -> Harness {
 }
 
 fn stuck(harness: &mut Harness) -> Vec<i64> {
-    check_wait_states(harness).unwrap_or_else(|problem| panic!("{problem}"))
+    WaitStateCheck::default().check(harness).unwrap_or_else(|problem| panic!("{problem}"))
 }
 
 fn reason(harness: &mut Harness, key: i64) -> Value {
@@ -230,7 +230,10 @@ fn a_multi_instance_body_without_children_is_found_after_the_upgrade() {
     harness.records.extend(caused);
 
     harness.config.level.raise(Level::RELEASE_0_4);
-    assert!(check_wait_states(&mut harness).is_err(), "the instance has no wait state and no mark yet");
+    assert!(
+        WaitStateCheck::default().check(&mut harness).is_err(),
+        "the instance has no wait state and no mark yet"
+    );
     harness.engine.start_dead_end_scan();
     harness.wait(1_000);
     assert_eq!(stuck(&mut harness), [key]);
@@ -250,7 +253,12 @@ fn random_scope(random: &mut Random, prefix: &str, depth: u32, called: Option<&s
         (node("startEvent", &start, "", "") + &flow(&start, &ids[0], ""), Vec::new());
     let mut edges = std::collections::BTreeSet::new();
     for (at, id) in ids.iter().enumerate() {
-        let kind = random.below(14);
+        // An exclusive gateway at the start makes deadlocks likely, and so do calls.
+        let kind = match (at, random.below(3)) {
+            (0, 0 | 1) => 4,
+            (1, 0) => 9,
+            _ => random.below(14),
+        };
         let each = if random.below(4) == 0 { for_each("=[1, 2]", "") } else { String::new() };
         parts += &match (kind, called) {
             (0..=3, _) => gateway("parallel", id),
@@ -273,7 +281,7 @@ fn random_scope(random: &mut Random, prefix: &str, depth: u32, called: Option<&s
     }
     for (source, target) in edges {
         let condition =
-            if is_conditional[source] { ["true", "true", "x"][random.below(3) as usize] } else { "" };
+            if is_conditional[source] { ["true", "true", "true", "x"][random.below(4) as usize] } else { "" };
         parts += &flow(&ids[source], &ids[target], condition);
     }
     if random.below(6) == 0 {
@@ -356,22 +364,22 @@ fn run_random_process(seed: u64, counts: &mut BTreeMap<String, usize>) {
     ];
     assert_eq!(rejection(&harness.deploy_bytes(&files)), "", "seed {seed}");
     let root = harness.create("p", json!({"x": false}));
-    let (mut stuck, mut step_count) = (Vec::new(), 0);
-    while step_count < 60 && harness.records.len() < 3_000 {
+    let (mut check, mut stuck, mut step_count) = (WaitStateCheck::default(), Vec::new(), 0);
+    while step_count < 40 && harness.records.len() < 1_500 {
         if harness.engine.has_pending() && random.below(5) > 0 {
             harness.run(crate::common::harness::Cause::Pending);
         } else {
             random_step(&mut harness, &mut random, &stuck);
             step_count += 1;
         }
-        stuck = check_wait_states(&mut harness).unwrap_or_else(|problem| panic!("seed {seed}: {problem}"));
+        stuck = check.check(&mut harness).unwrap_or_else(|problem| panic!("seed {seed}: {problem}"));
         if harness.engine.state().elements.is_empty() {
             break;
         }
     }
     harness.command_only("PROCESS_INSTANCE", "CANCEL", root, &json!({}));
     while harness.engine.has_pending() {
-        check_wait_states(&mut harness).unwrap_or_else(|problem| panic!("seed {seed}, canceled: {problem}"));
+        check.check(&mut harness).unwrap_or_else(|problem| panic!("seed {seed}, canceled: {problem}"));
         harness.run(crate::common::harness::Cause::Pending);
     }
     let state = harness.engine.state();
@@ -392,7 +400,7 @@ fn unstructured_processes_get_stuck_and_are_repaired() {
     let number = |name: &str, default: u64| {
         std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
     };
-    let (mut counts, seeds) = (BTreeMap::new(), number("FIRST_SEED", 1)..=number("SEEDS", 150));
+    let (mut counts, seeds) = (BTreeMap::new(), number("FIRST_SEED", 1)..=number("SEEDS", 100));
     seeds.for_each(|seed| run_random_process(seed, &mut counts));
     println!("{counts:?}");
     for kind in

@@ -31,6 +31,23 @@ struct Observed {
     banned: BTreeSet<i64>,
 }
 
+/// The check of one partition. It reads each record only once.
+#[derive(Default)]
+pub struct WaitStateCheck {
+    observed: Observed,
+    record_count: usize,
+}
+
+impl WaitStateCheck {
+    /// Checks all process instances. Returns the keys of those that are stuck.
+    pub fn check(&mut self, harness: &mut Harness) -> Result<Vec<i64>, String> {
+        let events = harness.records[self.record_count..].iter().filter(|it| it["recordType"] == "EVENT");
+        events.for_each(|record| self.observed.read(record));
+        self.record_count = harness.records.len();
+        compare(&self.observed, harness)
+    }
+}
+
 impl Observed {
     fn read(&mut self, record: &Value) {
         let (key, value) = (record["key"].as_i64().unwrap(), &record["value"]);
@@ -131,10 +148,7 @@ pub fn wait_states(harness: &mut Harness, key: i64) -> Vec<Value> {
     own.flat_map(|element| element["waitsFor"].as_array().unwrap().clone()).collect()
 }
 
-/// Checks all process instances of a partition. Returns the keys of those that are stuck.
-pub fn check_wait_states(harness: &mut Harness) -> Result<Vec<i64>, String> {
-    let mut observed = Observed::default();
-    harness.records.iter().filter(|it| it["recordType"] == "EVENT").for_each(|record| observed.read(record));
+fn compare(observed: &Observed, harness: &mut Harness) -> Result<Vec<i64>, String> {
     let commands = unprocessed(harness);
     let sources = observed.work.values().copied().chain(commands.iter().map(|(key, _)| *key));
     let mut alive = BTreeSet::new();
