@@ -95,6 +95,26 @@ fn an_instance_is_stuck_only_after_its_last_timer() {
 }
 
 #[test]
+fn the_last_timer_can_also_fire_after_a_resumption() {
+    let reminder = boundary("reminder", "sub", false, &timer("Duration", "PT1M"), "reminded");
+    let parts = [
+        scope("sub", "", &[deadlock("start1")]),
+        reminder,
+        node("endEvent", "reminded", "", ""),
+        path("start sub end"),
+    ];
+    let mut harness = deployed(config(), &parts);
+    let key = harness.create("p", json!({}));
+    harness.complete_jobs("work");
+    harness.suspend(key);
+    harness.wait(61_000);
+    assert!(stuck(&mut harness).is_empty());
+    harness.resume(key);
+    harness.wait(1_000);
+    assert_eq!(stuck(&mut harness), [key]);
+}
+
+#[test]
 fn a_migration_changes_the_reason_or_removes_the_mark() {
     let mut renamed =
         MigrationTest::new(&[deadlock("start")], &[deadlock("start").replace("join", "merge")], json!({}));

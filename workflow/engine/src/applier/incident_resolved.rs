@@ -22,6 +22,7 @@ pub fn apply_v2(context: &mut ApplierContext<'_, '_>) {
     let state = &mut *context.state;
     assert!(state.incidents.remove(&mut state.undo, &key), "incident {key} is resolved once");
     if incident.job_key < 0 {
+        state.note_lost_wait_state(incident.element_instance_key);
         state.element_incidents.remove(&mut state.undo, &incident.element_instance_key);
         return;
     }

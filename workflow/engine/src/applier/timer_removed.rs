@@ -8,6 +8,7 @@ pub fn apply(context: &mut ApplierContext<'_, '_>) {
     let state = &mut *context.state;
     let timer = state.timer(key).expect("a timer ends once");
     let (due_date, owner) = (timer.due_date, timer_owner(&timer));
+    state.note_lost_wait_state(timer.element_instance_key);
     state.timers.remove(&mut state.undo, &key);
     state.due_timers.remove(&mut state.undo, (due_date, key));
     state.element_timers.remove(&mut state.undo, (owner, key));

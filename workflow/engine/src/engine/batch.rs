@@ -163,7 +163,6 @@ impl Engine {
         self.awaiting.command_begins();
         let current = std::mem::take(&mut self.current);
         let (record, _) = RecordView::read(&current).expect("the engine copies complete records");
-        self.note_owner(&record);
         let failing_on = self.config.failing_on;
         let mut context = self.context(log, effects, &record, request_id);
         let result = catch_unwind(AssertUnwindSafe(|| {

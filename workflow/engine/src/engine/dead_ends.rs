@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use tidemill_core::level::Level;
 use tidemill_model::{Element, ElementIndex, ElementType, EventType};
-use tidemill_record::value::{DeadEndValue, IncidentValue, Value};
-use tidemill_record::{DeadEndIntent, RecordView, StuckReason, ValueType};
+use tidemill_record::value::{DeadEndValue, Value};
+use tidemill_record::{DeadEndIntent, StuckReason, ValueType};
 
 use super::Engine;
 use super::in_flight::{InFlight, has_deferral, parent_of, subjects_at};
@@ -53,22 +53,6 @@ impl Engine {
         level >= Level::RELEASE_0_4
             || !self.state.dead_ends.is_empty()
             || self.state.counter(Counter::DeadEndScan) > 0
-    }
-
-    /// Notes the element instance whose timer or incident a command may remove without changing the instance's row.
-    #[inline]
-    pub(super) fn note_owner(&mut self, command: &RecordView<'_>) {
-        let key = command.header.key;
-        let owner = match command.header.value_type {
-            ValueType::Timer => self.state.timer(key).map(|timer| timer.element_instance_key),
-            ValueType::Incident => self
-                .state
-                .incidents
-                .row(&key)
-                .map(|incident: IncidentValue<'_>| incident.element_instance_key),
-            _ => return,
-        };
-        self.dead_end_checks.noted.extend(owner);
     }
 
     /// Notes the subject of a command that is no longer in flight, although it may not have changed anything.

@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 
 use hashbrown::HashSet;
 use tidemill_record::value::{DeferralValue, Value};
-use tidemill_record::{Intent, RecordView, ValueType};
+use tidemill_record::{Intent, RecordView};
 
 use super::Engine;
 use crate::backlog::Subject;
@@ -71,7 +71,7 @@ pub(super) fn subjects_at(state: &State, positions: impl Iterator<Item = i64>) -
     subjects.collect()
 }
 
-/// Whether a command or a message subscription of an element instance waits for the resumption of its process instance.
+/// Whether a command that continues an element instance waits for the resumption of its process instance.
 pub(super) fn has_deferral(state: &State, key: i64, row: &ElementRow) -> bool {
     let instance = row.process_instance_key;
     let deferrals = state.deferrals.range_from((instance, i64::MIN));
@@ -79,6 +79,5 @@ pub(super) fn has_deferral(state: &State, key: i64, row: &ElementRow) -> bool {
         let value = DeferralValue::take(bytes).expect("rows contain valid values");
         let command = (value.value_type, Intent(value.intent as u8), value.target_key);
         Subject::of_parts(command, value.payload).is_some_and(|subject| subject.key == key)
-            || value.value_type == ValueType::ProcessMessageSubscription && value.target_key == key
     })
 }

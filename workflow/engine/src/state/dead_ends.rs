@@ -57,6 +57,11 @@ impl State {
         triggered.map(|(_, value)| value.compensation_handler_instance_key).filter(|handler| *handler >= 0)
     }
 
+    /// Counts an element instance as changed, because it has lost a wait state that its row does not show.
+    pub fn note_lost_wait_state(&mut self, key: i64) {
+        let _ = self.element_mut(key);
+    }
+
     /// The element instances that the current entry has changed. Rows that are at hand are included with their keys.
     pub fn changed_element_rows(&self) -> impl Iterator<Item = (i64, Option<&ElementRow>)> {
         self.changed_elements.changed()

@@ -116,8 +116,10 @@ impl Golden {
 
 /// The records without what Zeebe 8.6 does not store: input collections, dead ends, and the former ids of migrated instances.
 fn known_to_zeebe(records: &[Value]) -> Vec<Value> {
-    let (omitted, mut known): (Vec<Value>, Vec<Value>) =
-        records.iter().cloned().partition(|record| matches!(record["valueType"].as_str(), Some("DEAD_END" | "MULTI_INSTANCE")));
+    let (omitted, mut known): (Vec<Value>, Vec<Value>) = records
+        .iter()
+        .cloned()
+        .partition(|record| matches!(record["valueType"].as_str(), Some("DEAD_END" | "MULTI_INSTANCE")));
     for record in &mut known {
         record["value"].as_object_mut().expect("a value").remove("formerProcessIds");
         if record["intent"] == "ELEMENT_MIGRATED" {
