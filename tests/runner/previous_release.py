@@ -30,6 +30,12 @@ CORRECTIONS = [
         '("planted first", "short", 400)',
         '("planted first", "", 400)',
     ),
+    Correction(
+        "the wait state search reports the called instance that a caller waits for",
+        "tests/broker/camunda_surface.py",
+        " and not waits(processInstanceKey=root)",
+        "",
+    ),
     Correction("the new route /config has no data of tenants", "tests/broker/isolation.py", "|/sinks|", "|/sinks|/config|"),
     Correction("the name in /config/{name} has no owner", "tests/broker/isolation.py", "clients console", "clients config console"),
     Correction("the new dry runs take the same request", "tests/broker/isolation.py", 'r"}/migration":', 'r"}/migration(/plan)?":'),
