@@ -182,3 +182,18 @@ fn a_parallel_gateway_joins_inner_flows() {
     harness.complete_next("after", json!({}));
     harness.check_no_instance();
 }
+
+#[test]
+fn joined_flows_have_one_result() {
+    let settings = r#"activeElementsCollection='=["a", "b"]' outputCollection="sums" outputElement="=x + y""#;
+    let inside = ["a", "b", "joined"].map(|id| task(id, "")).concat()
+        + &gateway("parallel", "join")
+        + &["a join joined", "b join"].map(path).concat()
+        + "<bpmn:completionCondition>=true</bpmn:completionCondition>";
+    let mut harness = ad_hoc(settings, &inside);
+    let key = harness.create("p", json!({}));
+    harness.complete_next("a", json!({"x": 1}));
+    harness.complete_next("b", json!({"y": 2}));
+    harness.complete_next("joined", json!({}));
+    assert_eq!(harness.variable(key, "sums"), Some(json!([3])));
+}

@@ -170,6 +170,9 @@ fn a_second_cancellation_skips_only_listeners_that_have_failed() {
     assert!(rejection(&harness.modify(key, &["call"], &[])).contains("it is being terminated"));
     assert_eq!(harness.open_jobs(), ["p"]);
     assert_eq!(rejection(&harness.modify(key, &[], &[key])), "");
+    let key = harness.create("p", json!({}));
+    harness.cancel(key);
+    assert_eq!(rejection(&harness.modify(key, &[], &[key])), "");
     harness.check_no_instance();
 }
 

@@ -141,3 +141,42 @@ fn an_instance_can_be_suspended_or_canceled_while_it_catches_up() {
         cluster.partitions.iter().for_each(Harness::check_no_instance);
     }
 }
+
+#[test]
+fn the_end_of_a_called_instance_takes_its_place_among_the_events() {
+    let call = element("callActivity", "call", r#"<zeebe:calledElement processId="called"/>"#, "");
+    let news = boundary("news", "call", false, &message("news", "=1"), "note");
+    let deadline = boundary("deadline", "call", true, &timer("Duration", "PT60S"), "late");
+    let caller = [
+        path("start call done"),
+        call,
+        news,
+        deadline,
+        ["done", "note", "late"].map(|id| task(id, "")).concat(),
+    ];
+    for (delay_ms, expected) in [(1_000, ["done", "note"]), (100_000, ["late", "note"])] {
+        let mut harness =
+            Harness::deployed(&[file("p", &caller), file("called", &[path("start work"), task("work", "")])]);
+        let key = harness.create("p", json!({}));
+        harness.suspend(key);
+        harness.publish("news", "1", 86_400_000, json!({}));
+        harness.wait(delay_ms);
+        harness.complete_next("work", json!({}));
+        harness.wait(1_000);
+        harness.publish("news", "1", 86_400_000, json!({}));
+        harness.wait(100_000);
+        harness.resume(key);
+        assert_eq!(harness.open_jobs(), expected);
+        harness.check_replay();
+    }
+}
+
+#[test]
+fn a_suspension_does_not_stop_the_cycle_that_started_the_instance() {
+    let start = node("startEvent", "tick", "", &timer("Cycle", "R3/PT10S"));
+    let mut harness = Harness::deployed(&[file("p", &[start, path("tick work"), task("work", "")])]);
+    harness.wait(11_000);
+    harness.suspend(harness.instance_of("p"));
+    harness.wait(30_000);
+    assert_eq!(harness.open_jobs(), ["work"; 3]);
+}

@@ -7,7 +7,7 @@ use tidemill_model::{Element, ElementType};
 use tidemill_record::message_pack::{Reader, Token, put_array_header};
 use tidemill_record::value::{AdHocSubProcessInstructionValue, JobValue};
 use tidemill_record::{
-    AdHocSubProcessInstructionIntent, Document, ErrorType, JobKind, RejectionType, ValueType,
+    AdHocSubProcessInstructionIntent, Document, ErrorType, JobKind, List, RejectionType, ValueType,
 };
 
 use super::jobs::{self, JobProperties};
@@ -229,6 +229,32 @@ fn is_ending(context: &Context<'_, '_, '_>, key: i64) -> bool {
 pub fn remains_active(context: &Context<'_, '_, '_>, sub_process: &Instance<'_>) -> bool {
     let has_worker = sub_process.element.task_definition.is_some();
     (has_worker || model(sub_process).completion_condition.is_some()) && !is_ending(context, sub_process.key)
+}
+
+/// The token from `source` has left the inner flow `flow_key` for the one in which `source` now is, to join it. The local
+/// variables go with it. A flow that has nothing else to do ends without a result of its own.
+pub fn token_left_flow(context: &mut Context<'_, '_, '_>, source: &Instance<'_>, flow_key: i64) {
+    let mut document = context.buffers.take();
+    context.state.collect_variables(
+        flow_key,
+        List::EMPTY,
+        true,
+        &mut context.buffers.collection,
+        &mut document,
+    );
+    variables::merge_local(context, &source.into(), source.flow_scope_key, &document);
+    context.buffers.give(document);
+    context.changed_scopes.push(flow_key);
+    let takes_one_flow =
+        source.element.outgoing.len() == 1 || source.element.element_type == ElementType::ExclusiveGateway;
+    if !takes_one_flow || !context.state.is_scope_done(flow_key) {
+        return transitions::path_completed(context, flow_key);
+    }
+    with_instance(context, flow_key, |context, flow| {
+        transitions::completing(context, flow);
+        super::compensations::subscribe(context, flow);
+        transitions::completed(context, flow);
+    });
 }
 
 /// Keeps a sub-process active whose last flow a client has terminated, if it would also outlast that flow's completion.

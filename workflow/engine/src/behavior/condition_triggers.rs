@@ -75,12 +75,12 @@ pub fn subscription_opened(
     });
 }
 
-/// Has the conditions of an element instance evaluated again whose last evaluation has failed.
-pub fn retry_failed(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
+/// Has the failed conditions of an element instance evaluated again. Returns false if there are none.
+pub fn retry_failed(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> bool {
     let failed = context.state.conditions_of(instance.key).filter(|(_, value)| value.has_failed);
-    for key in failed.map(|(key, _)| key).collect::<Vec<i64>>() {
-        subscription_opened(context, instance, key);
-    }
+    let keys: Vec<i64> = failed.map(|(key, _)| key).collect();
+    keys.iter().for_each(|key| subscription_opened(context, instance, *key));
+    !keys.is_empty()
 }
 
 /// Evaluates the subscriptions that the current command has affected.

@@ -8,9 +8,10 @@ use super::event_sub_processes;
 use super::transitions;
 use super::variables::{self, Owner};
 use crate::applier::{self, Triggering};
+use crate::buffers::Buffers;
 use crate::context::Context;
 use crate::instance::Instance;
-use crate::state::{ElementState, State};
+use crate::state::{ElementState, State, Trigger};
 
 /// A trigger of a scope, copied from the state.
 #[derive(Debug)]
@@ -29,21 +30,25 @@ pub fn take_start_trigger(
     instance: &Instance<'_>,
 ) -> Option<TakenTrigger> {
     let trigger = context.state.start_trigger(instance.definition.key, instance.process_instance_key)?;
-    Some(TakenTrigger {
-        key: trigger.key,
-        element: ElementIndex(trigger.row.element_index as u32),
-        variables: context.buffers.copy(trigger.row.variables.0),
-    })
+    Some(copy(context.buffers, trigger))
 }
 
 /// The oldest trigger of an element instance. It stays in the state until [`triggered`] removes it.
 pub fn take_trigger(context: &mut Context<'_, '_, '_>, scope_key: i64) -> Option<TakenTrigger> {
-    let trigger = context.state.first_trigger(scope_key)?;
-    Some(TakenTrigger {
+    Some(copy(context.buffers, context.state.first_trigger(scope_key)?))
+}
+
+/// Like [`take_trigger`], for a boundary event.
+pub fn take_boundary_trigger(context: &mut Context<'_, '_, '_>, scope_key: i64) -> Option<TakenTrigger> {
+    Some(copy(context.buffers, context.state.first_boundary_trigger(scope_key)?))
+}
+
+fn copy(buffers: &mut Buffers, trigger: Trigger<'_>) -> TakenTrigger {
+    TakenTrigger {
         key: trigger.key,
         element: ElementIndex(trigger.row.element_index as u32),
-        variables: context.buffers.copy(trigger.row.variables.0),
-    })
+        variables: buffers.copy(trigger.row.variables.0),
+    }
 }
 
 fn event_value<'a>(
@@ -151,7 +156,7 @@ pub fn trigger(
     } else if element.interrupting {
         transitions::request_termination(context, instance);
     } else {
-        let taken = take_trigger(context, instance.key);
+        let taken = take_boundary_trigger(context, instance.key);
         if let Some(taken) = taken {
             activate_triggered_event(context, instance, taken);
         }
@@ -165,5 +170,9 @@ pub fn can_trigger(context: &Context<'_, '_, '_>, element_instance_key: i64) -> 
     row.element_state() == ElementState::Activated
         // Elements in an interrupted scope are about to end and catch nothing, except for the interrupting one.
         && scope.is_none_or(|scope| scope.interrupted_by < 0 || scope.interrupted_by == row.element_index)
-        && context.state.first_trigger(element_instance_key).is_none()
+        && context.state.first_trigger(element_instance_key).is_none_or(|_| {
+            // During a suspension, the end of a called process waits for its turn among the events.
+            context.state.first_deferral(row.process_instance_key).is_some()
+                && context.state.first_boundary_trigger(element_instance_key).is_none()
+        })
 }

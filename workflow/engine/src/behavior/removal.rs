@@ -103,6 +103,8 @@ fn is_termination_awaited(context: &Context<'_, '_, '_>, key: i64, row: &Element
 /// Terminates an instance with its children: first TERMINATING from the outside in, then TERMINATED in reverse order.
 fn terminate_with_children(context: &mut Context<'_, '_, '_>, key: i64) {
     let (mut waiting, mut ending) = (vec![key], Vec::new());
+    let was_terminating =
+        context.state.element(key).is_some_and(|row| row.element_state() == ElementState::Terminating);
     while let Some(key) = waiting.pop() {
         let row = context.state.element(key).expect("indexed children exist");
         if row.element_state() != ElementState::Terminating {
@@ -118,6 +120,10 @@ fn terminate_with_children(context: &mut Context<'_, '_, '_>, key: i64) {
         ending.push(key);
     }
     for key in ending.into_iter().rev() {
+        if was_terminating {
+            with_instance(context, key, bpmn::terminate_at_once);
+            continue;
+        }
         with_instance(context, key, |context, instance| {
             // Called instances cannot wait for their cancel listeners, because their callers end in this command.
             match instance.caller.element_instance_key < 0 && !instance.element.cancel_listeners.is_empty() {

@@ -110,6 +110,7 @@ fn released(context: &mut Context<'_, '_, '_>, process_instance_key: i64, key: i
 /// they wait for a subscription.
 pub fn release(context: &mut Context<'_, '_, '_>, instance_key: i64, attempt: i32) {
     let is_ending = is_terminating(context, instance_key);
+    let mut previous_time = None;
     for count in 0..RELEASED_PER_COMMAND_MAX {
         let Some((key, next)) = context.state.next_deferral(instance_key) else { return };
         if context.log.overflowed() || (count > 0 && context.log.end() >= BATCH_BYTES_SOFT) {
@@ -120,9 +121,16 @@ pub fn release(context: &mut Context<'_, '_, '_>, instance_key: i64, attempt: i3
             return;
         }
         let is_event = is_ordered && is_event(&next);
-        if is_event {
+        // Only steps of the same moment are released together.
+        if is_ordered
+            && previous_time
+                .replace(next.occurred_at)
+                .is_some_and(|time| is_event || time != next.occurred_at)
+        {
+            break;
+        }
+        if is_ordered && count == 0 {
             match other_command(context, instance_key) {
-                _ if count > 0 => break,
                 Some(OtherCommand::Release) => return,
                 Some(OtherCommand::Step) if attempt < RELEASE_ATTEMPTS_MAX => {
                     return request_release(context, instance_key, attempt + 1);
@@ -143,7 +151,7 @@ pub fn release(context: &mut Context<'_, '_, '_>, instance_key: i64, attempt: i3
     request_release(context, instance_key, 0);
 }
 
-/// Whether a deferral has to wait for the consequences of those before it: an event, or the mark of the resumption.
+/// Whether a deferral is released on its own: an event, or the mark of the resumption.
 fn is_event(value: &DeferralValue<'_>) -> bool {
     match value.value_type {
         ValueType::Timer | ValueType::ConditionalSubscription | ValueType::Deferral => true,

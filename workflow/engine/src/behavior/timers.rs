@@ -143,14 +143,14 @@ pub fn repeat(
     next.map(drop)
 }
 
-/// Evaluates the failed cycles of an element instance again.
-pub fn retry_failed(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
+/// Evaluates the failed cycles of an element instance again. Returns false if there are none.
+pub fn retry_failed(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> bool {
     let next = |from| context.state.timer_of_from(instance.key, from);
     let has_failed =
         |key: &i64| context.state.timer(*key).is_some_and(|timer| !timer.error_message.is_empty());
     let failed: Vec<i64> =
         std::iter::successors(next(i64::MIN), |key| next(key + 1)).filter(has_failed).collect();
-    for key in failed {
+    for &key in &failed {
         let bytes = context.state.timers.get(&key).expect("an indexed timer exists").to_vec();
         cancel(context, key);
         let timer = TimerValue::take(&bytes).expect("rows contain valid values");
@@ -158,6 +158,7 @@ pub fn retry_failed(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) 
             incidents::raise_for_event(context, instance, failure);
         }
     }
+    !failed.is_empty()
 }
 
 /// The first due date of a timer that is created now.

@@ -141,8 +141,7 @@ pub fn take_flow(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>, flo
         request_activation(context, &target);
     }
     if instance.flow_scope_key != own_scope_key {
-        context.changed_scopes.push(own_scope_key);
-        path_completed(context, own_scope_key);
+        ad_hoc::token_left_flow(context, instance, own_scope_key);
     }
 }
 
@@ -200,7 +199,7 @@ pub fn finish_termination(context: &mut Context<'_, '_, '_>, instance: &Instance
         .state
         .element(instance.flow_scope_key)
         .is_some_and(|scope| scope.element_state() == ElementState::Activated && scope.interrupted_by < 0);
-    let trigger = if goes_on { events::take_trigger(context, instance.key) } else { None };
+    let trigger = if goes_on { events::take_boundary_trigger(context, instance.key) } else { None };
     terminated(context, instance);
     incidents::resolve_of(context, instance);
     match trigger.filter(|_| !context.state.is_interrupted(instance.process_instance_key)) {

@@ -54,9 +54,7 @@ pub fn end_process(
     }
     results::cancel(context, instance);
     // An instance that ends during its start listeners has not used the event that started it.
-    if !instance.element.start_listeners.is_empty()
-        && let Some(trigger) = events::take_start_trigger(context, instance)
-    {
+    if let Some(trigger) = events::take_start_trigger(context, instance) {
         events::triggered(context, &instance.into(), instance.definition.key, &trigger);
     }
     let started_by = start_events::started_by(context, instance.key);

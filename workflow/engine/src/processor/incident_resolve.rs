@@ -45,10 +45,8 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let definition =
         context.definition(row.process_definition_key).expect("the definition of an instance exists");
     let instance = Instance::from_row(&definition, element_instance_key, &row);
-    if row.element_state() == ElementState::Activated {
-        timers::retry_failed(context, &instance);
-        condition_triggers::retry_failed(context, &instance);
-    }
+    let has_failed_events = row.element_state() == ElementState::Activated
+        && (timers::retry_failed(context, &instance) | condition_triggers::retry_failed(context, &instance));
     if row.job_key < 0 && context.state.task_transition(element_instance_key).is_some() {
         // The listeners for a cancellation also run in a scope that is ending.
         task_listeners::proceed(context, &instance);
@@ -65,7 +63,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     }
     match row.element_state() {
         ElementState::Activating => bpmn::retry_activation(context, &instance, error_type),
-        ElementState::Activated if row.job_key < 0 && row.child_count == 0 => {
+        ElementState::Activated if !has_failed_events && row.job_key < 0 && row.child_count == 0 => {
             ad_hoc::ask_worker(context, &instance);
         }
         ElementState::Completing => bpmn::retry_completion(context, &instance, error_type),

@@ -40,7 +40,11 @@ pub fn instance_of_parts(state: &State, header: &CommandHeader, body: &[u8]) -> 
         }
         ValueType::UserTask => state.user_task(header.key).map(|task| task.process_instance_key),
         ValueType::AdHocSubProcessInstruction => by_element(header.key),
-        ValueType::Timer => Some(TimerValue::take(body).ok()?.process_instance_key),
+        // The timer of a start event only names the last instance that its cycle has started.
+        ValueType::Timer => TimerValue::take(body)
+            .ok()
+            .filter(|timer| timer.element_instance_key >= 0)
+            .map(|timer| timer.process_instance_key),
         ValueType::ConditionalSubscription => {
             Some(ConditionalSubscriptionValue::take(body).ok()?.process_instance_key)
         }

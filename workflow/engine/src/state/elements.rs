@@ -133,6 +133,11 @@ impl State {
         self.triggers_of(scope_key).find(|trigger| !trigger.row.starts)
     }
 
+    /// The oldest trigger of a boundary event. The result of a called process, which has the key of its activity, is none.
+    pub fn first_boundary_trigger(&self, scope_key: i64) -> Option<Trigger<'_>> {
+        self.triggers_of(scope_key).find(|trigger| !trigger.row.starts && trigger.key != scope_key)
+    }
+
     /// The oldest event trigger of this start event of an event sub-process.
     pub fn start_of_sub_process(&self, scope_key: i64, start: i32) -> Option<Trigger<'_>> {
         self.triggers_of(scope_key).find(|trigger| trigger.row.starts && trigger.row.element_index == start)

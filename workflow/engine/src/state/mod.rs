@@ -36,6 +36,7 @@ pub use changes::StateSavepoint;
 pub use cluster_variables::{ClusterVariableRow, cluster_variable_key};
 pub use conditions::{ConditionId, condition_owner, condition_variable_hash};
 pub use counters::{Counter, ShownTime};
+pub use elements::Trigger;
 pub use growth::{SlotItem, SlotLocation, first_position, target_of};
 pub use identity::{IdentitySummaryRow, identity_row_bytes, session_bytes};
 pub use jobs::{JobPosition, prioritized_type, timer_owner};
