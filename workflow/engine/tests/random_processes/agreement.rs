@@ -16,8 +16,9 @@ use super::graph::{Graph, Kind};
 use super::model::{Model, Request};
 use super::observer::{Observer, Work, node_of};
 use super::xml::{Xml, message_of};
-use super::{check_invariants, check_seeds, first_elements, job_completion, pick_from};
+use super::{cancellation, check_seeds, first_elements, job_completion, pick_from};
 use crate::common::harness::{Harness, config};
+use crate::wait_state_check::WaitStateCheck;
 
 /// The number of orders of concurrent tokens that are searched for the engine's outcome.
 const SCHEDULE_COUNT: u64 = 2_000;
@@ -231,6 +232,7 @@ fn check(case: &Case) -> Result<[usize; 3], String> {
     let mut run =
         Run { graph: &graph, harness, observer: Observer::default(), instance, is_suspended: false, models };
     let (mut count, mut is_conclusive) = (0, run.compare()?);
+    let mut wait_states = WaitStateCheck::default();
     for step in &case.steps {
         if !is_conclusive || run.observer.elements.is_empty() {
             break;
@@ -241,7 +243,8 @@ fn check(case: &Case) -> Result<[usize; 3], String> {
         let Some(request) = run.send(*step) else { continue };
         run.models = run.models.iter().flat_map(|model| model.receive(&request)).collect();
         is_conclusive = run.compare().map_err(|problem| format!("{problem}\nafter {request:?}"))?;
-        check_invariants(&mut run.harness, &run.observer)?;
+        wait_states.check(&mut run.harness)?;
+        cancellation::check(&mut run.harness, &run.observer)?;
         count += 1;
     }
     run.finish()?;

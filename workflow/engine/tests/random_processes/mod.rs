@@ -18,12 +18,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use serde_json::{Value, json};
 
-use crate::common::harness::Harness;
 use case::{Case, VARIABLES};
 use generator::Profile;
 use graph::Graph;
 use model::{Decision, denies};
-use observer::Observer;
 
 fn pick_from<T: Clone>(items: &[T], pick: u64) -> Option<T> {
     items.get(pick as usize % items.len().max(1)).cloned()
@@ -52,11 +50,6 @@ fn job_completion(
         ("creating" | "canceling", _) | (_, None) => json!({}),
         (_, Some((variable, value))) => json!({"variables": {VARIABLES[variable]: value}}),
     }
-}
-
-/// Checks what holds for every idle partition, whichever steps have led to it.
-fn check_invariants(harness: &mut Harness, observer: &Observer) -> Result<(), String> {
-    cancellation::check(harness, observer)
 }
 
 /// Checks the cases of the selected seeds, and adds up the numbers that they return. Reports a minimal case for each failure.

@@ -16,7 +16,10 @@ use super::check_seeds;
 use super::generator::Profile;
 use super::graph::Graph;
 use crate::common::harness::Harness;
+use crate::wait_state_check::WaitStateCheck;
 use run::{Action, Checked, Run};
+
+const CANCELLATION_INTERVAL: usize = 5;
 
 /// A kind of disturbance, and its state in one case.
 trait Disturbance: Default {
@@ -40,6 +43,7 @@ struct Runs<'g> {
     disturbed: Run<'g>,
     /// Whether the runs may rightly differ from now on.
     is_over: bool,
+    wait_states: WaitStateCheck,
     comparison_count: usize,
     disturbance_count: usize,
     /// What has been done, for the report of a failure.
@@ -53,12 +57,14 @@ impl<'g> Runs<'g> {
             undisturbed,
             disturbed,
             is_over: false,
+            wait_states: WaitStateCheck::default(),
             comparison_count: 0,
             disturbance_count: 0,
             history: Vec::new(),
         };
         runs.undisturbed.deploy(false)?;
         runs.disturbed.deploy(false)?;
+        runs.disturbed.home().keeps_records = true;
         Ok(runs)
     }
 
@@ -91,14 +97,16 @@ impl<'g> Runs<'g> {
         if has_changed { self.check_invariants() } else { Ok(()) }
     }
 
-    /// Entries that have released their rows to the disk cannot be undone, so the other run stands in for one that spills.
+    /// Checks the wait states, and that the instance can be canceled.
     fn check_invariants(&mut self) -> Checked {
-        let run = if self.disturbed.home().cold_file.is_some() {
-            &mut self.undisturbed
-        } else {
-            &mut self.disturbed
-        };
-        run.check_invariants()
+        self.wait_states.check(self.disturbed.home())?;
+        if self.disturbed.home().cold_file.is_some() {
+            // Entries whose rows have left memory cannot be undone. The other run has the same state.
+            return self.undisturbed.check_cancellation();
+        }
+        // Undoing a cancellation discards the compiled models, so the other tests take a sample that varies with the case.
+        let is_sampled = self.disturbed.home().log.len().is_multiple_of(CANCELLATION_INTERVAL);
+        if is_sampled { self.disturbed.check_cancellation() } else { Ok(()) }
     }
 
     fn record_disturbance(&mut self, description: String) {

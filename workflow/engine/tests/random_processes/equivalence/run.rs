@@ -5,7 +5,7 @@ use tidemill_engine::EngineConfig;
 use tidemill_record::value::{ProcessValue, Value as _};
 use tidemill_record::{ValueType, records};
 
-use super::super::check_invariants;
+use super::super::cancellation;
 use super::super::graph::Graph;
 use super::super::observer::Observer;
 use super::super::xml::Xml;
@@ -85,8 +85,8 @@ impl<'g> Run<'g> {
         &self.cluster.partitions
     }
 
-    pub fn check_invariants(&mut self) -> Checked {
-        check_invariants(&mut self.cluster.partitions[0], &self.observer)
+    pub fn check_cancellation(&mut self) -> Checked {
+        cancellation::check(&mut self.cluster.partitions[0], &self.observer)
     }
 
     pub fn deploy(&mut self, is_renamed: bool) -> Checked {
