@@ -8,12 +8,12 @@ from tests.broker.camunda_operations import SCHEMAS
 
 # Attributes that Zeebe's engine does not read either. `element.*` stands for all attributes of an element.
 WITHOUT_EFFECT = {
+    "agentDefinition.agentType": "Camunda reads it only to track agents",
     "calledElement.processIdExpression": "it was removed before Zeebe 1.0",
     "conditionalFilter.variableNames": "the variables are derived from the condition",
     "header.id": "only the Modeler reads it",
     "userTaskForm.id": "task lists read embedded forms from the XML",
 }
-REJECTED = {"agentDefinition"}
 VARIABLES = {"one": 1, "items": [1, 2]}
 JOB = '<zeebe:taskDefinition type="work"/>'
 
@@ -89,7 +89,6 @@ MESSAGE = '<message id="m" name="m"><extensionElements>@</extensionElements></me
 CASES = [
     case("adHoc", node("adHocSubProcess", "@", '<task id="a"/><task id="b"/>'), **OUTPUT,
          activeElementsCollection=('=["a"]', '=["b"]')),
-    case("agentDefinition", in_service("@"), agentType=("aiAgentTask", "external")),
     case("assignmentDefinition", in_user_task("@"), assignee=("a", "b"), candidateGroups=("a", "b"), candidateUsers=("a", "b")),
     case("calledDecision", node("businessRuleTask", "@"), **BINDING, decisionId=("decision", "b"), resultVariable=("a", "b")),
     case("calledElement", node("callActivity", "@"), **BINDING, processId=("child", "b"), businessId=("a", "b"),

@@ -5,6 +5,7 @@ mod allocations;
 mod basics;
 mod batch_operations;
 mod bindings;
+mod boundary_events;
 mod business_ids;
 mod camunda_context;
 mod clock;

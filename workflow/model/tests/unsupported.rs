@@ -1,5 +1,6 @@
 //! Extensions that the engine does not execute are reported by name, and stored models that have them still load.
 
+use tidemill_model::graph::Binding;
 use tidemill_model::{read_bpmn, read_deployed_bpmn, render};
 
 fn model(attributes: &str, extensions: &str, condition: &str) -> String {
@@ -56,11 +57,50 @@ fn unknown_elements_and_attributes_get_a_warning() {
 }
 
 #[test]
-fn agent_definitions_are_rejected() {
-    check(
-        &model("", "<zeebe:agentDefinition agentType='a'/>", "true"),
-        "'zeebe:agentDefinition' is not supported",
-    );
+fn an_agent_definition_is_accepted_if_its_type_fits_the_element() {
+    let agent = |agent_type: &str| format!("<zeebe:agentDefinition agentType='{agent_type}'/>");
+    let on = |kind: &str, agent_type: &str| {
+        let inside = if kind == "adHocSubProcess" { "<task id='tool'/>" } else { "" };
+        let task = model("", &agent(agent_type), "true");
+        task.replace("</serviceTask>", &format!("{inside}</{kind}>")).replace("serviceTask", kind)
+    };
+    for (kind, accepted, rejected) in [
+        ("serviceTask", &["aiAgentTask", "external"][..], &["aiAgentSubProcess"][..]),
+        ("adHocSubProcess", &["aiAgentSubProcess", "external"], &["aiAgentTask"]),
+        ("sendTask", &[], &["aiAgentTask", "aiAgentSubProcess", "external"]),
+    ] {
+        accepted.iter().for_each(|it| assert!(warnings(&on(kind, it)).is_empty(), "{it} on {kind}"));
+        rejected.iter().for_each(|it| check(&on(kind, it), "is only allowed on"));
+    }
+    check(&on("serviceTask", "other"), "'agentType' must be one of");
+    check(&model("", "<zeebe:agentDefinition/>", "true"), "'agentType' must be one of");
+    check(&model("", &agent("external").repeat(2), "true"), "at most one 'zeebe:agentDefinition'");
+}
+
+#[test]
+fn an_unused_version_tag_is_ignored_only_on_a_linked_resource() {
+    for (binding, expected) in [
+        ("", Binding::Latest),
+        ("bindingType='latest'", Binding::Latest),
+        ("bindingType='deployment'", Binding::Deployment),
+    ] {
+        for tag in ["versionTag='v1'", "versionTag=''"] {
+            let link = format!("<zeebe:linkedResource resourceId='r' resourceType='RPA' {binding} {tag}/>");
+            let xml = model("", &format!("<zeebe:linkedResources>{link}</zeebe:linkedResources>"), "true");
+            let file = read_bpmn("p.bpmn", xml.as_bytes()).unwrap();
+            assert_eq!(file.processes[0].find("t").unwrap().linked_resources[0].binding, expected);
+            for other in [
+                "calledElement processId='a'",
+                "calledDecision decisionId='a' resultVariable='b'",
+                "formDefinition formId='a'",
+            ] {
+                check(
+                    &model("", &format!("<zeebe:{other} {binding} {tag}/>"), "true"),
+                    "may only be used if",
+                );
+            }
+        }
+    }
 }
 
 #[test]

@@ -20,10 +20,6 @@ impl Checker<'_> {
         if !self.incoming(node).is_empty() {
             self.report(node, "Cannot have incoming sequence flows");
         }
-        let compensates = definitions.iter().any(|event| model.kind(*event) == "compensateEventDefinition");
-        if self.outgoing(node).is_empty() && !compensates {
-            self.report(node, "Must have at least one outgoing sequence flow or association");
-        }
         let [definition] = definitions[..] else {
             self.report(node, "Must have exactly one event definition");
             return;

@@ -78,6 +78,7 @@ impl Checker<'_> {
                 self.dynamic(node, attribute("activeElementsCollection").unwrap_or_default(), false);
                 self.dynamic(node, attribute("outputElement").unwrap_or_default(), false);
             }
+            "agentDefinition" => self.agent_definition(node),
             "conditionalFilter" => self.conditional_filter(node),
             "executionListeners" => self.execution_listeners(node),
             "taskListeners" => self.task_listeners(node),
@@ -88,6 +89,7 @@ impl Checker<'_> {
     /// Checks extension elements that may occur only once.
     pub(super) fn at_most_once(&mut self, node: NodeId) {
         let names = [
+            "agentDefinition",
             "ioMapping",
             "taskHeaders",
             "formDefinition",
@@ -153,7 +155,8 @@ impl Checker<'_> {
                 }
             }
             None | Some("latest" | "deployment") => {
-                if tag.is_some() {
+                // Zeebe ignores an unused tag only on linked resources.
+                if tag.is_some() && &*model.node(node).name != "linkedResource" {
                     self.report(
                         node,
                         "Attribute 'versionTag' may only be used if 'bindingType' is 'versionTag'",
@@ -163,6 +166,26 @@ impl Checker<'_> {
             Some(_) => {
                 self.report(node, "Attribute 'bindingType' must be one of: deployment, latest, versionTag");
             }
+        }
+    }
+
+    /// An agent definition has no effect on the execution, but its type must fit the element.
+    fn agent_definition(&mut self, node: NodeId) {
+        let model = self.model;
+        let agent_type = model.attribute(node, "agentType").unwrap_or_default();
+        let (kinds, place): (&[&str], _) = match agent_type {
+            "aiAgentSubProcess" => (&["adHocSubProcess"], "an ad-hoc sub-process"),
+            "aiAgentTask" => (&["serviceTask"], "a service task"),
+            "external" => (&["adHocSubProcess", "serviceTask"], "a service task or an ad-hoc sub-process"),
+            _ => {
+                let message =
+                    "Attribute 'agentType' must be one of: aiAgentSubProcess, aiAgentTask, external";
+                return self.report(node, message);
+            }
+        };
+        let owner = model.node(node).parent.and_then(|extensions| model.node(extensions).parent);
+        if !owner.is_some_and(|owner| kinds.contains(&model.kind(owner))) {
+            self.report(node, format!("The agent type '{agent_type}' is only allowed on {place}"));
         }
     }
 

@@ -1,6 +1,5 @@
 //! Reports the Camunda extensions that the engine would otherwise ignore silently. Unknown `zeebe:` elements and attributes
-//! get a warning, because Zeebe ignores them too. Agent definitions and references to secrets that would not be resolved
-//! are rejected.
+//! get a warning, because Zeebe ignores them too. References to secrets that would not be resolved are rejected.
 
 use super::Checker;
 use crate::xml::{Attribute, Namespace, NodeId};
@@ -10,6 +9,7 @@ use crate::{PropertyText, secret_inputs};
 /// Modeler's schema has an effect, unless it has none in Zeebe either.
 const KNOWN: &[(&str, &[&str])] = &[
     ("adHoc", &["activeElementsCollection", "outputCollection", "outputElement"]),
+    ("agentDefinition", &["agentType"]),
     ("assignmentDefinition", &["assignee", "candidateGroups", "candidateUsers"]),
     ("calledDecision", &["decisionId", "resultVariable", "bindingType", "versionTag"]),
     (
@@ -64,11 +64,6 @@ impl Checker<'_> {
         let name = &*node.name;
         let known = match KNOWN.iter().find(|(known, _)| is_extension && *known == name) {
             Some((_, attributes)) => *attributes,
-            None if is_extension && name == "agentDefinition" => {
-                let message = "The extension element 'zeebe:agentDefinition' is not supported, because agents are not \
-                               tracked. Remove it to run the element as an ordinary job";
-                return self.report(id, message);
-            }
             None if is_extension => {
                 return self.warn(id, format!("The unknown extension element 'zeebe:{name}' is ignored"));
             }
