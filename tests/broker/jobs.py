@@ -53,6 +53,24 @@ def priorities(broker, client):
     eventually("they are sorted", lambda: [job["priority"] for job in broker.post("jobs/search", query)["items"]] == expected)
 
 
+@suite.check("gRPC jobs have their priority in Camunda's field, and in that of release 0.3")
+def priority_fields(broker: Broker, client: Client) -> None:
+    client.deploy_text("numbered.bpmn", model("numbered", PRIORITY))
+    # Fields 19 and 1001 with the value 7.
+    fields = b"\x98\x01\x07\xc8\x3e\x07"
+    broker.create("numbered", {"urgency": 7})
+    polling = protocol.ActivateJobsRequest(type="numbered", timeout=600_000, maxJobsToActivate=1)
+    (polled,) = client.channel.unary_stream(SERVICE + "ActivateJobs")(polling.SerializeToString(), timeout=60)
+    expect(polled.endswith(fields), polled)
+    streaming = protocol.StreamActivatedJobsRequest(type="numbered", timeout=600_000)
+    stream = client.channel.unary_stream(SERVICE + "StreamActivatedJobs")(streaming.SerializeToString(), timeout=60)
+    broker.wait_for_stream("numbered")
+    broker.create("numbered", {"urgency": 7})
+    pushed = next(stream)
+    expect(pushed.endswith(fields), pushed)
+    stream.cancel()
+
+
 @suite.check("a leased job goes only to workers with leases, and needs the latest token")
 def leases(broker, client):
     client.deploy_text("leased.bpmn", model("leased"))

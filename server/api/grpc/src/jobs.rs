@@ -128,6 +128,7 @@ fn activated_job(key: i64, job: &JobValue<'_>) -> ActivatedJob {
         business_id: non_empty(job.business_id),
         job_lease_token: non_empty(job.lease_token),
         priority: job.priority,
+        legacy_priority: job.priority,
     }
 }
 
@@ -154,6 +155,7 @@ fn put_job(key: i64, job: &JobValue<'_>, out: &mut Vec<u8>) {
     put_number(17, i32::from(listener_event_of(job.job_listener_event_type)).into(), out);
     // Repeated fields encode empty elements too.
     job.tags.iter().for_each(|tag| put_bytes(18, tag.as_bytes(), out));
+    put_number(19, job.priority.into(), out);
     put_text(21, job.lease_token, out);
     put_text(1000, job.business_id, out);
     put_number(1001, job.priority.into(), out);
