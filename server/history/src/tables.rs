@@ -165,7 +165,7 @@ rows! {
         element: i64,
         element_id: Text,
         state: i64,
-        /// 0 within an instance, 1 for the start of one.
+        /// See [`subscription_kind`].
         kind: i64,
         updated: i64,
         message_name: Text,
@@ -332,6 +332,14 @@ pub mod subscription_state {
     pub const CORRELATED: i64 = 1;
     pub const DELETED: i64 = 2;
     pub const MIGRATED: i64 = 3;
+}
+
+/// Kinds of subscriptions.
+pub mod subscription_kind {
+    pub const IN_INSTANCE: i64 = 0;
+    pub const START_EVENT: i64 = 1;
+    /// In an instance, and still open in the state `CORRELATED` because its event is non-interrupting.
+    pub const REPEATING: i64 = 2;
 }
 
 /// States of user tasks.

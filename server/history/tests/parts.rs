@@ -129,6 +129,9 @@ fn one_partition_knows_what_has_a_key() {
         |method: &str, path: &str| Request::parse(method, path, "", b"").map(|request| request.key).ok();
     assert_eq!(key("GET", "process-instances/7"), Some(Some(7)));
     assert_eq!(key("GET", "decision-instances/7-1"), Some(Some(7)));
+    for malformed in ["abc", "7", "7-", "-1", "7-1-1"] {
+        assert_eq!(key("GET", &format!("decision-instances/{malformed}")), None);
+    }
     assert_eq!(key("POST", "user-tasks/7/variables/search"), Some(Some(7)));
     assert_eq!(key("GET", "process-instances/abc"), None);
     assert_eq!(key("POST", "process-instances/search"), Some(None));

@@ -241,7 +241,7 @@ impl Routes {
                         if is_key {
                             Value::Integer(it.key()?)
                         } else {
-                            Value::Text(it.parameter.1.to_owned())
+                            Value::Text(it.numbered_key()?.to_owned())
                         },
                     ))
                 },
@@ -261,6 +261,18 @@ struct Input<'a> {
 impl Input<'_> {
     fn key(&self) -> Parsed<i64> {
         parse_key(self.parameter.0, self.parameter.1)
+    }
+
+    /// The key of a decision instance: that of its evaluation and a number.
+    fn numbered_key(&self) -> Parsed<&str> {
+        let (name, text) = self.parameter;
+        let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+        if text.split_once('-').is_some_and(|(key, number)| is_number(key) && is_number(number)) {
+            return Ok(text);
+        }
+        Err(SearchError::Invalid(format!(
+            "The value for {name} is '{text:.100}' but must be two numbers joined by '-'"
+        )))
     }
 
     fn query(&self, entity: &'static Entity) -> Parsed<Query> {

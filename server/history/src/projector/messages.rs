@@ -1,4 +1,4 @@
-//! What waits for messages, and the messages that came.
+//! Message subscriptions and their correlations.
 
 use tidemill_record::value::{MessageStartEventSubscriptionValue, ProcessMessageSubscriptionValue, Value};
 use tidemill_record::{
@@ -9,7 +9,7 @@ use tidemill_record::{
 use super::{Projected, Projector};
 use crate::draft::Stored;
 use crate::row::Row;
-use crate::tables::{Correlation, Subscription, subscription_state};
+use crate::tables::{Correlation, Subscription, subscription_kind, subscription_state};
 
 impl Projector {
     pub(super) fn message_subscription(&mut self, record: &RecordView<'_>, stored: &Stored<'_>) -> Projected {
@@ -44,8 +44,11 @@ impl Projector {
                 correlated: header.timestamp,
             });
         }
+        let is_repeating = state == subscription_state::CORRELATED && !value.interrupting;
+        let kind = if is_repeating { subscription_kind::REPEATING } else { subscription_kind::IN_INSTANCE };
         if let Some(subscription) = self.draft.subscriptions.get(header.key, stored)? {
-            // A message is worth more than the end that follows it.
+            subscription.kind = kind;
+            // A subscription that has received a message keeps that state when it is closed.
             if subscription.state != subscription_state::CORRELATED || state != subscription_state::DELETED {
                 subscription.state = state;
             }
@@ -60,7 +63,7 @@ impl Projector {
             element: value.element_instance_key,
             element_id: value.element_id.into(),
             state,
-            kind: 0,
+            kind,
             updated: header.timestamp,
             message_name: value.message_name.into(),
             correlation_key: value.correlation_key.into(),
@@ -79,7 +82,7 @@ impl Projector {
             element: 0,
             element_id: value.start_event_id.into(),
             state,
-            kind: 1,
+            kind: subscription_kind::START_EVENT,
             updated: header.timestamp,
             message_name: value.message_name.into(),
             correlation_key: value.correlation_key.into(),

@@ -13,6 +13,8 @@ use super::sources::{Sources, View};
 use super::sql::{Sql, condition};
 use crate::archive::{Selection, Values};
 use crate::tables::BODY;
+use crate::tables::subscription_kind::REPEATING;
+use crate::tables::subscription_state::{CREATED, MIGRATED};
 
 const RUNNING: &str = "SELECT ifnull(p.process_id, ''), tenant(), CAST(t.definition AS TEXT),
                          ifnull(p.name, ''), CAST(ifnull(p.version, 0) AS TEXT), t.running - t.stopped, t.stopped
@@ -112,7 +114,8 @@ impl Sources {
             Statistic::Subscriptions => {
                 let sql = format!(
                     "SELECT ifnull(p.process_id, ''), tenant(), CAST(t.definition AS TEXT),
-                       count(DISTINCT nullif(t.instance, 0)), count(*) FROM {} WHERE t.state = 0 AND ",
+                       count(DISTINCT nullif(t.instance, 0)), count(*) FROM {}
+                     WHERE (t.state IN ({CREATED}, {MIGRATED}) OR t.kind = {REPEATING}) AND ",
                     MESSAGE_SUBSCRIPTIONS.from
                 );
                 self.sum(running, 3, &[filtered(Sql::new(sql, []), &query.filter, " GROUP BY t.definition")])

@@ -29,7 +29,7 @@ pub const MESSAGE_SUBSCRIPTIONS: Entity = Entity {
         text("elementId", "t.element_id").required(),
         key("elementInstanceKey", "t.element"),
         choice("messageSubscriptionState", "t.state", STATES),
-        choice("messageSubscriptionType", "t.kind", KINDS),
+        choice("messageSubscriptionType", "(t.kind = 1)", KINDS),
         date("lastUpdatedDate", "t.updated"),
         text("messageName", "t.message_name").required(),
         text("correlationKey", "t.correlation_key"),
