@@ -10,11 +10,12 @@ import itertools
 import json
 import re
 import sys
+from typing import Any
 
 from tests.broker import modeler_extensions as extensions
 from tests.broker.camunda_operations import UNKNOWN_KEY, operations, variants
 from tests.broker.modeler_extensions import JOB, definitions, node
-from tests.harness import ROOT, Broker, Suite, eventually, expect
+from tests.harness import ROOT, Broker, Suite, eventually, expect, same
 
 suite = Suite("camunda_surface")
 broker = Broker(partitions=1)
@@ -82,7 +83,7 @@ def behavior(case, changed=None):
     return sorted(without_run(event) for event in events if event["valueType"] != "DEPLOYMENT")
 
 
-@suite.check("every attribute of the Modeler's schema changes the execution, or its element is rejected by name")
+@suite.check("every attribute of the Modeler's schema changes the execution, unless it does not in Zeebe either")
 def modeler_schema():
     covered = {f"{case.element}.{name}" for case in extensions.CASES for name in case.changes}
     differences = extensions.schema() ^ (covered | extensions.WITHOUT_EFFECT.keys())
@@ -91,10 +92,6 @@ def modeler_schema():
         broker.deploy(extensions.targets(tag))
     problems = []
     for case in extensions.CASES:
-        if case.element in extensions.REJECTED:
-            problem = broker.deploy({"p.bpmn": case.xml("rejected")}, 400)
-            expect(f"'zeebe:{case.element}' is not supported" in problem["detail"], f"{problem}")
-            continue
         original = behavior(case)
         expect(behavior(case) == original, f"two runs of {case.element} differ")
         expect(not any('"INCIDENT"' in event for event in original), f"{case.element}: {original}")
@@ -102,6 +99,16 @@ def modeler_schema():
         problems += [f"{case.element}.{name} has no effect in {case.parts}" for name in ignored]
     expect_none(problems)
     return f"{len(covered)} attributes"
+
+
+@suite.check("an agent definition does not change the execution")
+def agent_definitions() -> None:
+    tools = node("adHocSubProcess", JOB + "@", '<task id="tool"/>')
+    for content, agent_type in [(extensions.in_service("@"), "aiAgentTask"), (tools, "aiAgentSubProcess")]:
+        case = extensions.case("agentDefinition", content, agentType=(agent_type, "external"))
+        original = behavior(case)
+        expect(any('"JOB", "COMPLETED"' in event for event in original), f"{original}")
+        expect(original == behavior(case, "agentType") == behavior(case, ""), f"{agent_type} has an effect")
 
 
 @functools.cache
@@ -294,6 +301,95 @@ def wait_states():
     broker.post(f"jobs/{job['jobKey']}/completion")
     expect(not waits(elementId="job"), "an element that does not wait is listed")
     expect([it["waitStateType"] for it in waits(processInstanceKey=root).values()] == ["CALLED_PROCESS_INSTANCE"], "the caller")
+
+
+def flows(*ids: str) -> str:
+    return "".join(f'<sequenceFlow id="{a}_{b}" sourceRef="{a}" targetRef="{b}"/>' for a, b in itertools.pairwise(ids))
+
+
+def service(id_: str, inside: str = "") -> str:
+    """A service task whose job type is its id."""
+    return node("serviceTask", f'<zeebe:taskDefinition type="{id_}"/>', inside, id_)
+
+
+def deploy(process_id: str, content: str, after: str = "") -> str:
+    deployment = broker.deploy({"p.bpmn": definitions(process_id, content, after=after)})
+    return str(deployment["deployments"][0]["processDefinition"]["processDefinitionKey"])
+
+
+def migrate(key: str, target: str, *ids: str) -> None:
+    mappings = [{"sourceElementId": it, "targetElementId": it} for it in ids]
+    broker.post(f"process-instances/{key}/migration", {"targetProcessDefinitionKey": target, "mappingInstructions": mappings})
+
+
+def complete(job_type: str, count: int = 1) -> list[Any]:
+    jobs = broker.wait_for_jobs(job_type, count)
+    for job in jobs:
+        broker.post(f"jobs/{job['jobKey']}/completion")
+    return jobs
+
+
+@suite.check("subscription statistics count all open subscriptions, also after a message or a migration")
+def subscription_statistics() -> None:
+    def counts() -> list[tuple[str, int]]:
+        query = {"filter": {"processDefinitionId": "counted"}}
+        items = broker.post("process-definitions/statistics/message-subscriptions", query)["items"]
+        return [(it["processDefinitionKey"], it["activeSubscriptions"]) for it in items]
+
+    key_extension = '<extensionElements><zeebe:subscription correlationKey="=1"/></extensionElements>'
+    messages = "".join(f'<message id="m{it}" name="{it}">{key_extension}</message>' for it in ("often", "once"))
+    content = "".join(
+        f'<boundaryEvent id="{id_}" attachedToRef="e" cancelActivity="{cancels}">'
+        f'<messageEventDefinition messageRef="m{id_}"/></boundaryEvent>'
+        for id_, cancels in [("often", "false"), ("once", "true")]
+    )
+    content += node("serviceTask", JOB) + service("afterwards") + flows("once", "afterwards")
+    first = deploy("counted", content, messages)
+    key = broker.create("counted")
+    broker.post("messages/correlation", {"name": "often", "correlationKey": "1"})
+    same(counts(), [(first, 2)])
+    correlated = broker.search("message-subscriptions", messageName="often", messageSubscriptionType="PROCESS_EVENT")
+    same([(it["messageSubscriptionState"], it["messageSubscriptionType"]) for it in correlated], [("CORRELATED", "PROCESS_EVENT")])
+    second = deploy("counted", content + '<task id="new"/>', messages)
+    migrate(key, second, "e", "often", "once")
+    same(counts(), [(second, 2)])
+    broker.post("messages/correlation", {"name": "often", "correlationKey": "1"})
+    same(counts(), [(second, 2)])
+    broker.post("messages/correlation", {"name": "once", "correlationKey": "1"})
+    broker.wait_for_jobs("afterwards")
+    same(counts(), [])
+
+
+@suite.check("a draining definition is reported as draining, however it is selected")
+def draining() -> None:
+    xml = definitions("draining", node("serviceTask", JOB), '<zeebe:versionTag value="v1"/>')
+    key = broker.deploy({"p.bpmn": xml})["deployments"][0]["processDefinition"]["processDefinitionKey"]
+    broker.create("draining")
+    broker.post(f"resources/{key}/deletion", {})
+    by_id = {"processDefinitionId": "draining"}
+    for request in (by_id, by_id | {"processDefinitionVersionTag": "v1"}, {"processDefinitionKey": key}):
+        problem = broker.post("process-instances", request, status=[409])
+        expect("it is draining" in problem["detail"], f"{problem}")
+
+
+@suite.check("the manual's recipe recreates an instance in a multi-instance activity whose parallel branch has finished")
+def recreated_instance() -> None:
+    loop = extensions.LOOP.replace("@", '<zeebe:loopCharacteristics inputCollection="=parcels" inputElement="parcel"/>')
+    common = '<parallelGateway id="e"/><parallelGateway id="join"/>' + service("pay") + service("pack", loop) + service("ship")
+    common += flows("e", "pack", "join", "ship") + flows("e", "pay")
+    real = deploy("recreated", common + flows("pay", "join"))
+    # The flow into the gateway keeps its id.
+    placeholder = '<task id="paid"/><sequenceFlow id="pay_join" sourceRef="paid" targetRef="join"/>'
+    temporary = deploy("recreated-import", common + placeholder + flows("pay", "paid"))
+    request = {"variables": {"parcels": [3, 4]}, "startInstructions": [{"elementId": it} for it in ("pack", "paid")]}
+    key = broker.post("process-instances", request | {"processDefinitionKey": temporary})["processInstanceKey"]
+    eventually("the history shows the instance", lambda: broker.search("element-instances", processInstanceKey=key, elementId="paid"))
+    broker.run("migrate", key, "--to", real)
+    expect(not broker.search("jobs", type="ship"), "the gateway did not wait")
+    same(sorted(job["variables"]["parcel"] for job in complete("pack", 2)), [3, 4])
+    complete("ship")
+    eventually("the end", lambda: broker.search("process-instances", processInstanceKey=key, state="COMPLETED"))
+    same(sorted(job["type"] for job in broker.search("jobs", processInstanceKey=key)), ["pack", "pack", "ship"])
 
 
 @suite.check("usage metrics count root instances, decisions and assignees")

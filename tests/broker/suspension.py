@@ -86,7 +86,7 @@ def draining():
         key, instances = deploy(client, "old"), []
         eventually("an instance on each partition", lambda: instances.append(client.create("old")) or partitions(instances) == 3)
         expect(broker.request("POST", f"resources/{key}/deletion", {"deleteHistory": True}).status == 200, "the deletion is accepted")
-        expect_refused("NOT_FOUND", "old", client.create, "old")
+        expect_refused("FAILED_PRECONDITION", "draining", client.create, "old")
         *others, last = sorted(instances)
         for instance in others:
             client.cancel(instance)

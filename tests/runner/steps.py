@@ -172,7 +172,8 @@ def broker_suites() -> Iterator[Step]:
     yield slow(suite("parallel", "broker.parallel", cores=0.6))
     for name in ("verbs", "cli_commands", "dev", "tenant_jobs", "dashboards", "batches", "selection", "search_filters", "isolation", "memory"):
         yield suite(name, f"broker.{name}")
-    for name in ("ad_hoc", "conditional_events", "context", "deployments", "jobs", "plans", "stuck", "suspension", "task_listeners"):
+    features = ("ad_hoc", "called_instances", "conditional_events", "context", "deployments", "jobs", "plans", "stuck")
+    for name in (*features, "suspension", "task_listeners"):
         yield suite(f"features/{name}", f"broker.{name}")
     yield suite("features/rest_connector", "broker.rest_connector", needs=["openssl"])
     yield suite("features/webhooks", "broker.webhooks", needs=["openssl"])

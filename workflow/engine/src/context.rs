@@ -369,6 +369,15 @@ impl Context<'_, '_, '_> {
 
     /// Answers a request with a written record.
     pub fn respond_to(&mut self, request_id: i64, written: WrittenRecord) {
+        self.respond_with_header_of(request_id, written, None);
+    }
+
+    /// Answers the current command with a written record whose value is replaced.
+    pub fn respond_with(&mut self, written: WrittenRecord, value: &[u8]) {
+        self.respond_with_header_of(self.header.request_id, written, Some(value));
+    }
+
+    fn respond_with_header_of(&mut self, request_id: i64, written: WrittenRecord, value: Option<&[u8]>) {
         if request_id < 0 {
             return;
         }
@@ -380,7 +389,7 @@ impl Context<'_, '_, '_> {
             value_type: record.header.value_type,
             intent: i32::from(record.header.intent.0),
             key: record.header.key,
-            value: value_for_client(record.header.value_type, record.body, &mut scratch),
+            value: value_for_client(record.header.value_type, value.unwrap_or(record.body), &mut scratch),
             message: &self.warnings,
             ..AnswerFrame::default()
         };

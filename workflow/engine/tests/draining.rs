@@ -5,8 +5,9 @@ use tidemill_core::level::{AgreedLevel, Level};
 use tidemill_engine::EngineConfig;
 
 use crate::common::cluster::Cluster;
+use crate::common::commands::{find, rejection};
 use crate::common::harness::{Harness, config};
-use crate::common::paths::{file, path, task};
+use crate::common::paths::{element, file, path, task};
 
 fn deploy(harness: &mut Harness, id: &str) -> i64 {
     harness.deploy_bytes(&[file(id, &[path("start a end"), task("a", "")])]);
@@ -56,4 +57,56 @@ fn running_instances_prevent_the_deletion_until_the_upgrade_is_finished() {
     harness.complete_jobs("a");
     assert_eq!(counts(&harness), [1, 1]);
     assert!(harness.keys_of("HISTORY_DELETION", "DELETED").is_empty());
+}
+
+#[test]
+fn every_use_of_a_draining_definition_says_that_it_is_draining() {
+    let mut harness = Harness::new();
+    let (name, xml) = file("p", &[path("start a end"), task("a", "")]);
+    let tag = r#"isExecutable="true"><bpmn:extensionElements><zeebe:versionTag value="v1"/></bpmn:extensionElements>"#;
+    let mut files =
+        vec![(name, String::from_utf8(xml).unwrap().replace(r#"isExecutable="true">"#, tag).into_bytes())];
+    let bindings = [("latest", ""), ("deployment", ""), ("versionTag", r#"versionTag="v1""#)];
+    for (binding, tag) in bindings {
+        let called = format!(r#"<zeebe:calledElement processId="p" bindingType="{binding}" {tag}/>"#);
+        files.push(file(binding, &[path("start c end"), element("callActivity", "c", &called, "")]));
+    }
+    harness.deploy_bytes(&files);
+    let definition = harness.keys_of("PROCESS", "CREATED")[0];
+    deploy(&mut harness, "q");
+    let [running, other] = ["p", "q"].map(|id| harness.create(id, json!({})));
+    harness.delete(definition);
+    let create = ("PROCESS_INSTANCE_CREATION", "CREATE", -1);
+    let commands = [
+        (create, json!({"bpmnProcessId": "p"})),
+        (create, json!({"bpmnProcessId": "p", "version": 1})),
+        (create, json!({"processDefinitionKey": definition})),
+        (("RESOURCE_DELETION", "DELETE", definition), json!({"resourceKey": definition})),
+        (("CONDITIONAL_EVALUATION", "EVALUATE", -1), json!({"processDefinitionKey": definition})),
+        (
+            ("PROCESS_INSTANCE_MIGRATION", "MIGRATE", other),
+            json!({"processInstanceKey": other, "targetProcessDefinitionKey": definition}),
+        ),
+    ];
+    let check = |harness: &mut Harness, rejection_type: &str, is_draining: bool| {
+        for ((value_type, intent, key), value) in &commands {
+            let caused = harness.command(value_type, intent, *key, value);
+            assert_eq!(caused.last().unwrap()["rejectionType"], rejection_type, "{value_type} {value}");
+            assert_eq!(rejection(&caused).contains("draining"), is_draining, "{}", rejection(&caused));
+        }
+        for (binding, _) in bindings {
+            let caused = harness.command(create.0, create.1, -1, &json!({"bpmnProcessId": binding}));
+            let incident = &find(&caused, "INCIDENT", "CREATED").expect("the call fails")["value"];
+            assert_eq!(
+                incident["errorMessage"].as_str().unwrap().contains("draining"),
+                is_draining,
+                "{incident}"
+            );
+        }
+    };
+    check(&mut harness, "INVALID_STATE", true);
+    let unknown = harness.command(create.0, create.1, -1, &json!({"bpmnProcessId": "p", "version": 2}));
+    assert_eq!(unknown.last().unwrap()["rejectionType"], "NOT_FOUND");
+    harness.cancel(running);
+    check(&mut harness, "NOT_FOUND", false);
 }

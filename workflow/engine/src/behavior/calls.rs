@@ -8,13 +8,14 @@ use tidemill_record::value::BusinessIdValue;
 use tidemill_record::{ErrorType, List};
 
 use super::variables::{self, Owner};
-use super::{business_ids, transitions};
+use super::{business_ids, deletions, transitions};
 use crate::context::Context;
 use crate::definition::Definition;
 use crate::expression;
 use crate::failure::Failure;
 use crate::instance::{Caller, Instance};
 use crate::limits::CALL_DEPTH_MAX;
+use crate::state::State;
 
 /// The process that a call activity calls.
 ///
@@ -27,14 +28,16 @@ pub fn find(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> Resul
     let id = expression::text(context, id, instance.key)?;
     let error = |message: String| Failure::new(ErrorType::CalledElementError, message);
     let binding = instance.element.called_element.as_ref().map_or(&Binding::Latest, |called| &called.binding);
-    let key = find_by_binding(context, &id, binding, instance.definition.key).map_err(error)?;
+    let key = find_by_binding(context, &id, binding, instance.definition.key).map_err(|not_found| {
+        error(draining_error(context.state, &id, binding, instance.definition.key).unwrap_or(not_found))
+    })?;
     let called = context.definition(key).expect("found just before");
     if called.process.root().start_event.is_none() {
         return Err(error(format!(
             "Expected process with BPMN process id '{id}' to have a none start event, but not found."
         )));
     }
-    if depth(context, instance.process_instance_key) >= CALL_DEPTH_MAX {
+    if 1 + context.state.callers(instance.process_instance_key).count() >= CALL_DEPTH_MAX {
         return Err(error(format!(
             "The call activity has reached the maximum depth of {CALL_DEPTH_MAX}. This is likely due to a recursive \
              call. Cancel the root process instance if this was unintentional. Otherwise, consider increasing the \
@@ -42,6 +45,19 @@ pub fn find(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> Resul
         )));
     }
     Ok(called)
+}
+
+/// The error if the binding would select a definition that is draining.
+fn draining_error(state: &State, id: &str, binding: &Binding, process_definition_key: i64) -> Option<String> {
+    let deployment_key = state.process(process_definition_key)?.deployment_key;
+    deletions::draining_error(state, "call", |process| {
+        process.bpmn_process_id == id
+            && match binding {
+                Binding::Latest => true,
+                Binding::Deployment => process.deployment_key == deployment_key,
+                Binding::VersionTag(tag) => process.version_tag == &**tag,
+            }
+    })
 }
 
 fn find_by_binding(
@@ -76,16 +92,6 @@ fn find_by_binding(
             )
         }),
     }
-}
-
-/// The number of process instances from the root of the call hierarchy to this one.
-fn depth(context: &Context<'_, '_, '_>, process_instance_key: i64) -> usize {
-    let mut at = process_instance_key;
-    let mut depth = 0;
-    while let Some(row) = context.state.element(at).filter(|_| depth < CALL_DEPTH_MAX) {
-        (at, depth) = (row.parent_process_instance_key, depth + 1);
-    }
-    depth
 }
 
 /// Starts an instance of the called process. It gets all variables that the caller can see, or only its local ones.

@@ -5,11 +5,12 @@ use tidemill_record::value::{
 };
 use tidemill_record::{
     DecisionIntent, DecisionRequirementsIntent, FormIntent, HistoryDeletionIntent, HistoryDeletionType,
-    ProcessIntent, ResourceIntent, ValueType,
+    ProcessIntent, RejectionType, ResourceIntent, ValueType,
 };
 
 use super::start_events::{self, VersionChange};
-use crate::context::Context;
+use crate::context::{Context, Outcome};
+use crate::state::State;
 
 /// Writes PROCESS DELETING, after which no new instances can be created, and PROCESS DELETED when no instance is left.
 pub fn process(context: &mut Context<'_, '_, '_>, process_definition_key: i64) {
@@ -27,6 +28,28 @@ pub fn process(context: &mut Context<'_, '_, '_>, process_definition_key: i64) {
         start_events::change_subscriptions(context, VersionChange { from, to });
     }
     instance_ended(context, process_definition_key);
+}
+
+/// The error for an `action` that needs a definition, such as "call", if a matching definition is draining.
+pub fn draining_error(
+    state: &State,
+    action: &str,
+    matches: impl Fn(&ProcessValue<'_>) -> bool,
+) -> Option<String> {
+    let ProcessValue { bpmn_process_id, version, process_definition_key, .. } =
+        state.draining_process(matches)?;
+    Some(format!(
+        "Expected to {action} version {version} of process '{bpmn_process_id}' (key {process_definition_key}), but it \
+         is being deleted: it is draining until its running instances have finished"
+    ))
+}
+
+/// Rejects a command that needs the definition with this key if that is draining.
+pub fn reject_if_draining(context: &mut Context<'_, '_, '_>, action: &str, key: i64, body: &[u8]) -> Outcome {
+    match draining_error(context.state, action, |process| process.process_definition_key == key) {
+        Some(reason) => context.reject(RejectionType::InvalidState, &reason, body),
+        None => Ok(()),
+    }
 }
 
 /// A process instance ended or was migrated. Deletes the definition if that drains and has no instance left.

@@ -133,7 +133,7 @@ impl Engine {
             "instance" => self.query_instance(key),
             "element" => self.query_element(key),
             "inputs" => self.query_inputs(key),
-            "tagged" => match self.state.tagged_process(text(), text()) {
+            "tagged" => match self.state.tagged_or_draining_process(text(), text()) {
                 Some(key) => QueryResult::complete(key.to_string()),
                 None => QueryResult::not_found(),
             },

@@ -14,8 +14,9 @@ use tidemill_record::{RecordType, RecordView, ValueType};
 
 use crate::command::Command;
 use crate::limits::{
-    BATCH_ITEMS_IN_SWEEP_MAX, BYTES_WANTED_SOFT, CHILDREN_IN_TERMINATE_BATCH, DUE_IN_SWEEP_MAX,
-    JOBS_IN_ACTIVATION_MAX, RANGES_WANTED_SOFT, SCOPE_WALK_MAX, SCOPES_WANTED_MAX, SIGNALLED_PER_COMMAND_MAX,
+    BATCH_ITEMS_IN_SWEEP_MAX, BYTES_WANTED_SOFT, CALL_DEPTH_MAX, CHILDREN_IN_TERMINATE_BATCH,
+    DUE_IN_SWEEP_MAX, JOBS_IN_ACTIVATION_MAX, RANGES_WANTED_SOFT, SCOPE_WALK_MAX, SCOPES_WANTED_MAX,
+    SIGNALLED_PER_COMMAND_MAX,
 };
 use crate::state::{ElementRow, JobPosition, JobRow, State, texts_hash};
 use crate::table::{KeyRange, Registry, WantedRows, text_hash_wide};
@@ -110,9 +111,22 @@ impl<'s> Wanted<'s> {
     fn add_each_job(&mut self, keys: Vec<i64>) {
         for key in keys {
             self.add_job(key);
+            self.add_callers_of_job(key);
             if self.is_full() {
                 return;
             }
+        }
+    }
+
+    /// An activation reports the root of the job's call hierarchy.
+    fn add_callers_of_job(&mut self, key: i64) {
+        let Some(row) = self.state.jobs.get_hot(&key) else { return };
+        let mut instance = JobRow::take(row).expect("rows contain valid values").job.process_instance_key;
+        for _ in 0..CALL_DEPTH_MAX {
+            let caller = self.element_row(instance).map(|row| row.parent_process_instance_key);
+            let Some(caller) = caller.filter(|key| *key >= 0) else { return };
+            self.add_key(caller);
+            instance = caller;
         }
     }
 

@@ -11,7 +11,7 @@ use tidemill_record::{ConditionalEvaluationIntent, RejectionType, ValueType};
 
 use super::decode;
 use crate::behavior::condition_triggers::{self, Evaluation};
-use crate::behavior::start_events;
+use crate::behavior::{deletions, start_events};
 use crate::context::{Context, Outcome};
 use crate::definition::Definition;
 use crate::expression::{self, Property};
@@ -42,6 +42,7 @@ pub fn evaluate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         let reason = "Expected to evaluate conditional start events with variables, but they are no document";
         return context.reject(RejectionType::InvalidArgument, reason, body);
     }
+    deletions::reject_if_draining(context, "evaluate the conditional start events of", definition_key, body)?;
     if definition_key != -1 && !context.state.is_available(definition_key) {
         let reason = format!(
             "Expected to evaluate the conditional start events of process definition '{definition_key}', but no such \

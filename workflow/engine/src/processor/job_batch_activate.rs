@@ -1,7 +1,7 @@
 //! JOB_BATCH ACTIVATE: activates jobs of a type for a worker. The number and the message size are limited.
 
 use tidemill_record::pattern::matches;
-use tidemill_record::value::{JobBatchValue, JobValue};
+use tidemill_record::value::{JobBatchValue, JobValue, Value};
 use tidemill_record::{Document, JobBatchIntent, List, ListBuffer, RejectionType, ValueType};
 
 use super::decode;
@@ -9,6 +9,7 @@ use crate::behavior::job_size::{BatchSize, create_size_incident};
 use crate::behavior::{leases, task_listener_jobs};
 use crate::context::{Context, Outcome};
 use crate::limits::{JOBS_IN_ACTIVATION_MAX, JOBS_PASSED_OVER_MAX};
+use crate::log::WrittenRecord;
 use crate::state::{JobPosition, LabelsRow};
 use crate::table::text_hash_wide;
 
@@ -16,7 +17,8 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: JobBatchValue<'_> = decode(context, body)?;
     check(context, &value, body)?;
     let (mut keys, mut jobs) = (context.buffers.take_list(), context.buffers.take_list());
-    let Collected { too_large, continues_at } = collect(context, &value, &mut keys, &mut jobs);
+    let Collected { too_large, continues_at, has_called_instance } =
+        collect(context, &value, &mut keys, &mut jobs);
     let activated = JobBatchValue {
         job_keys: keys.as_list(),
         jobs: jobs.as_list(),
@@ -29,7 +31,11 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     };
     let key = context.next_key();
     let written = context.event(key, ValueType::JobBatch, JobBatchIntent::Activated, &activated);
-    context.respond(written);
+    if has_called_instance {
+        respond_with_roots(context, written, &activated);
+    } else {
+        context.respond(written);
+    }
     let is_empty = keys.is_empty();
     context.buffers.give_list(keys);
     context.buffers.give_list(jobs);
@@ -38,6 +44,19 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         create_size_incident(context, job_key);
     }
     Ok(())
+}
+
+/// Adds the root instance to the jobs of called instances. The log does not need it, so only the response has it.
+fn respond_with_roots(context: &mut Context<'_, '_, '_>, written: WrittenRecord, batch: &JobBatchValue<'_>) {
+    let (mut jobs, mut value) = (context.buffers.take_list(), context.buffers.take());
+    for job in batch.jobs.iter() {
+        let root_process_instance_key = context.state.callers(job.process_instance_key).last().unwrap_or(-1);
+        jobs.push(&JobValue { root_process_instance_key, ..job });
+    }
+    JobBatchValue { jobs: jobs.as_list(), ..*batch }.put(&mut value);
+    context.respond_with(written, &value);
+    context.buffers.give_list(jobs);
+    context.buffers.give(value);
 }
 
 fn check(context: &mut Context<'_, '_, '_>, value: &JobBatchValue<'_>, body: &[u8]) -> Outcome {
@@ -52,13 +71,15 @@ fn check(context: &mut Context<'_, '_, '_>, value: &JobBatchValue<'_>, body: &[u
     context.reject(RejectionType::InvalidArgument, &reason, body)
 }
 
-/// Why a batch does not have all jobs.
+/// What was found while a batch was filled.
 #[derive(Default)]
 struct Collected {
     /// The first job that did not fit.
     too_large: Option<i64>,
     /// Where the search continues, after too many jobs that the worker may not have.
     continues_at: Option<JobPosition>,
+    /// Whether a job in the batch belongs to a called instance.
+    has_called_instance: bool,
 }
 
 /// Fills the batch by descending priority, and in the order of keys within a priority.
@@ -132,6 +153,7 @@ fn collect(
             break;
         }
         keys.push(&key);
+        collected.has_called_instance |= context.state.callers(instance_key).next().is_some();
     }
     context.buffers.give(variables);
     collected

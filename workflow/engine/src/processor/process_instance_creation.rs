@@ -10,7 +10,7 @@ use super::{decode, start_instructions};
 use crate::awaiting_clients::AwaitingClient;
 use crate::behavior::variables;
 use crate::behavior::variables::Owner;
-use crate::behavior::{business_ids, runtime_instructions, transitions};
+use crate::behavior::{business_ids, deletions, runtime_instructions, transitions};
 use crate::context::{Context, Outcome, Rejected};
 use crate::definition::Definition;
 use crate::instance::{Caller, Instance};
@@ -124,6 +124,15 @@ fn find_definition(
     let key = key.filter(|key| context.state.is_available(*key));
     if let Some(definition) = key.and_then(|key| context.definition(key)) {
         return Ok(definition);
+    }
+    let draining = deletions::draining_error(context.state, "create an instance of", |process| match id {
+        "" => process.process_definition_key == value.process_definition_key,
+        _ => process.bpmn_process_id == id && (value.version < 0 || process.version == value.version),
+    });
+    if let Some(reason) = draining {
+        return Err(context
+            .reject(RejectionType::InvalidState, &reason, body)
+            .expect_err("a rejection was written"));
     }
     let what = if id.is_empty() {
         format!("key '{}'", value.process_definition_key)

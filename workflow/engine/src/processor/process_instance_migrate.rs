@@ -29,6 +29,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
             format!("Expected to migrate process instance but no process instance found with key '{key}'");
         return context.reject(RejectionType::NotFound, &reason, body);
     };
+    crate::behavior::deletions::reject_if_draining(context, "migrate an instance to", target_key, body)?;
     let target = Some(target_key).filter(|key| context.state.is_available(*key));
     let Some(target) = target.and_then(|key| context.definition(key)) else {
         let reason = format!(

@@ -19,7 +19,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     // A client's command has the key of the resource. A distributed command has the key of the deletion.
     let is_from_client = context.header.key == resource_key;
     if !exists(context.state, resource_key) {
-        if !is_from_client {
+        if is_from_client {
+            deletions::reject_if_draining(context, "delete", resource_key, body)?;
+        } else {
             distribute::acknowledge(context, context.header.key);
         }
         let reason = format!("Expected to delete resource but no resource found with key `{resource_key}`");

@@ -6,6 +6,7 @@ use tidemill_record::value::Value;
 use tidemill_record::List;
 
 use super::{ElementRow, ElementState, FormerProcessesRow, LabelsRow, State, TriggerRow};
+use crate::limits::CALL_DEPTH_MAX;
 
 /// An event trigger of a scope.
 #[derive(Clone, Copy, Debug)]
@@ -51,6 +52,13 @@ impl State {
     pub fn element(&self, key: i64) -> Option<ElementRow> {
         // The scope of a process has the key -1.
         if key < 0 { None } else { self.changed_elements.get(&self.elements, &key) }
+    }
+
+    /// The process instances that have called this one, from its direct caller to the root.
+    pub fn callers(&self, process_instance_key: i64) -> impl Iterator<Item = i64> {
+        let caller =
+            |key: &i64| Some(self.element(*key)?.parent_process_instance_key).filter(|key| *key >= 0);
+        std::iter::successors(caller(&process_instance_key), caller).take(CALL_DEPTH_MAX)
     }
 
     /// Whether an element instance exists.

@@ -29,9 +29,18 @@ pub enum Timer {
 }
 
 impl Timer {
-    /// The next due time in epoch milliseconds. `from_epoch_ms` is the time of creation or the previous due time. A
-    /// date in the past is due at once. `None` if there is no further due time or if it is out of range. Local times
-    /// are in `zone` unless the timer specifies a zone.
+    /// The first due time of a timer that is created at `now_ms`. A cycle whose start has passed is due at once.
+    pub fn first_due(&self, now_ms: i64, zone: Zone) -> Option<i64> {
+        match self {
+            Self::Cycle(Cycle { schedule: Schedule::Interval { start: Some(start), .. }, .. }) => {
+                Some(start.epoch_ms().max(now_ms))
+            }
+            _ => self.next_due(now_ms, zone),
+        }
+    }
+
+    /// The next due time after `from_epoch_ms`, in epoch milliseconds. A date in the past is due at once. `None` if
+    /// there is no further due time or if it is out of range. Local times are in `zone` unless the timer specifies a zone.
     pub fn next_due(&self, from_epoch_ms: i64, zone: Zone) -> Option<i64> {
         match self {
             Self::Date(at) => Some(*at),

@@ -60,6 +60,8 @@ record_value! {
         newest lease_token: &'a str = "", "jobLeaseToken";
         /// The job result. It is set only on completion.
         newest result: EncodedJobResult<'a> = EncodedJobResult::NONE, "result";
+        /// The root of the call hierarchy, for a job of a called instance. It is set only in the response to a poll.
+        since_0_4 root_process_instance_key: i64 = -1, "rootProcessInstanceKey";
     }
 }
 nested_value!(JobValue);

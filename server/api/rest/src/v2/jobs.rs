@@ -6,14 +6,14 @@ use axum::Json;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use tidemill_auth::declare::*;
-use tidemill_dispatch::JobPoll;
-use tidemill_dispatch::call;
+use tidemill_core::level::Level;
 use tidemill_dispatch::commands::{
     self, ActivateJobs, CompleteJob, FailJob, JobChanges, ThrowError, UpdateJob, UpdateJobRetries,
     UpdateJobTimeout, UserTaskChanges,
 };
 use tidemill_dispatch::listener_job::ListenerTask;
 use tidemill_dispatch::variables::{document_text, job_headers_text};
+use tidemill_dispatch::{JobPoll, call, topics};
 use tidemill_record::value::JobValue;
 use utoipa::ToSchema;
 
@@ -174,13 +174,22 @@ fn activated((key, job): (i64, JobValue<'_>)) -> ApiResult<ActivatedJob> {
         listener_event_type: job.job_listener_event_type.name(),
         user_task: ListenerTask::of(&job).map(UserTask::from),
         tags: job.tags.iter().map(str::to_owned).collect(),
-        root_process_instance_key: None,
+        root_process_instance_key: root_of(&job).map(Key),
         physical_tenant_id: "default",
         business_id: non_empty(job.business_id),
         priority: job.priority,
         job_lease_token: non_empty(job.lease_token),
         lease_token: non_empty(job.lease_token),
     })
+}
+
+/// The engine names the root only for jobs of called instances. Before release 0.4 it never does, so the root is unknown
+/// until the upgrade is finished.
+fn root_of(job: &JobValue<'_>) -> Option<i64> {
+    match job.root_process_instance_key {
+        -1 => (topics::agreed_level() >= Level::RELEASE_0_4).then_some(job.process_instance_key),
+        root => Some(root),
+    }
 }
 
 /// Responds when there are jobs or the poll times out. The poll is dropped with the connection, which yields its jobs.

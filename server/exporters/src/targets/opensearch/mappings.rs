@@ -56,11 +56,12 @@ const GLOBAL_LISTENER: Fields =
 
 /// The fields of a job. Zeebe maps the deadline differently in jobs and in batches of jobs.
 #[rustfmt::skip]
-const fn job(deadline: Kind) -> [(Kind, &'static str); 8] {
+const fn job(deadline: Kind) -> [(Kind, &'static str); 9] {
     [
         (Keyword, "type bpmnProcessId worker tenantId jobKind jobListenerEventType tags businessId traceparent"),
         (Text, "elementId errorMessage errorCode changedAttributes"),
         (Long, "elementInstanceKey processInstanceKey processDefinitionKey retries retryBackoff recurringTime timeout"),
+        (Long, "rootProcessInstanceKey"),
         (Integer, "processDefinitionVersion priority"),
         (Stored, "customHeaders variables"),
         (Keyword, "jobLeaseToken"),

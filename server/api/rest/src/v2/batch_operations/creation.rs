@@ -263,9 +263,10 @@ pub(super) async fn resolve_of_instance(
     Context(context): Context,
     Optional(_): Optional<Value>,
 ) -> ApiResult<Json<BatchCreationResponse>> {
-    let mut incidents = Filter::new();
-    incidents.insert("processInstanceKey".to_owned(), key.to_string().into());
-    Creation::of_incidents(CommonOptions::default(), incidents, 1)?.run(&state, context).await
+    let filter = Some(Filter::from_iter([("processInstanceKey".to_owned(), key.to_string().into())]));
+    Creation::of_incidents(CommonOptions { filter, ..CommonOptions::default() }, Filter::new(), 1)?
+        .run(&state, context)
+        .await
 }
 
 fn operation(operation_type: BatchOperationType) -> CreateBatchOperation {

@@ -3,21 +3,25 @@
 use std::collections::VecDeque;
 
 use serde::Deserialize;
+use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value as Json, json};
 use tidemill_auth::Principal;
 use tidemill_core::ids::PartitionId;
 use tidemill_dispatch::{RequestContext, query, topics};
 use tidemill_identity::audit::{ActorType, BatchType};
-use tidemill_record::ListBuffer;
 use tidemill_record::frame::QueryFrame;
+use tidemill_record::{ListBuffer, partition_of_key};
 use tidemill_search::limits::SEARCH_COUNT_MAX;
 use tidemill_search::memory::{self, Collector};
 use tidemill_search::schema::{choice, date, key, text};
 use tidemill_search::{Entity, Page, Query, Start, Value};
 
 use super::progress::{self, Progress};
+use super::selection;
 use crate::problem::{ApiResult, Problem};
+use crate::state::RestState;
 use crate::v2::non_empty;
+use crate::v2::search::searched_partitions;
 
 #[rustfmt::skip]
 const STATES: &[(i64, &str)] = &[
@@ -64,7 +68,7 @@ pub(super) async fn operations(context: &RequestContext, body: &[u8]) -> ApiResu
 }
 
 /// An operation can have a million items, so they are scanned twice: to count up to a limit, and to fill the page.
-pub(super) async fn items(context: &RequestContext, body: &[u8]) -> ApiResult<Page> {
+pub(super) async fn items(state: &RestState, context: &RequestContext, body: &[u8]) -> ApiResult<Page> {
     let query = Query::parse(&ITEMS, body)?;
     let mut scan = Scan::new(context, &query).await?;
     let (mut counting, mut count) = (scan.clone(), 0);
@@ -98,7 +102,28 @@ pub(super) async fn items(context: &RequestContext, body: &[u8]) -> ApiResult<Pa
     let mut page = collector.into_page();
     (page.page.total_items, page.page.has_more_total_items) =
         (count.min(SEARCH_COUNT_MAX), count > SEARCH_COUNT_MAX);
+    add_roots(state, context, &mut page).await?;
     Ok(page)
+}
+
+/// Sets the root instance of each item. Only the history knows it, so it stays `null` if that is unavailable or no longer
+/// has the instance.
+async fn add_roots(state: &RestState, context: &RequestContext, page: &mut Page) -> ApiResult<()> {
+    let parse = |item: &RawValue| serde_json::from_str(item.get()).expect("an item is JSON");
+    let items: Vec<Json> = page.items.iter().map(|item| parse(item)).collect();
+    let instance = |item: &Json| item["processInstanceKey"].as_str()?.parse().ok().filter(|key| *key > 0);
+    let keys: Vec<i64> = items.iter().filter_map(instance).collect();
+    let mut partitions = searched_partitions(context, &keys)?;
+    partitions
+        .retain(|partition| keys.iter().any(|key| partition_of_key(*key) == i64::from(partition.get())));
+    let roots = selection::roots(state, keys, partitions).await.unwrap_or_default();
+    for (mut item, text) in items.into_iter().zip(&mut page.items) {
+        if let Some(root) = instance(&item).and_then(|key| roots.get(&key)) {
+            item["rootProcessInstanceKey"] = root.to_string().into();
+            *text = to_raw_value(&item).expect("an item is JSON");
+        }
+    }
+    Ok(())
 }
 
 /// The position of an item in scan order: its operation, partition and index.

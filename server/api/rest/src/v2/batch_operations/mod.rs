@@ -15,6 +15,7 @@ mod selection;
 
 use super::search::Found;
 use axum::Json;
+use axum::extract::State;
 use progress::Progress;
 use serde::{Deserialize, Serialize};
 use tidemill_auth::declare::*;
@@ -28,6 +29,7 @@ use crate::extract::{Caller, Context};
 use crate::json_body::{Optional, SearchBody};
 use crate::key::KeyOf;
 use crate::problem::{ApiResult, Problem};
+use crate::state::AppState;
 use crate::validation::Checks;
 
 #[rustfmt::skip]
@@ -54,7 +56,7 @@ pub(super) fn routes(routes: &mut Routes) {
     routes.add("POST /v2/process-instances/incident-resolution", Full(ProcessChange), creation::resolve,
         "Resolve the incidents of all matching instances").audit(AuditKind::batch(BatchType::ResolveIncident));
     routes.add("POST /v2/process-instances/{processInstanceKey}/incident-resolution", Full(ProcessChange),
-        creation::resolve_of_instance, "Resolve all incidents of a process instance")
+        creation::resolve_of_instance, "Resolve the incidents of an instance and of those that it has called")
         .audit(AuditKind::batch(BatchType::ResolveIncident));
     routes.tag = "Batch operation";
     routes.add("GET /v2/batch-operations/{batchOperationKey}", Full(ProcessRead), get, "Get a batch operation");
@@ -127,8 +129,12 @@ async fn search(Context(context): Context, SearchBody(body): SearchBody) -> ApiR
     listing::operations(&context, &body).await.map(Found::from)
 }
 
-async fn search_items(Context(context): Context, SearchBody(body): SearchBody) -> ApiResult<Found> {
-    listing::items(&context, &body).await.map(Found::from)
+async fn search_items(
+    State(state): AppState,
+    Context(context): Context,
+    SearchBody(body): SearchBody,
+) -> ApiResult<Found> {
+    listing::items(&state, &context, &body).await.map(Found::from)
 }
 
 async fn change(key: i64, change: BatchChange, context: &RequestContext) -> ApiResult<Done> {

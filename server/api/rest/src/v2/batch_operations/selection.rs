@@ -1,7 +1,7 @@
 //! Resolves a filter to keys, once. Items that match later are not added to the operation.
 
 use std::borrow::Cow;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -192,6 +192,7 @@ struct Found<'a> {
     decision_evaluation_key: Option<Key>,
     /// A decision can be evaluated without an instance.
     process_instance_key: Option<Key>,
+    root_process_instance_key: Option<Key>,
     #[serde(borrow)]
     process_definition_id: Option<Cow<'a, str>>,
     process_definition_key: Option<Key>,
@@ -213,6 +214,16 @@ pub(super) async fn select(
     // The permission to create a batch operation is never limited to some processes.
     let scope = Scope { partitions, ..Scope::default() };
     state.helpers.run(Work::Selection, move || Search { history: &*history, scope }.select(&criteria)).await?
+}
+
+/// The root instance of each of these process instances that the history has.
+pub(super) async fn roots(
+    state: &RestState,
+    instances: Vec<i64>,
+    partitions: Vec<PartitionId>,
+) -> ApiResult<HashMap<i64, i64>> {
+    let (history, scope) = (history(state)?, Scope { partitions, ..Scope::default() });
+    state.helpers.run(Work::Search, move || Search { history: &*history, scope }.roots(&instances)).await?
 }
 
 struct Search<'s> {
@@ -261,15 +272,8 @@ impl Search<'_> {
                 add("incidents/search", &running(json!({}), incidents))?;
             }
             BatchOperationType::ResolveIncident => {
-                let mut keys: Vec<i64> = Vec::new();
-                let filter = running(json!({"hasIncident": true}), instances);
-                self.each_page("process-instances/search", &filter, |items| {
-                    keys.extend(items.iter().filter_map(|item| item.process_instance_key).map(|key| key.0));
-                    check_count(keys.len())
-                })?;
-                for keys in keys.chunks(INSTANCES_PER_SEARCH) {
-                    let keys: Vec<String> = keys.iter().map(i64::to_string).collect();
-                    let own = json!({"processInstanceKey": {"$in": keys}});
+                for keys in self.instances_with_incidents(instances)?.chunks(INSTANCES_PER_SEARCH) {
+                    let own = json!({"processInstanceKey": one_of(keys)});
                     add("incidents/search", &running(own, incidents))?;
                 }
             }
@@ -278,6 +282,52 @@ impl Search<'_> {
         selection.items.sort_unstable();
         selection.items.dedup();
         Ok(selection)
+    }
+
+    /// The keys of the matching instances that have incidents, and of those that they have called, at any depth.
+    fn instances_with_incidents(&self, filter: &Filter) -> ApiResult<Vec<i64>> {
+        let (mut keys, mut known) = (Vec::new(), HashSet::new());
+        let mut add = |keys: &mut Vec<i64>, filter: Value| {
+            self.each_page("process-instances/search", &filter, |items| {
+                let found = items.iter().filter_map(|item| item.process_instance_key).map(|key| key.0);
+                keys.extend(found.filter(|key| known.insert(*key)));
+                check_count(keys.len())
+            })
+        };
+        // The instances that a suspended one has called are still running. `hasIncident` includes their incidents.
+        let unfinished = json!({"hasIncident": true, "state": ["ACTIVE", "SUSPENDED"]});
+        let is_by_key = filter.contains_key("processInstanceKey");
+        add(
+            &mut keys,
+            running(if is_by_key { unfinished.clone() } else { json!({"hasIncident": true}) }, filter),
+        )?;
+        let mut next = 0;
+        while next < keys.len() {
+            let end = keys.len().min(next + INSTANCES_PER_SEARCH);
+            let mut called = unfinished.clone();
+            called["parentProcessInstanceKey"] = one_of(&keys[next..end]);
+            add(&mut keys, called)?;
+            next = end;
+        }
+        Ok(keys)
+    }
+
+    fn roots(&self, instances: &[i64]) -> ApiResult<HashMap<i64, i64>> {
+        let mut roots = HashMap::new();
+        for keys in instances.chunks(INSTANCES_PER_SEARCH) {
+            self.each_page(
+                "process-instances/search",
+                &json!({"processInstanceKey": one_of(keys)}),
+                |items| {
+                    let pair = |item: &Found<'_>| {
+                        Some((item.process_instance_key?.0, item.root_process_instance_key?.0))
+                    };
+                    roots.extend(items.iter().filter_map(pair));
+                    Ok(())
+                },
+            )?;
+        }
+        Ok(roots)
     }
 
     /// Waits until the history includes all acknowledged writes. Returns the partitions that time out.
@@ -349,6 +399,11 @@ fn running(own: Value, of_client: &Map<String, Value>) -> Value {
         filter.extend(of_client.clone());
     }
     Value::Object(filter)
+}
+
+/// The condition that a field has one of these keys.
+fn one_of(keys: &[i64]) -> Value {
+    json!({"$in": keys.iter().map(i64::to_string).collect::<Vec<_>>()})
 }
 
 fn check_count(count: usize) -> ApiResult<()> {
