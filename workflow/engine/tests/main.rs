@@ -16,6 +16,7 @@ mod compensation;
 mod compensation_migration;
 mod conditional_events;
 mod corrupt_records;
+mod cycle_starts;
 mod decisions;
 mod draining;
 mod endless_timers;

@@ -166,7 +166,7 @@ pub fn retry_failed(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) 
 /// # Errors
 /// The due date is out of range.
 pub fn first_due(context: &Context<'_, '_, '_>, timer: &Timer) -> Result<i64, Failure> {
-    timer.next_due(context.now_ms(), context.config.zone).ok_or_else(never_due)
+    timer.first_due(context.now_ms(), context.config.zone).ok_or_else(never_due)
 }
 
 /// The next due date after `last_ms`, which is never in the past.
@@ -174,8 +174,9 @@ pub fn first_due(context: &Context<'_, '_, '_>, timer: &Timer) -> Result<i64, Fa
 /// # Errors
 /// The due date is out of range.
 fn due_after(context: &Context<'_, '_, '_>, timer: &Timer, last_ms: i64) -> Result<i64, Failure> {
-    let next = timer.next_due(last_ms, context.config.zone).filter(|next| *next > context.now_ms());
-    next.map_or_else(|| first_due(context, timer), Ok)
+    let (now_ms, zone) = (context.now_ms(), context.config.zone);
+    let next = timer.next_due(last_ms, zone).filter(|next| *next > now_ms);
+    next.or_else(|| timer.next_due(now_ms, zone)).ok_or_else(never_due)
 }
 
 /// The repetitions in records of this timer; -1 if unlimited.

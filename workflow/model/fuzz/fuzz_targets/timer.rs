@@ -13,7 +13,7 @@ fuzz_target!(|input: (i64, &str)| {
     for kind in [TimerKind::Date, TimerKind::Duration, TimerKind::Cycle] {
         if let Ok(timer) = timer::parse(kind, text) {
             for zone in [Zone::UTC, berlin] {
-                let _ = timer.next_due(from, zone);
+                let _ = (timer.first_due(from, zone), timer.next_due(from, zone));
             }
         }
     }
