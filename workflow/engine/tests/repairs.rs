@@ -153,7 +153,8 @@ fn the_message_that_started_an_instance_outlasts_its_start_listeners() {
 #[test]
 fn a_second_cancellation_skips_only_listeners_that_have_failed() {
     let call = element("callActivity", "call", r#"<zeebe:calledElement processId="called"/>"#, "");
-    let canceling = r#"<zeebe:userTask/><zeebe:taskListeners><zeebe:taskListener eventType="canceling" type="=typo"/></zeebe:taskListeners>"#;
+    let canceling = r#"<zeebe:userTask/><zeebe:taskListeners>
+        <zeebe:taskListener eventType="canceling" type="=typo"/></zeebe:taskListeners>"#;
     let called = [
         of_process(&listeners(&["cancel =clean-up"])),
         path("start work"),
