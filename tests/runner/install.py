@@ -101,16 +101,32 @@ def promtool() -> None:
         subprocess.run(["dpkg-deb", "--extract", *Path(directory).glob("*.deb"), TOOLS / "prometheus"], check=True)
 
 
-def kafka() -> None:
-    """Copies the libraries of the Kafka server that bench/engines uses."""
-    pom, installed = ROOT / "bench/engines/java/pom.xml", TOOLS / "kafka" / "pom.xml"
+def benchmark_libraries(name: str, *selection: str) -> None:
+    """Copies some of the Java libraries that bench/engines uses."""
+    pom, installed = ROOT / "bench/engines/java/pom.xml", TOOLS / name / "pom.xml"
     if installed.exists() and installed.read_bytes() == pom.read_bytes():
         return
     shutil.rmtree(installed.parent, ignore_errors=True)
     goal = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
-    selection = ["-DincludeScope=runtime", "-DexcludeGroupIds=org.operaton,org.springframework,org.junit"]
     download("mvn", "-B", "-q", "-f", pom, goal, *selection, f"-DoutputDirectory={installed.parent}")
     shutil.copy(pom, installed)
+
+
+def kafka() -> None:
+    benchmark_libraries("kafka", "-DincludeScope=runtime", "-DexcludeGroupIds=org.operaton,org.springframework,org.junit")
+
+
+def operaton() -> None:
+    """Also compiles the program through which the engine's tests use Operaton."""
+    benchmark_libraries("operaton", "-DexcludeGroupIds=org.apache.kafka,org.apache.logging,org.rocksdb,org.junit")
+    prefix, source = TOOLS / "operaton", ROOT / "workflow/engine/tests/random_processes/operaton/Oracle.java"
+    compiled = prefix / source.name
+    if compiled.exists() and compiled.read_bytes() == source.read_bytes() and (prefix / "jdk").exists():
+        return
+    (prefix / "jdk").unlink(missing_ok=True)
+    (prefix / "jdk").symlink_to(jdk(17, TOOLS / "operaton-jdk"))
+    subprocess.run([prefix / "jdk/bin/javac", "-proc:none", "-cp", f"{prefix}/*", "-d", prefix / "classes", source], check=True)
+    shutil.copy(source, compiled)
 
 
 def jdk(version: int, fallback: Path) -> Path:
@@ -195,4 +211,4 @@ if __name__ == "__main__":
         release(sys.argv[2])
     else:
         installers = (crates, linters, moto, cargo_deny, helm, kafka, opensearch, promtool, console, camunda_schemas, mcp_clients)
-        {it.__name__.replace("_", "-"): it for it in (*installers, connector_runtime)}[sys.argv[1]]()
+        {it.__name__.replace("_", "-"): it for it in (*installers, connector_runtime, operaton)}[sys.argv[1]]()

@@ -85,6 +85,7 @@ def preparations() -> Iterator[Step]:
     for name in ("linters", "cargo-deny", "moto", "helm", "promtool"):
         yield Step(f"install/{name}", None, module("install", name), cores=0.3)
     yield Step("install/kafka", None, module("install", "kafka"), needs=["java", "mvn"], cores=0.5)
+    yield Step("install/operaton", None, module("install", "operaton"), needs=["mvn"], cores=0.5)
     yield Step("install/connector-runtime", None, module("install", "connector-runtime"), needs=["mvn"], cores=0.5)
     yield Step("install/opensearch", None, module("install", "opensearch"), cores=0.3)
     yield Step("install/camunda-schemas", None, module("install", "camunda-schemas"), needs=["npm"], cores=0.5)
@@ -292,6 +293,13 @@ def simulations() -> Iterator[Step]:
         for part, first, end in seed_ranges(range(1, last + 1), count):
             environment = {"FIRST_SEED": str(first), "SEEDS": str(end - 1)}
             yield Step(f"seeds/{name}/{part}", RELEASE, command, ["build-tests"], environment=environment)
+    command = ["nice", *module("cargo", "run", "engine", "--test", "engine", "--ignored", "--nocapture", "operaton::")]
+    home = {"OPERATON": str(TOOLS / "operaton")}
+    operaton = Step("operaton", ALL, command, ["build-tests", "install/operaton"], environment=home)
+    yield operaton
+    for part, first, end in seed_ranges(range(1, 5_001), 2):
+        environment = {**home, "FIRST_SEED": str(first), "SEEDS": str(end - 1)}
+        yield replace(operaton, name=f"operaton-long/{part}", tier=RELEASE, environment=environment)
     replicas = ["nice", *module("cargo", "run", "partition", "--test", "replicas")]
     yield Step("seeds/replicas", ALL, replicas, ["build-tests"], environment={"TIDEMILL_SEEDS": "120"})
 

@@ -15,6 +15,13 @@
       <artifactId>operaton-engine</artifactId>
       <version>1.0.3</version>
     </dependency>
+    <!-- The engine's tests run Operaton on this database. -->
+    <dependency>
+      <groupId>com.h2database</groupId>
+      <artifactId>h2</artifactId>
+      <version>2.4.240</version>
+      <scope>test</scope>
+    </dependency>
     <dependency>
       <groupId>org.postgresql</groupId>
       <artifactId>postgresql</artifactId>

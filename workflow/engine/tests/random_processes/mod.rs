@@ -12,6 +12,7 @@ mod generator;
 mod graph;
 mod model;
 mod observer;
+mod operaton;
 mod xml;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
