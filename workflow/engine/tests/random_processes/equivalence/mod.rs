@@ -11,10 +11,10 @@ mod suspension;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::case::{Case, Step};
+use super::case::{Case, Step, Trigger};
 use super::check_seeds;
 use super::generator::Profile;
-use super::graph::Graph;
+use super::graph::{Graph, Kind, Node};
 use crate::common::harness::Harness;
 use crate::wait_state_check::WaitStateCheck;
 use run::{Action, Checked, Run};
@@ -173,6 +173,15 @@ fn check<D: Disturbance>(name: &str, regressions: &[u64], default_count: u64) {
             let (graph, mut disturbance) = (Graph::new(&case.process), D::default());
             let mut runs = disturbance.prepare(&graph, case)?;
             let followed = runs.follow(&mut disturbance, &case.steps);
+            // As in Zeebe, a non-interrupting event sub-process catches its own escalations, and thus starts itself forever.
+            let may_restart = |node: &Node| {
+                node.kind == Kind::Start
+                    && !node.interrupts
+                    && matches!(node.trigger, Some(Trigger::Escalation(_)))
+            };
+            if runs.undisturbed.is_endless && graph.0.iter().any(may_restart) {
+                return Ok([0; 3]);
+            }
             followed.map_err(|problem| format!("{problem}\nafter\n  {}", runs.history.join("\n  ")))?;
             Ok([1, runs.comparison_count, runs.disturbance_count])
         });

@@ -16,7 +16,8 @@ pub type Checked = Result<(), String>;
 
 /// Longer than any run.
 const BUFFERED_MS: i64 = 1_000 * 3_600_000;
-const ENTRIES_PER_ACTION_MAX: usize = 20_000;
+/// Limits the entries of an action, and its records on the first partition.
+const WORK_PER_ACTION_MAX: i64 = 20_000;
 
 #[derive(Clone, Debug)]
 pub enum Action {
@@ -58,6 +59,8 @@ pub struct Run<'g> {
     broken: Option<Vec<usize>>,
     /// The numbers of all expressions.
     pub expressions: Vec<usize>,
+    /// Whether an action has not come to an end.
+    pub is_endless: bool,
 }
 
 impl<'g> Run<'g> {
@@ -73,6 +76,7 @@ impl<'g> Run<'g> {
             observer: Observer::default(),
             definitions: Vec::new(),
             broken: None,
+            is_endless: false,
             expressions: Xml::breakable(graph).expressions(),
         }
     }
@@ -216,7 +220,11 @@ impl<'g> Run<'g> {
 
     /// Processes entries until all partitions are idle. As in a busy cluster, due timers come first and the network last.
     pub fn settle(&mut self, between: &mut dyn FnMut(&mut Self) -> Checked) -> Checked {
-        for _ in 0..ENTRIES_PER_ACTION_MAX {
+        let end_position = self.home().engine.next_position() + WORK_PER_ACTION_MAX;
+        for _ in 0..WORK_PER_ACTION_MAX {
+            if self.home().engine.next_position() > end_position {
+                break;
+            }
             self.observer.update(&self.cluster.partitions[0])?;
             between(self)?;
             let cause_of = |partition: &Harness| match partition.engine.next_due_ms() {
@@ -231,6 +239,7 @@ impl<'g> Run<'g> {
                 return Ok(());
             }
         }
+        self.is_endless = true;
         Err("the partitions never become idle".to_owned())
     }
 }

@@ -84,7 +84,9 @@ impl Suspension {
                 // A timer counts from the time at which its token arrives. This includes the next repetition of a cycle.
                 Action::AdvanceTo(_) => self.lacks_timer,
                 // A token reads the variables that it finds when it continues.
-                Action::SetVariables(_) | Action::Break(_) | Action::Cancel => self.is_behind,
+                Action::SetVariables(_) | Action::Cancel => self.is_behind,
+                // A condition that has failed is evaluated once more at the resumption.
+                Action::Break(_) => true,
                 Action::Command { path, .. } => {
                     self.is_behind
                         || disturbed
