@@ -32,6 +32,7 @@ mod job_leases;
 mod job_priority;
 mod large_documents;
 mod large_models;
+mod late_events;
 mod limits;
 mod linked_resources;
 mod listeners;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use tidemill_model::{Element, ElementIndex, ElementType, EventType};
 
+use super::events;
 use crate::context::Context;
 use crate::definition::Definition;
 use crate::state::ElementState;
@@ -48,6 +49,9 @@ pub fn find(
             available.extend(catchers().rev().filter_map(code_of));
             let found = catchers().find(|event| catches(event, code)).map(|event| event.index);
             if let Some(event) = found {
+                if !definition.element(event).interrupting && events::is_ended_by_scope(context.state, &row) {
+                    return None;
+                }
                 return Some(Catcher { definition, scope_key, event });
             }
         }

@@ -181,7 +181,9 @@ impl<'a> Evaluation<'a> {
 /// The body of an active instance of a multi-instance activity; `None` for other element instances.
 fn body_of(state: &State, key: i64) -> Option<i64> {
     let row: MultiInstanceRow = state.multi_instances.row(&key)?;
-    state.parent_scope(key).filter(|_| row.counter > 0)
+    // The local variables of a completing instance are its results.
+    let element = state.element(key).filter(|element| element.element_state() != ElementState::Completing)?;
+    (row.counter > 0).then_some(element.flow_scope_key)
 }
 
 /// The first subscription from `from` on that may refer to a variable of a scope. The boundary events of a multi-instance

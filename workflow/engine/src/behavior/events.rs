@@ -11,7 +11,7 @@ use crate::applier::{self, Triggering};
 use crate::buffers::Buffers;
 use crate::context::Context;
 use crate::instance::Instance;
-use crate::state::{ElementState, State, Trigger};
+use crate::state::{ElementRow, ElementState, State, Trigger};
 
 /// A trigger of a scope, copied from the state.
 #[derive(Debug)]
@@ -163,13 +163,20 @@ pub fn trigger(
     }
 }
 
+/// Whether the flow scope of an element instance is about to terminate it. A boundary event that started beside it would miss
+/// that termination, and keep the scope active forever.
+pub fn is_ended_by_scope(state: &State, row: &ElementRow) -> bool {
+    state.element(row.flow_scope_key).is_some_and(|scope| {
+        let is_interrupted = scope.interrupted_by >= 0 && scope.interrupted_by != row.element_index;
+        is_interrupted || scope.element_state() == ElementState::Terminating
+    })
+}
+
 /// Whether events can trigger an element instance: it is active, and no other event has ended it.
 pub fn can_trigger(context: &Context<'_, '_, '_>, element_instance_key: i64) -> bool {
     let Some(row) = context.state.element(element_instance_key) else { return false };
-    let scope = context.state.element(row.flow_scope_key);
     row.element_state() == ElementState::Activated
-        // Elements in an interrupted scope are about to end and catch nothing, except for the interrupting one.
-        && scope.is_none_or(|scope| scope.interrupted_by < 0 || scope.interrupted_by == row.element_index)
+        && !is_ended_by_scope(context.state, &row)
         && context.state.first_trigger(element_instance_key).is_none_or(|_| {
             // During a suspension, the end of a called process waits for its turn among the events.
             context.state.first_deferral(row.process_instance_key).is_some()

@@ -225,5 +225,8 @@ fn fire(context: &mut Context<'_, '_, '_>, key: i64) {
     let timer = TimerValue::take(&bytes).expect("rows contain valid values");
     if events::can_trigger(context, timer.element_instance_key) {
         timers::fire(context, key, &timer);
+    } else {
+        // Otherwise it would stay due, and be deferred again.
+        timers::cancel(context, key);
     }
 }

@@ -232,7 +232,8 @@ impl Graph {
                 let counter = self.append(last, Kind::Counter);
                 let repeat = self.append(counter, Kind::Repeat { counter, rounds });
                 self.0[repeat].next.push(first);
-                repeat
+                // No end event may follow, but the gateway needs a flow that leaves the loop.
+                if self.may_end_after(repeat) { repeat } else { self.append(repeat, Kind::Manual) }
             }
             _ => {
                 let activity = self.add_activity(self.0[last].scope, block);

@@ -49,7 +49,7 @@ pub enum Happening {
     Progress,
     Termination,
     NewTimer,
-    /// An event has been triggered while tokens were moving. This is reliable only with one command in a batch.
+    /// An event or a termination has occurred while tokens were moving. This is reliable only with one command in a batch.
     Race,
     /// A condition has triggered its event while the instance waited for others too.
     ChoiceOfCondition,
@@ -62,7 +62,7 @@ pub struct Observer {
     pub work: BTreeMap<i64, Work>,
     /// Jobs whose error may not be caught. They return when that incident is resolved.
     thrown: BTreeMap<i64, Work>,
-    /// The positions of the commands for element instances that have not been processed.
+    /// The positions of the commands that advance tokens and have not been processed.
     steps: BTreeSet<i64>,
     /// The variables of process instances that are about to be activated.
     early_variables: BTreeMap<i64, BTreeMap<String, String>>,
@@ -112,6 +112,8 @@ impl Observer {
                 record.header.value_type,
                 ValueType::ProcessInstance | ValueType::ProcessInstanceBatch
             );
+            let is_step =
+                is_step && !record.header.intent.name(record.header.value_type).starts_with("TERMINATE");
             if is_step && record.header.record_type == RecordType::Command {
                 self.steps.insert(record.header.position);
             }
@@ -195,7 +197,10 @@ impl Observer {
         if matches!(intent, "TRIGGERED" | "CORRELATED") {
             let instance = self.elements.get(&work.owner)?.instance;
             self.happenings.push((instance, Happening::Event));
-            self.happenings.extend((!self.steps.is_empty()).then_some((instance, Happening::Race)));
+            self.happenings.extend(
+                (!self.steps.is_empty() || self.elements.values().any(|it| it.is_terminating))
+                    .then_some((instance, Happening::Race)),
+            );
             let is_rival = |(other, it): (&i64, &Work)| {
                 *other != key
                     && it.value_type == value_type
@@ -267,6 +272,9 @@ impl Observer {
             instance,
             if element.is_terminating { Happening::Termination } else { Happening::Progress },
         ));
+        if element.is_terminating && !self.steps.is_empty() {
+            self.happenings.push((instance, Happening::Race));
+        }
         self.changes.insert(element.path.clone(), intent.to_owned());
         if let Some(node) = node_of(&element.id).filter(|_| intent == "ELEMENT_COMPLETED") {
             *self.completed.entry(node).or_default() += 1;

@@ -26,6 +26,8 @@ struct Suspension {
     /// Whether the instance has advanced in the undisturbed run since the suspension, and whether it has created a timer.
     is_behind: bool,
     lacks_timer: bool,
+    /// Whether it has terminated a called instance there, which continues in the disturbed run.
+    spares_called: bool,
 }
 
 /// The keys of an instance in both runs, and its path.
@@ -55,13 +57,17 @@ fn suspend(run: &mut Run<'_>, keys: (i64, i64)) -> Result<Option<Suspension>, St
     }
     run.command("PROCESS_INSTANCE", "SUSPEND", keys.1, &json!({}))?;
     run.expect_accepted("the suspension")?;
-    Ok(Some(Suspension { keys, is_behind: false, lacks_timer: false }))
+    Ok(Some(Suspension { keys, is_behind: false, lacks_timer: false, spares_called: false }))
 }
 
 impl Suspension {
     fn note(&mut self, happenings: &[(i64, Happening)]) {
         self.is_behind |=
             happenings.iter().any(|(instance, it)| *instance == self.keys.0 && *it != Happening::Termination);
+        self.spares_called |= self.is_behind
+            && happenings
+                .iter()
+                .any(|(instance, it)| *instance != self.keys.0 && *it == Happening::Termination);
         self.lacks_timer |= self.is_behind && happenings.iter().any(|(_, it)| *it == Happening::NewTimer);
     }
 
@@ -80,6 +86,7 @@ impl Suspension {
         let is_race = happenings.iter().any(|(_, it)| *it == Happening::Race);
         overtakes
             || is_race
+            || self.spares_called
             || match action {
                 // A timer counts from the time at which its token arrives. This includes the next repetition of a cycle.
                 Action::AdvanceTo(_) => self.lacks_timer,
