@@ -196,6 +196,7 @@ impl Observer {
         };
         if matches!(intent, "TRIGGERED" | "CORRELATED") {
             let instance = self.elements.get(&work.owner)?.instance;
+            let follows_other = !self.happenings.is_empty();
             self.happenings.push((instance, Happening::Event));
             self.happenings.extend(
                 (!self.steps.is_empty() || self.elements.values().any(|it| it.is_terminating))
@@ -208,6 +209,13 @@ impl Observer {
             };
             if value_type == ValueType::ConditionalSubscription && self.work.iter().any(is_rival) {
                 self.happenings.push((instance, Happening::ChoiceOfCondition));
+            }
+            // Several buffered messages may have waited for the subscriptions that have just been opened.
+            if value_type == ValueType::ProcessMessageSubscription
+                && follows_other
+                && self.work.iter().any(is_rival)
+            {
+                self.happenings.push((instance, Happening::Race));
             }
             let is_over = match value_type {
                 ValueType::ProcessMessageSubscription => {
