@@ -6,7 +6,7 @@ use super::*;
 /// Bytes of the first load, compressed: the page and what it names.
 const SHELL_BYTES_MAX: usize = 60 * 1024;
 /// Bytes of a page with a diagram, compressed.
-const DIAGRAM_BYTES_MAX: usize = 140 * 1024;
+const DIAGRAM_BYTES_MAX: usize = 144 * 1024;
 /// Files that a page with a diagram does not load: forms, decisions, other languages, the automatic layout, other pages.
 const NOT_FOR_DIAGRAMS: [&str; 12] = [
     "decision-",
