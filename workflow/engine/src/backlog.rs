@@ -15,7 +15,7 @@ use tidemill_record::value::{ProcessInstanceBatchValue, ProcessInstanceValue, Va
 use tidemill_record::{Intent, ProcessInstanceBatchIntent, ProcessInstanceIntent, RecordView, ValueType};
 
 use crate::engine::Pending;
-use crate::limits::{CALL_DEPTH_MAX, LONG_QUEUE_COMMANDS};
+use crate::limits::LONG_QUEUE_COMMANDS;
 use crate::processor;
 use crate::state::State;
 
@@ -96,14 +96,7 @@ impl Leftover {
 
 /// The process instance at the root of the call hierarchy. If a caller has ended, its key is the result.
 pub fn root_of(state: &State, process_instance_key: i64) -> i64 {
-    let mut key = process_instance_key;
-    for _ in 0..=CALL_DEPTH_MAX {
-        match state.element(key) {
-            Some(row) if row.parent_process_instance_key >= 0 => key = row.parent_process_instance_key,
-            _ => break,
-        }
-    }
-    key
+    state.callers(process_instance_key).last().unwrap_or(process_instance_key)
 }
 
 /// Why a queue gets no turns.

@@ -1,8 +1,6 @@
 //! How the inner flows of an ad-hoc sub-process relate to each other: each has its own result variables, and a parallel
 //! gateway joins the tokens of several flows.
 
-use std::iter::successors;
-
 use tidemill_model::{Element, ElementIndex, ElementType};
 
 use crate::definition::{AdHocProgram, Definition};
@@ -53,12 +51,11 @@ pub fn joining_scope(state: &State, source: &Instance<'_>, flow: ElementIndex) -
             && !has_token(*scope, flow)
             && state.element(*scope).is_some_and(|row| row.element_state() == ElementState::Activated)
     };
-    let next = |from| state.child_from(sub_process, from);
-    successors(next(i64::MIN), |key| next(key + 1)).find(is_waiting).unwrap_or(own)
+    state.children_of(sub_process).find(is_waiting).unwrap_or(own)
 }
 
 /// Whether a gateway is in an ad-hoc sub-process, and no element that starts a flow reaches all of its incoming flows.
-pub fn joins_several_flows(definition: &Definition, gateway: &Element) -> bool {
+fn joins_several_flows(definition: &Definition, gateway: &Element) -> bool {
     let scope = definition.element(gateway.scope);
     if scope.element_type != ElementType::AdHocSubProcessInnerInstance || gateway.incoming.len() < 2 {
         return false;

@@ -55,8 +55,7 @@ pub fn find(
                 return Some(Catcher { definition, scope_key, event });
             }
         }
-        let caller = Some(row.parent_element_instance_key).filter(|caller| *caller >= 0);
-        at = if row.flow_scope_key >= 0 { Some(row.flow_scope_key) } else { caller };
+        at = Some(row.parent_key()).filter(|parent| *parent >= 0);
     }
     None
 }

@@ -7,14 +7,14 @@
 use tidemill_model::graph::Predecessors;
 use tidemill_model::{Element, ElementIndex, ElementType};
 use tidemill_record::value::{ProcessInstanceValue, Value};
-use tidemill_record::{ProcessInstanceIntent, RecordView, ValueType};
+use tidemill_record::{ProcessInstanceIntent, ValueType};
 
 use super::transitions;
 use crate::context::Context;
 use crate::definition::Definition;
 use crate::instance::Instance;
 use crate::limits::LEFTOVERS_SEARCHED_MAX;
-use crate::state::{BytesRow, ElementRow, ElementState, NumberRow, State};
+use crate::state::{ElementRow, ElementState, NumberRow, State};
 
 /// Records that tokens moved in the scope of an element instance, if the scope has such gateways.
 pub fn record_change(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
@@ -99,8 +99,7 @@ fn is_taken(state: &State, scope_key: i64, gateway: &Element, flow: ElementIndex
 
 fn active_elements(state: &State, scope_key: i64) -> Vec<ElementIndex> {
     let mut elements = Vec::new();
-    let children = state.children.range_from((scope_key, i64::MIN));
-    for (_, child) in children.take_while(|(scope, _)| *scope == scope_key) {
+    for child in state.children_of(scope_key) {
         let row = state.element(child).expect("indexed children exist");
         let index = ElementIndex(row.element_index as u32);
         if elements.last() != Some(&index) {
@@ -123,11 +122,9 @@ fn elements_being_activated(
     definition: &Definition,
     scope_key: i64,
 ) -> Vec<ElementIndex> {
+    let positions = context.state.pending.keys().range_from(i64::MIN).take(LEFTOVERS_SEARCHED_MAX);
     let left_over =
-        context.state.pending.range_from(i64::MIN).take(LEFTOVERS_SEARCHED_MAX).map(|(_, row)| {
-            let row = BytesRow::take(row).expect("rows contain valid values");
-            RecordView::read(row.bytes).expect("pending commands are complete records").0
-        });
+        positions.map(|position| context.state.pending_command(position).expect("an ordered key has a row"));
     let queued = context.queue.iter().filter_map(|follow_up| context.log.view(follow_up.written));
     let arriving = queued.chain(left_over).filter_map(|record| {
         let header = &record.header;

@@ -1,7 +1,6 @@
 //! Termination of element instances by a client, at once and with all of their children.
 
 use std::collections::BTreeSet;
-use std::iter::successors;
 
 use super::{ad_hoc, compensations, incidents, jobs, multi_instance, transitions, user_tasks, waiting};
 use crate::bpmn;
@@ -76,8 +75,7 @@ pub fn skip_failed_listeners(context: &mut Context<'_, '_, '_>, process_instance
         if has_incident && row.element_state() == ElementState::Terminating && row.child_count == 0 {
             failed.push((key, row.flow_scope_key < 0));
         }
-        let children = successors(state.child_from(key, i64::MIN), |child| state.child_from(key, child + 1));
-        waiting.extend(children.take(ELEMENTS_SEARCHED_MAX.saturating_sub(waiting.len())));
+        waiting.extend(state.children_of(key).take(ELEMENTS_SEARCHED_MAX.saturating_sub(waiting.len())));
     }
     for (key, is_process) in failed.iter().copied().take(CHILDREN_IN_TERMINATE_BATCH) {
         if is_process {

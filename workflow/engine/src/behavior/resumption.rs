@@ -11,8 +11,7 @@
 use tidemill_core::level::Level;
 use tidemill_record::value::{DeferralValue, ProcessMessageSubscriptionValue, TimerValue, Value};
 use tidemill_record::{
-    DeferralIntent, Intent, ProcessInstanceIntent, ProcessMessageSubscriptionIntent, RecordHeader,
-    RecordView, ValueType,
+    DeferralIntent, Intent, ProcessInstanceIntent, ProcessMessageSubscriptionIntent, RecordHeader, ValueType,
 };
 
 use super::suspension::{self, UNANSWERED};
@@ -23,7 +22,7 @@ use crate::instance::Instance;
 use crate::limits::{
     BATCH_BYTES_SOFT, LEFTOVERS_SEARCHED_MAX, RELEASE_ATTEMPTS_MAX, RELEASED_PER_COMMAND_MAX,
 };
-use crate::state::{BytesRow, ElementState, JobState};
+use crate::state::{ElementState, JobState};
 
 /// Writes PROCESS_INSTANCE RESUMED and requests the release of the deferrals.
 pub fn resume(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
@@ -54,11 +53,11 @@ fn request_release(context: &mut Context<'_, '_, '_>, process_instance_key: i64,
 /// Defers the current command, which correlates a message to the subscription `key` of an instance that catches up.
 pub fn defer_message(
     context: &mut Context<'_, '_, '_>,
+    process_instance_key: i64,
     key: i64,
     command: &ProcessMessageSubscriptionValue<'_>,
     body: &[u8],
 ) {
-    let process_instance_key = command.process_instance_key;
     let previous = context.state.deferral(process_instance_key, key);
     if previous.is_some_and(|previous| previous.rank == command.message_key) {
         // The command was sent again.
@@ -173,10 +172,7 @@ fn other_command(context: &Context<'_, '_, '_>, instance_key: i64) -> Option<Oth
     let queued = context.queue.iter().filter_map(|follow_up| context.log.view(follow_up.written));
     let positions =
         context.backlog.positions(root_of(state, instance_key)).chain(context.backlog.unindexed(state));
-    let left_over = positions.filter_map(|position| {
-        let row: BytesRow<'_> = state.pending.row(&position)?;
-        Some(RecordView::read(row.bytes).expect("pending commands are complete records").0)
-    });
+    let left_over = positions.filter_map(|position| state.pending_command(position));
     let classify = |header: RecordHeader| match header.value_type {
         ValueType::Deferral => (header.key == instance_key).then_some(OtherCommand::Release),
         _ => Some(OtherCommand::Step),

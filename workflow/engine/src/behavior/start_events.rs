@@ -106,8 +106,7 @@ pub fn on_timer(context: &mut Context<'_, '_, '_>, key: i64, timer: &TimerValue<
     let definition = definition.expect("the definition of a timer exists");
     let mut owner = start_instance(&definition);
     if timer.error_message.is_empty() {
-        let event = definition.process.find(timer.target_element_id);
-        let event = event.expect("the process contains the element of the timer").index;
+        let event = timers::event_of(&owner, timer).index;
         let process_instance_key = context.next_key();
         let triggered = TimerValue { process_instance_key, ..*timer };
         context.event(key, ValueType::Timer, TimerIntent::Triggered, &triggered);

@@ -90,7 +90,8 @@ pub fn fire(context: &mut Context<'_, '_, '_>, key: i64, timer: &TimerValue<'_>)
     }
 }
 
-fn event_of<'d>(instance: &Instance<'d>, timer: &TimerValue<'_>) -> &'d Element {
+/// The event that a timer triggers.
+pub fn event_of<'d>(instance: &Instance<'d>, timer: &TimerValue<'_>) -> &'d Element {
     instance
         .definition
         .process
@@ -108,12 +109,15 @@ pub fn repeat(
     instance: &Instance<'_>,
     timer: &TimerValue<'_>,
 ) -> StepResult {
-    let event = event_of(instance, timer);
     let has_fired = timer.error_message.is_empty();
     let remaining =
         if has_fired && timer.repetitions > 0 { timer.repetitions - 1 } else { timer.repetitions };
+    if remaining == 0 {
+        return Ok(());
+    }
+    let event = event_of(instance, timer);
     // A migration may have mapped a cycle to a date, to a duration, or to a shorter cycle.
-    if remaining == 0 || event.timer.as_ref().is_none_or(|model| model.kind != TimerKind::Cycle) {
+    if event.timer.as_ref().is_none_or(|model| model.kind != TimerKind::Cycle) {
         return Ok(());
     }
     let is_start = instance.key < 0;

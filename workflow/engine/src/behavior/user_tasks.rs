@@ -216,7 +216,7 @@ fn close_starts_of_interrupted_scopes(context: &mut Context<'_, '_, '_>, instanc
             }
             return;
         }
-        key = if row.flow_scope_key >= 0 { row.flow_scope_key } else { row.parent_element_instance_key };
+        key = row.parent_key();
     }
 }
 

@@ -14,7 +14,7 @@ use tidemill_record::value::{DeadEndValue, Value};
 use tidemill_record::{DeadEndIntent, StuckReason, ValueType};
 
 use super::Engine;
-use super::in_flight::{InFlight, has_deferral, parent_of, subjects_at};
+use super::in_flight::{InFlight, has_deferral, subjects_at};
 use crate::backlog::Subject;
 use crate::context::CommandHeader;
 use crate::definition::Definition;
@@ -119,7 +119,7 @@ impl Engine {
                 let DeadEndChecks { noted, postponed } = &mut self.dead_end_checks;
                 return postponed.extend(noted.drain(..).chain([key]));
             }
-            self.note_in_order(parent_of(&row));
+            self.note_in_order(row.parent_key());
         }
     }
 
@@ -169,7 +169,7 @@ impl Engine {
             bpmn_process_id: &definition.process.id,
             process_definition_key: definition.key,
             process_instance_key: row.process_instance_key,
-            parent_key: parent_of(row),
+            parent_key: row.parent_key(),
             element_id: &element.id,
             element_instance_key: key,
             ..DeadEndValue::default()
@@ -260,10 +260,7 @@ fn with_reason<'a>(
 
 /// A gateway at which tokens of a scope wait. If it waits for another such gateway, that one is the result.
 fn blocking_join<'d>(state: &State, definition: &'d Definition, scope_key: i64) -> Option<&'d Element> {
-    let joins = || {
-        let tokens = state.taken_flows.keys().range_from((scope_key, 0, 0));
-        tokens.take_while(|(scope, ..)| *scope == scope_key).map(|(_, join, _)| ElementIndex(join))
-    };
+    let joins = || state.waiting_flows(scope_key).map(|(gateway, _)| gateway);
     let mut join = definition.element(joins().next()?);
     for _ in 0..STUCK_JOINS_FOLLOWED_MAX {
         let is_missing =

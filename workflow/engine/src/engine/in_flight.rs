@@ -3,12 +3,12 @@
 use std::cell::OnceCell;
 
 use hashbrown::HashSet;
+use tidemill_record::Intent;
 use tidemill_record::value::{DeferralValue, Value};
-use tidemill_record::{Intent, RecordView};
 
 use super::Engine;
 use crate::backlog::Subject;
-use crate::state::{BytesRow, ElementRow, State};
+use crate::state::{ElementRow, State};
 
 /// A view of the unprocessed commands. It is valid until a command is written or processed.
 #[derive(Debug, Default)]
@@ -52,21 +52,15 @@ impl InFlight {
         let state = &engine.state;
         let is_terminated = |key| self.has(engine, &[Subject { key, terminates: true }]);
         let parents =
-            std::iter::successors(Some(parent_of(row)), |key| Some(parent_of(&state.element(*key)?)));
+            std::iter::successors(Some(row.parent_key()), |key| Some(state.element(*key)?.parent_key()));
         !state.pending.is_empty() && parents.take_while(|key| *key >= 0).any(is_terminated)
     }
-}
-
-/// The flow scope of an element instance, or the call activity of a process instance; -1 for none.
-pub(super) fn parent_of(row: &ElementRow) -> i64 {
-    if row.flow_scope_key >= 0 { row.flow_scope_key } else { row.parent_element_instance_key }
 }
 
 /// The subjects of the leftover commands at these positions.
 pub(super) fn subjects_at(state: &State, positions: impl Iterator<Item = i64>) -> HashSet<Subject> {
     let subjects = positions.filter_map(|position| {
-        let row: BytesRow<'_> = state.pending.row(&position).expect("an ordered key has a row");
-        Subject::of(&RecordView::read(row.bytes).expect("pending commands are complete records").0)
+        Subject::of(&state.pending_command(position).expect("an ordered key has a row"))
     });
     subjects.collect()
 }

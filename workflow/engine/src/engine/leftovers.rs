@@ -7,12 +7,9 @@
 
 use std::collections::VecDeque;
 
-use tidemill_record::RecordView;
-
 use super::Engine;
 use crate::backlog::Leftover;
 use crate::limits::{LEFTOVERS_INDEXED_MAX, THROTTLED_CHAIN_COMMANDS};
-use crate::state::BytesRow;
 
 /// The lengths of the chains of leftover commands, in processed commands.
 #[derive(Debug, Default)]
@@ -112,8 +109,7 @@ impl Engine {
     }
 
     fn classify(&self, position: i64) -> Leftover {
-        let row: BytesRow<'_> = self.state.pending.row(&position).expect("an ordered key has a row");
-        let (record, _) = RecordView::read(row.bytes).expect("pending commands are complete records");
+        let record = self.state.pending_command(position).expect("an ordered key has a row");
         Leftover::of(&self.state, &record, self.chain_lengths.is_throttled(position))
     }
 }

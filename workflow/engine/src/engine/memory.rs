@@ -7,7 +7,7 @@
 //! Only the leader decides. Its decisions are ordinary records or none, so replicas need not know the limits.
 
 use tidemill_record::value::IncidentValue;
-use tidemill_record::{ErrorType, IncidentIntent, RecordView, ValueType};
+use tidemill_record::{ErrorType, IncidentIntent, ValueType};
 
 use super::Engine;
 use crate::backlog::{Pause, SWEEP};
@@ -17,7 +17,7 @@ use crate::effects::Effects;
 use crate::failure::Failure;
 use crate::instance::Instance;
 use crate::log::Log;
-use crate::state::{BytesRow, ElementRow, ElementState, NumberRow};
+use crate::state::{ElementRow, ElementState, NumberRow};
 use crate::table::Registry;
 
 /// The type of the incident. The protocol has none for memory, and no other incident has this one.
@@ -102,8 +102,7 @@ impl Engine {
     }
 
     fn pending_key(&self, position: i64) -> i64 {
-        let row: BytesRow<'_> = self.state.pending.row(&position).expect("an indexed command exists");
-        RecordView::read(row.bytes).expect("pending commands are complete records").0.header.key
+        self.state.pending_command(position).expect("an indexed command exists").header.key
     }
 
     fn incident_type_of(&self, element_instance_key: i64) -> Option<ErrorType> {

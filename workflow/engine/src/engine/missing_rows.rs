@@ -10,7 +10,7 @@ use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use tidemill_feel::budget::Preempted;
-use tidemill_record::{RecordView, SliceOut, records};
+use tidemill_record::{SliceOut, records};
 
 use super::Engine;
 use super::due::UnprocessedDue;
@@ -19,7 +19,7 @@ use crate::command::Processed;
 use crate::definition::MissingModel;
 use crate::effects::{Effects, EffectsSavepoint};
 use crate::limits::SCOPES_WANTED_BY_QUERY_MAX;
-use crate::state::{BytesRow, State, StateSavepoint};
+use crate::state::{State, StateSavepoint};
 use crate::table::{MissingRows, WantedRows};
 
 /// Everything outside of the current entry that processing it can change.
@@ -134,8 +134,7 @@ impl Engine {
     /// What is missing, and what else the entry is likely to need. `written` are its records so far.
     fn rows_for_entry(&self, missing: &MissingRows, resumed: Option<i64>, written: &[u8]) -> Vec<WantedRows> {
         let mut wanted = Wanted::new(&self.state, missing.range);
-        if let Some(row) = resumed.and_then(|position| self.state.pending.row::<BytesRow<'_>>(&position)) {
-            let (record, _) = RecordView::read(row.bytes).expect("pending commands are complete records");
+        if let Some(record) = resumed.and_then(|position| self.state.pending_command(position)) {
             wanted.add_record(&record);
         }
         for record in records(written).flatten() {

@@ -63,8 +63,7 @@ pub fn find<'d>(
 
 /// The active elements of a scope, and the gateways at which its tokens wait.
 fn token_positions(state: &State, key: i64) -> BTreeSet<ElementIndex> {
-    let children = state.children.range_from((key, i64::MIN)).take_while(|(scope, _)| *scope == key);
-    let active = children.filter_map(|(_, child)| state.element(child)).map(|row| row.element_index as u32);
-    let waiting = state.taken_flows.keys().range_from((key, 0, 0)).take_while(|(scope, ..)| *scope == key);
-    active.chain(waiting.map(|(_, join, _)| join)).map(ElementIndex).collect()
+    let rows = state.children_of(key).filter_map(|child| state.element(child));
+    let active = rows.map(|row| ElementIndex(row.element_index as u32));
+    active.chain(state.waiting_flows(key).map(|(gateway, _)| gateway)).collect()
 }

@@ -79,12 +79,9 @@ fn elements_in_use(state: &State, key: i64) -> (BTreeSet<ElementIndex>, BTreeSet
     while let Some(scope) = open.pop() {
         let Some(row) = state.element(scope).filter(|row| row.process_instance_key == key) else { continue };
         active.insert(ElementIndex(row.element_index as u32));
-        let tokens = state.taken_flows.keys().range_from((scope, 0, 0));
-        joins.extend(tokens.take_while(|(owner, ..)| *owner == scope).map(|(_, join, _)| ElementIndex(join)));
-        let children =
-            state.children.range_from((scope, i64::MIN)).take_while(|(parent, _)| *parent == scope);
+        joins.extend(state.waiting_flows(scope).map(|(gateway, _)| gateway));
         let count = open.len();
-        open.extend(children.take(remaining).map(|(_, child)| child));
+        open.extend(state.children_of(scope).take(remaining));
         remaining -= open.len() - count;
     }
     (active, joins)

@@ -137,7 +137,7 @@ fn outer_termination_error(context: &Context<'_, '_, '_>, flow_scope_key: i64) -
                 "Expected all enclosing element instances to be active, but '{key}' is terminating."
             ));
         }
-        key = if row.flow_scope_key >= 0 { row.flow_scope_key } else { row.parent_element_instance_key };
+        key = row.parent_key();
     }
     None
 }

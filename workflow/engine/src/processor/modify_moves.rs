@@ -160,9 +160,7 @@ fn running_scope(
     for scope in
         path.into_iter().rev().take_while(|it| it.element_type != ElementType::AdHocSubProcessInnerInstance)
     {
-        let children =
-            state.children.range_from((key, i64::MIN)).take_while(move |(parent, _)| *parent == key);
-        let mut running = children.map(|(_, child)| child).filter(|child| {
+        let mut running = state.children_of(key).filter(|child| {
             let row = state.element(*child).expect("indexed children exist");
             row.element_index == scope.index.0 as i32
                 && row.element_state() == ElementState::Activated

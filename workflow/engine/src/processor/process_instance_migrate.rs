@@ -6,9 +6,7 @@ use std::sync::Arc;
 
 use tidemill_model::{Element, ElementIndex, ElementType, EventType};
 use tidemill_record::value::{ProcessInstanceMigrationValue, ProcessInstanceValue, Value};
-use tidemill_record::{
-    ProcessInstanceIntent, ProcessInstanceMigrationIntent, RecordView, RejectionType, ValueType,
-};
+use tidemill_record::{ProcessInstanceIntent, ProcessInstanceMigrationIntent, RejectionType, ValueType};
 
 use super::decode;
 use crate::backlog::root_of;
@@ -19,7 +17,7 @@ use crate::context::{Context, Outcome, Rejected};
 use crate::definition::Definition;
 use crate::instance::Instance;
 use crate::limits::LEFTOVERS_IN_MIGRATION_MAX;
-use crate::state::{BytesRow, ElementRow, ElementState};
+use crate::state::{ElementRow, ElementState};
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: ProcessInstanceMigrationValue<'_> = decode(context, body)?;
@@ -29,7 +27,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
             format!("Expected to migrate process instance but no process instance found with key '{key}'");
         return context.reject(RejectionType::NotFound, &reason, body);
     };
-    crate::behavior::deletions::reject_if_draining(context, "migrate an instance to", target_key, body)?;
+    deletions::reject_if_draining(context, "migrate an instance to", target_key, body)?;
     let target = Some(target_key).filter(|key| context.state.is_available(*key));
     let Some(target) = target.and_then(|key| context.definition(key)) else {
         let reason = format!(
@@ -79,8 +77,7 @@ fn is_activating(context: &Context<'_, '_, '_>, process_instance_key: i64) -> bo
     let indexed = context.backlog.positions(root_of(context.state, process_instance_key));
     let positions = indexed.chain(context.backlog.unindexed(context.state));
     for (count, position) in positions.enumerate() {
-        let Some(row) = context.state.pending.row::<BytesRow<'_>>(&position) else { continue };
-        let (record, _) = RecordView::read(row.bytes).expect("pending commands are complete records");
+        let Some(record) = context.state.pending_command(position) else { continue };
         let is_activation = record.header.value_type == ValueType::ProcessInstance
             && record.header.intent == ProcessInstanceIntent::ActivateElement.into();
         let of_instance = || {

@@ -138,12 +138,7 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     }
     let is_catching_up = context.state.is_catching_up(instance_key);
     if is_catching_up && context.header.key != key {
-        resumption::defer_message(
-            context,
-            key,
-            &ProcessMessageSubscriptionValue { process_instance_key: instance_key, ..value },
-            body,
-        );
+        resumption::defer_message(context, instance_key, key, &value, body);
         return Ok(());
     }
     let correlated = ProcessMessageSubscriptionValue {

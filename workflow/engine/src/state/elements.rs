@@ -1,9 +1,8 @@
 //! Queries of element instances and their event triggers.
 
 use tidemill_model::ElementIndex;
-use tidemill_record::value::Value;
-
 use tidemill_record::List;
+use tidemill_record::value::Value;
 
 use super::{ElementRow, ElementState, FormerProcessesRow, LabelsRow, State, TriggerRow};
 use crate::limits::CALL_DEPTH_MAX;
@@ -21,6 +20,11 @@ impl ElementRow {
     /// The state of the element instance.
     pub fn element_state(&self) -> ElementState {
         ElementState::of(self.state)
+    }
+
+    /// The key of the flow scope, or of the call activity for a called process instance; -1 for a root.
+    pub fn parent_key(&self) -> i64 {
+        if self.flow_scope_key >= 0 { self.flow_scope_key } else { self.parent_element_instance_key }
     }
 
     /// Sets the next state of the element instance's life cycle.
@@ -100,16 +104,23 @@ impl State {
             .map(|(_, child)| child)
     }
 
+    /// The keys of a scope's children, in ascending order. To change the state while iterating, use [`Self::child_from`].
+    pub fn children_of(&self, scope_key: i64) -> impl Iterator<Item = i64> {
+        let children = self.children.range_from((scope_key, i64::MIN));
+        children.take_while(move |(scope, _)| *scope == scope_key).map(|(_, child)| child)
+    }
+
+    /// The gateway and the incoming flow for each flow on which tokens of a scope wait to be joined.
+    pub fn waiting_flows(&self, scope_key: i64) -> impl Iterator<Item = (ElementIndex, ElementIndex)> {
+        let keys = self.taken_flows.keys().range_from((scope_key, 0, 0));
+        keys.take_while(move |(scope, ..)| *scope == scope_key)
+            .map(|(_, gateway, flow)| (ElementIndex(gateway), ElementIndex(flow)))
+    }
+
     /// Whether a scope has an instance of this element.
     pub fn has_instance_of(&self, scope_key: i64, element: ElementIndex) -> bool {
-        let mut from = i64::MIN;
-        while let Some(child) = self.child_from(scope_key, from) {
-            if self.element(child).is_some_and(|row| row.element_index == element.0 as i32) {
-                return true;
-            }
-            from = child + 1;
-        }
-        false
+        self.children_of(scope_key)
+            .any(|child| self.element(child).is_some_and(|row| row.element_index == element.0 as i32))
     }
 
     /// The event that started a process instance, stored with its process definition.

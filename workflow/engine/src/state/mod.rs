@@ -19,6 +19,7 @@ mod identity;
 mod jobs;
 mod list_items;
 mod messages;
+mod pending;
 mod processes;
 mod purge;
 mod resources;

@@ -131,8 +131,7 @@ impl Engine {
 
     /// The direct children of a scope. The child of a call activity is the called process instance.
     pub(super) fn children(&self, key: i64) -> impl Iterator<Item = ElementEntry> {
-        let children = self.state.children.range_from((key, i64::MIN));
-        children.take_while(move |(scope, _)| *scope == key).map(|(_, key)| {
+        self.state.children_of(key).map(|key| {
             let row = self.state.element(key).expect("an indexed element instance exists");
             ElementEntry { key, row }
         })

@@ -127,8 +127,7 @@ impl InstanceEvents {
         let take = &mut |record: &[u8]| records.extend_from_slice(record);
         let mut events = Events { time_ms: engine.time_ms(), take, record };
         engine.element_events(definitions, ElementEntry { key, row }, &mut events);
-        let children = engine.state.children.range_from((key, i64::MIN));
-        children.take_while(|(scope, _)| *scope == key).map(|(_, child)| child).collect()
+        engine.state.children_of(key).collect()
     }
 }
 

@@ -87,9 +87,8 @@ impl Engine {
                 out.push('}');
             });
         }
-        let tokens = self.state.taken_flows.keys().range_from((entry.key, 0, 0));
-        for (_, gateway, flow) in tokens.take_while(|(scope, ..)| *scope == entry.key) {
-            let id = |index| &*definition.element(ElementIndex(index)).id;
+        for (gateway, flow) in self.state.waiting_flows(entry.key) {
+            let id = |index| &*definition.element(index).id;
             waits.add(|out| put_wait(JOIN, &[("elementId", id(gateway)), ("sequenceFlowId", id(flow))], out));
         }
         let is_in_flight = || {
