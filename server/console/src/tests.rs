@@ -6,9 +6,10 @@ use super::*;
 /// Bytes of the first load, compressed: the page and what it names.
 const SHELL_BYTES_MAX: usize = 60 * 1024;
 /// Bytes of a page with a diagram, compressed.
-const DIAGRAM_BYTES_MAX: usize = 144 * 1024;
-/// Files that a page with a diagram does not load: forms, decisions, other languages, the automatic layout, other pages.
-const NOT_FOR_DIAGRAMS: [&str; 12] = [
+const DIAGRAM_BYTES_MAX: usize = 140 * 1024;
+/// Files that a page with a diagram does not load: forms, decisions, other languages, the automatic layout, other pages,
+/// and the editors for migrations and modifications.
+const NOT_FOR_DIAGRAMS: [&str; 13] = [
     "decision-",
     "part-decisions-",
     "part-messages-",
@@ -20,6 +21,7 @@ const NOT_FOR_DIAGRAMS: [&str; 12] = [
     "part-batches-",
     "part-cluster-",
     "part-live-",
+    "part-editors-",
     "part-versions-",
 ];
 /// Bytes that the first form adds, compressed.

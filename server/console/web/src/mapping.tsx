@@ -24,7 +24,7 @@ export const migrationBody = (targetProcessDefinitionKey: string, choices: Choic
   autoMapping: choices.resetsEvents ? "ELEMENTS" : "ELEMENTS_AND_EVENTS",
 });
 
-/** The same choices as options of `tidemill migrate`. */
+/** Formats the choices as options of `tidemill migrate`. */
 export const migrationOptions = (choices: Choices) => [
   ...explicit(choices).flatMap((pair) => ["--map", pair.join("=")]),
   ...(choices.resetsEvents ? ["--reset-events"] : []),
@@ -42,7 +42,7 @@ function mappable(model: Model, process: string): ModelElement[] {
   return [...model.elements.values()].filter((element) => element.process === process && (isFlowNode(element) || flows.has(element.id)));
 }
 
-/** A field for each element. Those that the broker could not map come first, and the others are collapsed. */
+/** A field for each element. Elements that the broker could not map come first, and the others are collapsed. */
 export function MappingFields(props: {
   process: string;
   from: Model;

@@ -12,7 +12,7 @@ export interface Warning {
   itemsCount?: number;
 }
 
-/** What a migration could not map by ID. */
+/** The elements and events that a migration could not map by ID. */
 export interface Unmapped {
   unmappedElementIds: string[];
   unmappedEventIds: string[];

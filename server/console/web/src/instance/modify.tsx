@@ -8,28 +8,8 @@ import { type Model, type ModelElement, isFlowNode, isReachable } from "../model
 import { Act, Choice, CopyAs, Field, Trouble, tell } from "../parts";
 import { Warnings, useInstancePlan } from "../plan";
 import { text } from "../text";
+import type { Draft } from "./draft";
 import { type Change, type Token, grouped, instructions, movesOf, tokensAt } from "./modification";
-
-/** The state of the panel. The page owns it, because the diagram displays and changes it too. */
-export interface Draft {
-  changes: Change[];
-  selected: string;
-  /** Tokens that will be moved to the element that is selected next. */
-  moving: Token[];
-  /** The element of each token that the broker would add. */
-  added?: string[];
-}
-
-export function withSelection(draft: Draft, selected: string, model: Model): Draft {
-  const element = model.elements.get(selected);
-  if (draft.moving.length === 0 || !element || !isReachable(element)) return { ...draft, selected };
-  return { changes: [...draft.changes, ...movesOf(draft.moving, selected)], selected, moving: [] };
-}
-
-export const previewOf = ({ changes, added = [] }: Draft) => ({
-  added,
-  canceled: changes.flatMap(({ cancel }) => cancel?.elementId ?? []),
-});
 
 interface Props {
   instance: string;

@@ -13,9 +13,9 @@ import { Diagram } from "../diagram";
 import { isMasked } from "../form-data";
 import { Changes } from "../instance/changes";
 import { Compare } from "../instance/compare";
+import { type Draft, previewOf, withSelection } from "../instance/draft";
 import { engineState } from "../instance/engine-state";
 import { tokensOf } from "../instance/modification";
-import { type Draft, ModifyPanel, previewOf, withSelection } from "../instance/modify";
 import { countsOf, flowsAt, moments, stepsAt } from "../instance/moments";
 import { Steps } from "../instance/steps";
 import { stoppedAt, useRecords } from "../instance/log";
@@ -23,6 +23,7 @@ import { Travel } from "../instance/travel";
 import { changesOf } from "../instance/values";
 import { Stuck, Waits } from "../instance/waits";
 import { tidy } from "../json";
+import { late } from "../late";
 import { useData } from "../live";
 import { type Model, readModel } from "../model";
 import { withNames } from "../names";
@@ -35,6 +36,8 @@ import { text } from "../text";
 import { RetryButton, retryCommand } from "./incidents";
 import { JobRows } from "./jobs";
 import { Variables } from "./variables";
+
+const ModifyPanel = late(async () => (await import("../editors")).ModifyPanel);
 
 const STEPS_MAX = 5_000;
 const INCIDENTS_MAX = 50;

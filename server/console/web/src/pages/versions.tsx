@@ -5,14 +5,16 @@ import { useState } from "preact/hooks";
 import { address, href, refine } from "../address";
 import { type Definition, getText } from "../api";
 import { Diagram } from "../diagram";
+import { late } from "../late";
 import { useData } from "../live";
 import { readModel } from "../model";
 import { Choice, Empty, Loaded, Table, Trouble, millis } from "../parts";
 import { type Durations, type Span, durations, isSpan, mean, spanOptions } from "../spans";
 import { formatted, locale, text } from "../text";
 import { type ElementChange, changesBetween } from "../versions";
-import { MigrateVersion } from "./migrate";
 import { runningByVersion, versions } from "./process";
+
+const MigrateVersion = late(async () => (await import("../editors")).MigrateVersion);
 
 async function load(a: Definition, b: Definition, span: Span) {
   const [running, before, after] = await Promise.all([

@@ -1,0 +1,86 @@
+// The dialog that migrates a running instance to another version.
+
+import { useState } from "preact/hooks";
+
+import { type Call, type Definition, getText, search } from "../api";
+import { tidemill } from "../command";
+import { useData } from "../live";
+import { MappingFields, NO_CHOICES, migrationBody, migrationOptions, nameIn } from "../mapping";
+import { type Model, readModel } from "../model";
+import { Choice, Dialog, Loaded, Trouble } from "../parts";
+import { Warnings, useInstancePlan } from "../plan";
+import { text } from "../text";
+import { Buttons, type Change } from "./changes";
+
+function Plan({ instance, model, target, to, onClose }: Change & { target: string; to: Model }) {
+  const [choices, setChoices] = useState(NO_CHOICES);
+  const key = instance.processInstanceKey;
+  const call: Call = { method: "POST", path: `process-instances/${key}/migration`, body: migrationBody(target, choices) };
+  const { plan, problem } = useInstancePlan(call);
+  const name = nameIn(model, to);
+  const automatic = plan?.mappingInstructions.filter((it) => it.sourceElementId === it.targetElementId) ?? [];
+  const [missing] = plan?.unmappedElementIds ?? [];
+  return (
+    <>
+      {automatic.length > 0 && <p class="hint">{text.migrate.same(automatic.map((it) => name(it.sourceElementId)).join(", "))}</p>}
+      <MappingFields process={instance.processDefinitionId} from={model} to={to} unmapped={plan} choices={choices} onChoices={setChoices} />
+      <Trouble problem={problem} />
+      {plan?.rejection && (
+        <p class="trouble" role="alert">
+          {missing === undefined ? plan.rejection.detail : text.migrate.needsMapping(name(missing))}
+        </p>
+      )}
+      {plan && <Warnings warnings={plan.warnings} name={name} />}
+      <Buttons
+        call={plan && !plan.rejection ? call : undefined}
+        command={tidemill("migrate", key, "--to", target, ...migrationOptions(choices))}
+        name={text.migrate.title}
+        told={text.migrate.done}
+        onClose={onClose}
+      />
+    </>
+  );
+}
+
+function Target(props: Change & { target: string }) {
+  const model = useData(async () => readModel(await getText(`process-definitions/${props.target}/xml`)), [props.target], true);
+  return <Loaded data={model}>{(to) => <Plan {...props} to={to} />}</Loaded>;
+}
+
+export function MigrateInstance(change: Change) {
+  const { instance, onClose } = change;
+  const [wanted, setWanted] = useState("");
+  const versions = useData(() => {
+    const filter = { processDefinitionId: instance.processDefinitionId };
+    return search<Definition>("process-definitions", { filter, sort: [{ field: "version", order: "DESC" }], limit: 1_000 });
+  }, [instance.processDefinitionId], true);
+  return (
+    <Dialog title={text.migrate.title} onClose={onClose}>
+      <Loaded data={versions}>
+        {({ items }) => {
+          const others = items.filter((item) => item.processDefinitionKey !== instance.processDefinitionKey);
+          if (others.length === 0) return <p>{text.migrate.alone}</p>;
+          // An older version is never preselected.
+          const newest = others.find((item) => item.version > instance.processDefinitionVersion);
+          const target = others.find((item) => item.processDefinitionKey === wanted) ?? newest;
+          const options = others.map((item): [string, string] => [item.processDefinitionKey, `v${item.version}`]);
+          return (
+            <>
+              <Choice
+                label={text.migrate.to}
+                value={target?.processDefinitionKey ?? ""}
+                options={target ? options : [["", text.common.choose], ...options]}
+                onValue={setWanted}
+              />
+              {target ? (
+                <Target key={target.processDefinitionKey} {...change} target={target.processDefinitionKey} />
+              ) : (
+                <Buttons name={text.migrate.title} told={text.migrate.done} onClose={onClose} />
+              )}
+            </>
+          );
+        }}
+      </Loaded>
+    </Dialog>
+  );
+}
