@@ -105,7 +105,7 @@ impl Arguments {
     }
 }
 
-/// The same request for the REST API.
+/// Converts a gRPC modification request to the JSON body of its REST equivalent.
 fn rest_body(request: &ModifyProcessInstanceRequest) -> String {
     // The variables are inserted as text, so that their numbers keep all digits. No other string can contain this one.
     const PLACEHOLDER: &str = "\0";

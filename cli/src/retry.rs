@@ -13,7 +13,7 @@ pub struct Arguments {
     /// repeated, and all conditions must match
     #[arg(long, value_name = "CONDITION", required_unless_present_any = ["instances", "all"])]
     filter: Vec<String>,
-    /// Condition for their process instances or for the callers of those, written as for `tidemill search instances`. Can
+    /// Condition for their process instances or for any calling instance, written as for `tidemill search instances`. Can
     /// be repeated
     #[arg(long, value_name = "CONDITION")]
     instances: Vec<String>,

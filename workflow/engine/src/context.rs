@@ -372,7 +372,7 @@ impl Context<'_, '_, '_> {
         self.respond_with_header_of(request_id, written, None);
     }
 
-    /// Answers the current command with a written record whose value is replaced.
+    /// Responds to the current command with a written record whose value is replaced.
     pub fn respond_with(&mut self, written: WrittenRecord, value: &[u8]) {
         self.respond_with_header_of(self.header.request_id, written, Some(value));
     }

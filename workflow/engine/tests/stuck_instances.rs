@@ -225,7 +225,7 @@ fn instances_of_an_earlier_release_are_found_after_the_upgrade() {
     }
 }
 
-/// Release 0.3 did not complete a body whose input collection had grown. Its log lacks the records from that command on.
+/// Release 0.3 did not complete a body whose input collection had grown. Its log ends before that command.
 #[test]
 fn a_multi_instance_body_without_children_is_found_after_the_upgrade() {
     let items =

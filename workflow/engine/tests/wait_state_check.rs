@@ -20,7 +20,7 @@ struct Element {
     parent: i64,
 }
 
-/// What the records show.
+/// The state reconstructed from the records.
 #[derive(Default)]
 struct Observed {
     elements: BTreeMap<i64, Element>,

@@ -205,7 +205,7 @@ named_enum! {
 }
 
 named_enum! {
-    /// What a migration maps by ID, in addition to its explicit mappings.
+    /// Selects the elements that a migration maps by ID in addition to its explicit mappings.
     AutoMapping { None = 0 "NONE", Elements = 1 "ELEMENTS", ElementsAndEvents = 2 "ELEMENTS_AND_EVENTS" }
 }
 

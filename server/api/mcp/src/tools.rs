@@ -1,4 +1,4 @@
-//! The tools. Those that Camunda's MCP server also has use its names and arguments.
+//! The MCP tools. A tool that Camunda's MCP server also has uses the same name and arguments.
 
 use rmcp::model::ToolAnnotations;
 use serde_json::Value;

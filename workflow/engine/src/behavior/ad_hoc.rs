@@ -231,8 +231,8 @@ pub fn remains_active(context: &Context<'_, '_, '_>, sub_process: &Instance<'_>)
     (has_worker || model(sub_process).completion_condition.is_some()) && !is_ending(context, sub_process.key)
 }
 
-/// The token from `source` has left the inner flow `flow_key` for the one in which `source` now is, to join it. The local
-/// variables go with it. A flow that has nothing else to do ends without a result of its own.
+/// Merges the local variables of the inner flow `flow_key` into the flow of `source`, after a token has moved there to be
+/// joined. A flow without further tokens completes and adds no result to the output collection.
 pub fn token_left_flow(context: &mut Context<'_, '_, '_>, source: &Instance<'_>, flow_key: i64) {
     let mut document = context.buffers.take();
     context.state.collect_variables(
@@ -262,13 +262,13 @@ pub fn token_left_flow(context: &mut Context<'_, '_, '_>, source: &Instance<'_>,
 pub fn skip_flow(context: &mut Context<'_, '_, '_>, scope: &Instance<'_>) -> bool {
     let remains = scope.element.ad_hoc.is_some() && remains_active(context, scope);
     if remains && context.state.element(scope.key).is_some_and(|row| row.job_key < 0) {
-        ask_worker(context, scope);
+        create_worker_job(context, scope);
     }
     remains
 }
 
 /// Creates a job for an idle sub-process that has a worker. Does nothing for other elements.
-pub fn ask_worker(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
+pub fn create_worker_job(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     if instance.element.ad_hoc.is_some() && !is_ending(context, instance.key) {
         let step = evaluate_job(context, instance);
         let step =

@@ -22,8 +22,9 @@ pub struct Catcher {
 
 /// Finds the event of this type that catches `code`. Adds the codes of events that do not match to `available`.
 ///
-/// The event sub-processes of an interrupted scope catch nothing. What the interrupting one throws goes to the boundary
-/// events of the scope, and further outwards. Other elements of the scope are about to end, so nothing catches theirs.
+/// The event sub-processes of an interrupted scope catch nothing. An event that the interrupting one throws propagates to
+/// the boundary events of the scope, and further outwards. Events from its other elements, which are about to be terminated,
+/// are not caught.
 pub fn find(
     context: &mut Context<'_, '_, '_>,
     event_type: EventType,

@@ -163,8 +163,8 @@ pub fn trigger(
     }
 }
 
-/// Whether the flow scope of an element instance is about to terminate it. A boundary event that started beside it would miss
-/// that termination, and keep the scope active forever.
+/// Whether the flow scope of an element instance is about to terminate it. A boundary event that started in that scope would
+/// miss the termination, and keep the scope active forever.
 pub fn is_ended_by_scope(state: &State, row: &ElementRow) -> bool {
     state.element(row.flow_scope_key).is_some_and(|scope| {
         let is_interrupted = scope.interrupted_by >= 0 && scope.interrupted_by != row.element_index;

@@ -3,7 +3,7 @@
 //!
 //! - The messages are buffered on other partitions. Each subscription that the instance opens is therefore deferred as
 //!   *unanswered* until that partition has sent its oldest message, or has confirmed that there is none. Unanswered
-//!   subscriptions come first in the order, and block everything behind them.
+//!   subscriptions come first in the order, and block all later deferrals.
 //! - A message that arrives is deferred with the time of its publication. Its partition keeps it for this subscription.
 //! - Before the next event is released, the instance runs until it waits, because it may open further subscriptions.
 //! - A mark with the time of the resumption ends all this. It is the deferral that has the key of the process instance.
@@ -67,7 +67,7 @@ pub fn defer_message(
     let value = DeferralValue {
         process_instance_key,
         value_type: ValueType::ProcessMessageSubscription,
-        // The key tells the released command from those that arrive.
+        // The key distinguishes the released command from newly arrived ones.
         target_key: key,
         intent: ProcessMessageSubscriptionIntent::Correlate as i32,
         payload: body,

@@ -13,7 +13,7 @@ use crate::limits::{DEAD_END_SCAN_REPEATED_MAX, DEAD_END_SCAN_SLICE};
 use crate::log::Log;
 use crate::state::{Counter, MultiInstanceRow, State};
 
-/// Where a scan continues.
+/// The stage at which a scan resumes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     /// At the scope with this key.

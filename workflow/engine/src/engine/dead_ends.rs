@@ -26,9 +26,9 @@ use crate::state::{Counter, ElementRow, State};
 /// The element instances that have to be checked. They are not stored.
 #[derive(Debug, Default)]
 pub(super) struct DeadEndChecks {
-    /// Those that the current entry checks in addition to the ones that it has changed.
+    /// Element instances that the current entry must check although it has not changed them.
     pub noted: Vec<i64>,
-    /// Those whose marks did not fit into their entry. The next sweep checks them.
+    /// Element instances whose marks exceeded the size limit of their entry. The next sweep checks them.
     pub postponed: Vec<i64>,
 }
 

@@ -4,8 +4,8 @@
 //! and the variables that the element sees. A target can be a property inside a variable. The other properties of the
 //! variable remain. A value on the path that is not a context is replaced by one.
 //!
-//! The source of a property also sees the properties that previous mappings have set beside it and beside its parents, by
-//! their bare names, as the entries of a FEEL context do.
+//! The source of a property also sees the properties that previous mappings have set in the same or an enclosing object,
+//! by their bare names, as the entries of a FEEL context do.
 
 use std::collections::BTreeSet;
 

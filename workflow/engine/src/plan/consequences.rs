@@ -34,7 +34,7 @@ pub struct Subject<'a> {
     pub mappings: List<'a, MappingInstruction<'a>>,
 }
 
-/// What an operation does to its instance.
+/// The effects of a migration or modification on a process instance.
 #[derive(Default)]
 pub struct Consequences {
     /// The number of activations that a modification requests, by element ID.
@@ -45,7 +45,7 @@ pub struct Consequences {
     pub warnings: BTreeMap<(Warning, String), String>,
 }
 
-/// What a subscription waits for.
+/// The event that triggers a timer or a subscription.
 #[derive(Clone, Copy)]
 enum Trigger<'a> {
     Timer { due_ms: i64 },
@@ -239,7 +239,7 @@ impl Consequences {
         }
     }
 
-    /// Warns if a mapped event goes on waiting for something else than its new definition says.
+    /// Warns if a mapped event keeps a trigger that differs from the one in the target definition.
     fn check_migrated(&mut self, trigger: Trigger<'_>, source: &Element, target: &Element) {
         let id = &target.id;
         let differs = |select: fn(&Element) -> Option<&PropertyText>| {

@@ -19,7 +19,7 @@ use crate::state::State;
 #[derive(Debug, Default)]
 pub struct Mapping {
     instructions: ListBuffer,
-    /// Active elements without a mapping, and gateways with waiting tokens that the target lacks.
+    /// Active elements without a mapping, and gateways with waiting tokens that are missing from the target.
     pub unmapped_elements: BTreeSet<Arc<str>>,
     /// Catch events and compensation events without a mapping.
     pub unmapped_events: BTreeSet<Arc<str>>,

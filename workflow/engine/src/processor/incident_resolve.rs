@@ -64,7 +64,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     match row.element_state() {
         ElementState::Activating => bpmn::retry_activation(context, &instance, error_type),
         ElementState::Activated if !has_failed_events && row.job_key < 0 && row.child_count == 0 => {
-            ad_hoc::ask_worker(context, &instance);
+            ad_hoc::create_worker_job(context, &instance);
         }
         ElementState::Completing => bpmn::retry_completion(context, &instance, error_type),
         // A cancel listener has failed.

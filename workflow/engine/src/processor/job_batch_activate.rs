@@ -71,7 +71,7 @@ fn check(context: &mut Context<'_, '_, '_>, value: &JobBatchValue<'_>, body: &[u
     context.reject(RejectionType::InvalidArgument, &reason, body)
 }
 
-/// What was found while a batch was filled.
+/// The outcome of collecting jobs for a batch.
 #[derive(Default)]
 struct Collected {
     /// The first job that did not fit.

@@ -24,7 +24,7 @@ impl State {
         if self.deferrals.is_empty() { None } else { self.deferrals.row(&(process_instance_key, key)) }
     }
 
-    /// The deferral of a process instance that is released next. Those without a time go in the order of their keys.
+    /// The deferral of a process instance that is released next. Deferrals without a time are released in key order.
     pub fn next_deferral(&self, process_instance_key: i64) -> Option<(i64, DeferralValue<'_>)> {
         let row = |key| self.deferral(process_instance_key, key).map(|value| (key, value));
         // The mark of a resumption has the smallest key.

@@ -70,7 +70,7 @@ pub struct Observer {
     pub completed: BTreeMap<usize, usize>,
     /// The latest state of each element, job and variable that has changed, by path. The reader clears it.
     pub changes: BTreeMap<String, String>,
-    /// What has happened to which process instance, in order. The reader clears it.
+    /// The observed events with their process instance keys, in order. The reader clears the list.
     pub happenings: Vec<(i64, Happening)>,
 }
 
@@ -327,7 +327,7 @@ impl Observer {
         self.elements.keys().next().copied()
     }
 
-    /// The keys of the open work with the paths that identify it, in the order of those.
+    /// The keys of the open work with the paths that identify it, sorted by path.
     pub fn work_by_path(&self) -> Vec<(String, i64)> {
         let path = |work: &Work| {
             let owner =
@@ -343,7 +343,7 @@ impl Observer {
         all
     }
 
-    /// The keys of the active elements of a type with their paths, in the order of those.
+    /// The keys of the active elements of a type with their paths, sorted by path.
     pub fn elements_by_path(&self, element_type: &str) -> Vec<(String, i64)> {
         let of_type = self.elements.iter().filter(|(_, element)| element.element_type == element_type);
         let mut all: Vec<_> = of_type.map(|(key, element)| (element.path.clone(), *key)).collect();

@@ -34,7 +34,7 @@ record_value! {
         newest timeout: i64 = -1, "timeout";
         /// The new priority of the jobs.
         newest priority: i32 = 0, "priority";
-        /// What a migration maps by ID in each instance.
+        /// The automatic mapping mode of a migration, which is applied to each instance.
         since_0_4 auto_mapping: AutoMapping = AutoMapping::None, "autoMapping";
     }
 }

@@ -14,7 +14,7 @@ record_value! {
         shown target_process_definition_key: i64 = -1, "targetProcessDefinitionKey";
         /// The explicit mappings, which take precedence.
         shown mapping_instructions: List<'a, MappingInstruction<'a>> = List::EMPTY, "mappingInstructions";
-        /// What else is mapped by ID.
+        /// The automatic mapping mode of a migration.
         shown auto_mapping: AutoMapping = AutoMapping::None, "autoMapping";
     }
 }

@@ -27,7 +27,7 @@ pub(super) fn routes(routes: &mut Routes) {
 }
 
 words! {
-    /// What the broker maps by ID, in addition to the mapping instructions. Not part of Camunda's API.
+    /// Selects the elements that are mapped by ID in addition to the mapping instructions. Not part of Camunda's API.
     AutoMapping { None = "NONE", Elements = "ELEMENTS", ElementsAndEvents = "ELEMENTS_AND_EVENTS" }
 }
 

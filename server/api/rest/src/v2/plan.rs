@@ -23,7 +23,7 @@ impl Mapping {
     }
 }
 
-/// What a migration or modification would do now. Not part of Camunda's API.
+/// The result of a dry run of a migration or modification. Not part of Camunda's API.
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct InstancePlan {

@@ -1,7 +1,7 @@
 //! Searches wait states. The history finds the active element instances, and their partitions report what each waits for.
 //!
 //! Camunda's generated clients cannot parse a response with a type of wait state that Camunda does not have. Such types are
-//! therefore returned only if the filter asks for a type, or if the response would otherwise be empty.
+//! therefore returned only if the filter specifies a type, or if the response would otherwise be empty.
 
 use axum::extract::State;
 use serde_json::value::RawValue;
@@ -32,7 +32,7 @@ const ELEMENT_FIELDS: [(&str, &str); 5] = [
     ("elementType", "type"),
 ];
 
-/// The same for process instances. The history does not store them as element instances.
+/// Maps filter fields to the fields of process instances, which the history does not store as element instances.
 const INSTANCE_FIELDS: [(&str, &str); 4] = [
     ("elementInstanceKey", "processInstanceKey"),
     ("processInstanceKey", "processInstanceKey"),
@@ -58,7 +58,7 @@ async fn search_wait_states(
     let body: Value = serde_json::from_slice(&body).unwrap_or_default();
     let (elements, coverage) = active_elements(&state, &context, &query, &body["filter"]).await?;
     let is_type_requested = !body["filter"]["waitStateType"].is_null();
-    // The items, and those of Tidemill's own types that the filter has not asked for.
+    // The matching items, and a fallback list of Tidemill's own types for a filter without a type.
     let mut lists = [(); 2].map(|()| (Collector::new(&query), 0));
     for element in &elements {
         let key = element["elementInstanceKey"].as_str().and_then(|key| key.parse::<i64>().ok());

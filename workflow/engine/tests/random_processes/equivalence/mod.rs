@@ -46,7 +46,7 @@ struct Runs<'g> {
     wait_states: WaitStateCheck,
     comparison_count: usize,
     disturbance_count: usize,
-    /// What has been done, for the report of a failure.
+    /// The steps executed so far, printed if the test fails.
     history: Vec<String>,
 }
 

@@ -112,7 +112,7 @@ fn with_wrapper_and_handler(graph: &Graph, at: usize) -> String {
     let mut inside =
         node("startEvent", &format!("start{at}"), "", "") + &flow("start", "n") + &element(graph, at, "");
     if is_compensated_with_content(graph, at) {
-        // The handler belongs to a task behind the sub-process instead.
+        // The handler belongs to a task after the sub-process instead.
         let task = format!("done{at}");
         inside += &(flow("n", "done") + &node("manualTask", &task, "", "") + &compensation(graph, at, &task));
         inside += &association(graph, at);

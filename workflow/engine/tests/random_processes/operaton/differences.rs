@@ -104,7 +104,7 @@ impl Divergence<'_> {
         self.tidemill.harness.records[self.first..].iter().filter_map(thrower).map(nodes).collect()
     }
 
-    /// Only Tidemill continues behind an inclusive join, after a token in its scope has taken a path that avoids it.
+    /// Only Tidemill continues past an inclusive join, after a token in its scope has taken a path that avoids it.
     fn join_is_not_reevaluated(&self) -> bool {
         let leaves_branch = |at: usize| {
             let Some(exit) = self.graph.0.iter().find(|node| node.next.contains(&at)) else {
@@ -119,7 +119,7 @@ impl Divergence<'_> {
         self.only_in_operaton().next().is_none() && self.joins(self.ours, self.theirs).iter().any(is_left)
     }
 
-    /// Only Operaton continues behind an inclusive join while a compensation throw event before it is waiting.
+    /// Only Operaton continues past an inclusive join while a compensation throw event before it is waiting.
     fn join_ignores_compensation(&self) -> bool {
         let mut active = BTreeMap::new();
         for record in
@@ -141,7 +141,7 @@ impl Divergence<'_> {
         waiting.any(|at| joins.iter().any(|join| self.reaches(at, *join)))
     }
 
-    /// Only Tidemill continues behind an inclusive join that the token of another fork can reach in the next round of a loop.
+    /// Only Tidemill continues past an inclusive join that the token of another fork can reach in the next round of a loop.
     fn join_waits_for_next_round(&self) -> bool {
         let forks =
             |at: &usize| matches!(self.graph.0[*at].kind, Kind::Fork(Split::Inclusive | Split::Parallel));

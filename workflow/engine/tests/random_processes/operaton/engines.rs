@@ -37,7 +37,7 @@ pub enum Failure {
 pub struct Outcome {
     /// The elements that were activated, and the sequence flows that were taken.
     pub steps: Vec<String>,
-    /// The elements of the open jobs. Those of one element are in the order of their creation.
+    /// The elements of the open jobs. The jobs of one element are in the order of their creation.
     pub jobs: Vec<String>,
     /// The processes of the active instances.
     pub processes: Vec<String>,

@@ -24,9 +24,9 @@ const LISTED_MAX: usize = 100;
 pub(super) struct BatchDryRun {
     /// The number of items that were tried.
     checked_items_count: usize,
-    /// The number of those that would fail.
+    /// The number of tried items that would fail.
     rejected_items_count: usize,
-    /// Their errors.
+    /// The errors of the items that would fail.
     rejections: Vec<BatchFinding>,
     warnings: Vec<BatchFinding>,
     /// Active elements that need a mapping.
@@ -46,7 +46,7 @@ struct BatchFinding {
     message: String,
     process_instance_key: Key,
     items_count: usize,
-    /// What equal findings have in common.
+    /// The key by which findings are grouped.
     #[serde(skip)]
     group: String,
 }
