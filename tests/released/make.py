@@ -118,6 +118,7 @@ def record(directory, version):
     (directory / "expected.json").write_text(json.dumps(expected, indent=1))
 
 
-with tempfile.TemporaryDirectory(prefix="tidemill-released-") as directory:
-    record(pathlib.Path(directory), sys.argv[1])
-    subprocess.run(["tar", "-C", directory, "--sparse", "-cJf", HERE / f"{sys.argv[1]}.tar.xz", "."], check=True)
+if __name__ == "__main__":
+    with tempfile.TemporaryDirectory(prefix="tidemill-released-") as directory:
+        record(pathlib.Path(directory), sys.argv[1])
+        subprocess.run(["tar", "-C", directory, "--sparse", "-cJf", HERE / f"{sys.argv[1]}.tar.xz", "."], check=True)

@@ -1,14 +1,18 @@
 """Opens data of releases 0.3 and 0.4 with instances in the middle of a loop, a suspension, a failed listener, a failed cycle
-and a migration, and finishes them. `--record RELEASE BINARY` replaces an archive."""
+and a migration, and finishes them. The data of 0.4 also has a stuck instance, a migrated event sub-process, a planned batch
+operation and snapshots. `--record RELEASE BINARY` replaces an archive."""
 
 import json
+import shutil
 import sys
 import tarfile
 from pathlib import Path
 from typing import Any
 
 from tests.broker.modeler_extensions import definitions
+from tests.broker.stuck import DEADLOCK
 from tests.harness import Broker, Suite, eventually, same
+from tests.released.make import force_snapshots
 from tests.released.released import HERE, unpack
 
 CENTURY_MS = 100 * 365 * 86_400_000
@@ -43,6 +47,12 @@ def models() -> dict[str, str]:
     )
     first, second = (f'<receiveTask id="{name}" messageRef="paid"/>' for name in ("first", "second"))
     twice = first + task("pause") + second + flows("e", "first", "pause", "second")
+    handler = (
+        '<subProcess id="handler" triggeredByEvent="true"><extensionElements><zeebe:executionListeners>'
+        '<zeebe:executionListener eventType="start" type="prepare"/></zeebe:executionListeners></extensionElements>'
+        f'<startEvent id="event"><messageEventDefinition messageRef="paid"/></startEvent>{task("refund")}'
+        f'{flows("event", "refund")}</subProcess>'
+    )
     contents = {
         "loop": task("pay", inside=each) + flows("e", "pay"),
         "deadline": first + task("ship") + flows("e", "first", "ship") + timer("first", "Duration", "PT1H", "late"),
@@ -50,6 +60,10 @@ def models() -> dict[str, str]:
         "cycle": task("idle") + flows("e", "idle") + timer("idle", "Cycle", "=cycle", "remind"),
         "old": twice,
         "new": twice,
+        "stuck": DEADLOCK + flows("e", "first"),
+        "handled": task("hold") + handler + flows("e", "hold"),
+        # The additional element changes the index of the start event.
+        "handled-2": '<task id="added"/>' + task("hold") + handler + flows("e", "added", "hold"),
     }
     message = '<message id="paid" name="paid"><extensionElements><zeebe:subscription correlationKey="=id"/></extensionElements></message>'
     return {f"{name}.bpmn": definitions(name, '<task id="e"/>' + content, after=message) for name, content in contents.items()}
@@ -61,8 +75,9 @@ def complete(broker: Broker, job_type: str) -> Any:
     return job["variables"]
 
 
-def publish(broker: Broker, correlation_key: str) -> None:
-    broker.post("messages/publication", {"name": "paid", "correlationKey": correlation_key, "timeToLive": CENTURY_MS})
+def publish(broker: Broker, correlation_key: str, **variables: object) -> None:
+    message = {"name": "paid", "correlationKey": correlation_key, "timeToLive": CENTURY_MS, "variables": variables}
+    broker.post("messages/publication", message)
 
 
 def set_variables(broker: Broker, key: str, **variables: object) -> None:
@@ -78,9 +93,35 @@ def resolve(broker: Broker, key: str, **variables: object) -> None:
     broker.post(f"incidents/{broker.find('incidents', processInstanceKey=key)[0]['incidentKey']}/resolution", {})
 
 
+def record_0_4(broker: Broker, definition_keys: dict[str, str]) -> dict[str, str]:
+    """Adds what only release 0.4 can store, and returns the keys."""
+    keys = {name: broker.create(name, {"id": name}) for name in ("stuck", "handled")}
+    broker.find("process-instances", isStuck=True)
+    publish(broker, "handled", amount=30)
+    broker.find("jobs", type="prepare")
+    there, back = ({"targetProcessDefinitionKey": definition_keys[it], "autoMapping": "ELEMENTS"} for it in ("handled-2", "handled"))
+    broker.post(f"process-instances/{keys['handled']}/migration", there)
+    batch = {"filter": {"processInstanceKey": keys["handled"]}, "migrationPlan": back, "planOnly": True}
+    keys["batch"] = broker.post("process-instances/migration", batch)["batchOperationKey"]
+    force_snapshots(broker)
+    return keys
+
+
+def finish_0_4(broker: Broker, keys: dict[str, str]) -> None:
+    same([it["processInstanceKey"] for it in broker.find("process-instances", isStuck=True)], [keys["stuck"]])
+    eventually("the metric", lambda: broker.metric("tidemill_stuck_process_instances") == 1)
+    broker.run("modify", keys["stuck"], "--activate", "join")
+    complete(broker, "prepare")
+    same(broker.find("jobs", type="refund")[0]["processDefinitionId"], "handled-2")
+    broker.post(f"batch-operations/{keys.pop('batch')}/resumption", {})
+    broker.find("process-instances", processDefinitionId="handled")
+    same(complete(broker, "refund")["amount"], 30)
+
+
 def record(release: str, binary: str) -> None:
-    with Broker(binary=Path(binary).resolve(), flags=FLAGS) as broker:
+    with Broker(binary=Path(binary).resolve(), flags=[*FLAGS, "--snapshot-log-bytes", 1 << 20]) as broker:
         deployed = [it["processDefinition"] for it in broker.deploy(models())["deployments"]]
+        definition_keys = {it["processDefinitionId"]: it["processDefinitionKey"] for it in deployed}
         pin(broker, 0)
         variables = {"items": [1, 2, 3], "balance": 0, "cycle": "R3/PT1H"}
         keys = {name: broker.create(name, {**variables, "id": name}) for name in ("loop", "deadline", "booking", "cycle", "old")}
@@ -94,12 +135,14 @@ def record(release: str, binary: str) -> None:
         publish(broker, "deadline")
         publish(broker, "old")
         broker.find("jobs", type="pause")
-        target = next(it["processDefinitionKey"] for it in deployed if it["processDefinitionId"] == "new")
+        target = definition_keys["new"]
         mapping = {"sourceElementId": "pause", "targetElementId": "pause"}
         broker.post(f"process-instances/{keys['old']}/migration", {"targetProcessDefinitionKey": target, "mappingInstructions": [mapping]})
         pin(broker, 2)
         complete(broker, "remind")
         eventually("three deferrals", lambda: sum(it["intent"] == "DEFERRED" for it in broker.records("DEFERRAL")) >= 3)
+        if release != "0.3":
+            keys |= record_0_4(broker, definition_keys)
         broker.stop()
         (broker.directory / "keys.json").write_text(json.dumps(keys))
         with tarfile.open(HERE / f"{release}-running.tar.xz", "w:xz") as archive:
@@ -107,10 +150,13 @@ def record(release: str, binary: str) -> None:
                 archive.add(broker.directory / name, name)
 
 
-def finish(release: str) -> None:
+def finish(release: str, replays: bool = False) -> None:
     broker = Broker(flags=FLAGS)
     unpack(f"{release}-running", broker.directory)
     keys = json.loads((broker.directory / "keys.json").read_text())
+    if replays:
+        for directory in (broker.data_dir / "history", *broker.data_dir.glob("partitions/*/snapshots")):
+            shutil.rmtree(directory)
     with broker:
         broker.run("cluster", "upgrade", "--finish")
         for name in ("loop", "deadline"):
@@ -128,6 +174,7 @@ def finish(release: str) -> None:
                 complete(broker, "remind")
             broker.find("element-instances", elementId="second", state="ACTIVE")
             publish(broker, "old")
+            finish_0_4(broker, keys)
         complete(broker, "idle")
         eventually("the end of all instances", lambda: not any(map(broker.is_active, keys.values())))
 
@@ -140,6 +187,11 @@ def continues_0_3() -> None:
 @suite.check("the running instances of 0.4 continue")
 def continues_0_4() -> None:
     finish("0.4")
+
+
+@suite.check("the running instances of 0.4 continue after a replay of the log")
+def replays_0_4() -> None:
+    finish("0.4", replays=True)
 
 
 if __name__ == "__main__":
