@@ -6,7 +6,7 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
-from .errors import BACKPRESSURE, Refused
+from .errors import ABORTED, BACKPRESSURE, Refused
 from .paths import TIDEMILL
 from .waiting import retry
 
@@ -36,10 +36,13 @@ def tidemill(*words: object, check: bool = True, binary: str | Path = TIDEMILL, 
             code, message = (reported[1], reported[0]) if reported else ("UNKNOWN", done.stderr)
             if not reported and words[0] in SINGLE_COMMANDS and re.search(BACKPRESSURE["RESOURCE_EXHAUSTED"], message):
                 code = "RESOURCE_EXHAUSTED"
+            if not reported and "leader changed before the command was committed" in message:
+                code = "ABORTED"
             raise Refused(code, message, f"tidemill {' '.join(arguments)}")
         return done
 
-    return retry(BACKPRESSURE, attempt)
+    # A busy machine can cause an election at any time. Repeating a deployment creates no further version.
+    return retry(BACKPRESSURE | ABORTED if words[:1] == ("deploy",) else BACKPRESSURE, attempt)
 
 
 def is_optimised() -> bool:
