@@ -36,6 +36,20 @@ CORRECTIONS = [
         " and not waits(processInstanceKey=root)",
         "",
     ),
+    Correction(
+        "a draining definition is reported as draining",
+        "tests/broker/suspension.py",
+        'is_refused("NOT_FOUND", "old", client.create',
+        'is_refused("FAILED_PRECONDITION", "draining", client.create',
+    ),
+    Correction(
+        "an agent definition is accepted, and does not change the execution",
+        "tests/broker/camunda_surface.py",
+        """            status, problem = try_deploy({"p.bpmn": case.xml("rejected")})
+            expect(status == 400 and f"'zeebe:{case.element}' is not supported" in problem["detail"], f"{problem}")
+""",
+        '            expect(behavior(case) == behavior(case, "agentType"), "the agent type has an effect")\n',
+    ),
     Correction("the new route /config has no data of tenants", "tests/broker/isolation.py", "|/sinks|", "|/sinks|/config|"),
     Correction("the name in /config/{name} has no owner", "tests/broker/isolation.py", "clients console", "clients config console"),
     Correction("the new dry runs take the same request", "tests/broker/isolation.py", 'r"}/migration":', 'r"}/migration(/plan)?":'),
