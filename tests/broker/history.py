@@ -43,7 +43,7 @@ def check(broker):
     status, answer = broker.request("POST", "incidents/search", {"filter": {"colour": "red"}})
     assert status == 400 and "filter.colour" in answer["detail"], answer
     labels = {"tags": ["vip", "north"], "businessId": "A-17"}
-    status, made = broker.request("POST", "process-instances", dict(labels, processDefinitionId="order"))
+    status, made = broker.request("POST", "process-instances", dict(labels, processDefinitionId="order", tags=labels["tags"] * 6))
     assert status == 200 and made["businessId"] == "A-17", made
     for wanted, count in ((labels, 1), ({"tags": ["vip"]}, 1), ({"tags": ["vip", "south"]}, 0)):
         answer = broker.search_page("process-instances", {"filter": wanted})

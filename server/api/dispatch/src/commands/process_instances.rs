@@ -1,5 +1,7 @@
 //! Commands for process instances, their variables and their incidents.
 
+use std::collections::BTreeSet;
+
 use tidemill_record::value::{
     BusinessIdValue, IncidentValue, ProcessInstanceCreationValue, ProcessInstanceValue, RuntimeInstruction,
     StartInstruction, VariableDocumentValue,
@@ -55,9 +57,8 @@ impl Command for CreateProcessInstance {
         };
         check_tenant(name, &self.tenant_id, &scratch.tenant)?;
         check_name("bpmnProcessId", &self.bpmn_process_id)?;
-        check_labels(&self.tags, &self.business_id)?;
-        let mut tags = ListBuffer::default();
-        push_all(&mut tags, &self.tags);
+        let tags = distinct_tags(&self.tags)?;
+        check_business_id(&self.business_id)?;
         read_document(&self.variables, &mut scratch.document)?;
         for element_id in &self.start_instructions {
             check_name("elementId", element_id)?;
@@ -113,7 +114,8 @@ impl Command for CreateProcessInstance {
     }
 }
 
-fn check_labels(tags: &[String], business_id: &str) -> Result<(), ApiError> {
+/// Validates the tags, and drops repetitions as Camunda does.
+fn distinct_tags(tags: &[String]) -> Result<ListBuffer, ApiError> {
     let is_tag = |tag: &&String| {
         let is_inner = |letter: char| letter.is_ascii_alphanumeric() || "_-:.".contains(letter);
         tag.starts_with(|first: char| first.is_ascii_alphabetic())
@@ -127,13 +129,15 @@ fn check_labels(tags: &[String], business_id: &str) -> Result<(), ApiError> {
              digits, underscores, hyphens, colons and periods, and can have at most {TAG_CHARACTERS_MAX} characters."
         )));
     }
-    if tags.len() > TAG_COUNT_MAX {
-        let count = tags.len();
+    let (mut seen, mut list) = (BTreeSet::new(), ListBuffer::default());
+    tags.iter().filter(|tag| seen.insert(*tag)).for_each(|tag| list.push(&tag.as_str()));
+    if seen.len() > TAG_COUNT_MAX {
+        let count = seen.len();
         return Err(invalid(format!(
             "The value for tags has {count} entries but must have at most {TAG_COUNT_MAX}."
         )));
     }
-    check_business_id(business_id)
+    Ok(list)
 }
 
 #[derive(Clone, Debug, Default)]
