@@ -33,10 +33,15 @@ impl KeyGenerator {
         Self { partition_id, last, floor: 0, now_ms }
     }
 
-    /// Generates a key.
+    /// Generates a key. A record of this entry must have it or a later one, because a replay restores the counter from records.
     pub fn next_key(&mut self) -> i64 {
         self.last = self.last.max(self.floor) + 1;
         compose_key(self.partition_id, self.last as u64)
+    }
+
+    /// A key that is above all generated ones, and not above any later one. It does not advance the counter.
+    pub fn upper_bound(&self) -> i64 {
+        compose_key(self.partition_id, self.last as u64 + 1)
     }
 
     /// Skips all keys that lost entries of this partition may have contained.

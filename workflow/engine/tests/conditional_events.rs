@@ -196,6 +196,14 @@ fn a_condition_that_fails_raises_one_incident() {
 }
 
 #[test]
+fn a_condition_that_fails_again_leaves_the_same_state_as_its_replay() {
+    let catch = element("intermediateCatchEvent", "wait", "", &when("assert(x, x > 5) > 1"));
+    let (mut harness, instance) = started(&[path("start wait end"), catch], json!({"x": 1}));
+    harness.set_variables(instance, json!({"x": 2}), false);
+    harness.check_replay();
+}
+
+#[test]
 fn a_migration_keeps_mapped_conditions_and_evaluates_new_ones() {
     let version = |events: [(&str, &str); 2]| {
         let events: String =

@@ -141,6 +141,20 @@ fn the_correlation_key_of_a_boundary_event_sees_the_inputs_of_its_activity() {
     assert_eq!(harness.open_jobs(), ["undo"]);
 }
 
+#[test]
+fn a_boundary_event_without_a_correlation_key_subscribes_when_its_incident_is_resolved() {
+    let stop = boundary("stop", "ship", true, &message("m", "=id"), "undo");
+    let mut harness =
+        Harness::deployed(&[file("p", &[path("start ship"), task("ship", ""), stop, task("undo", "")])]);
+    let key = harness.create("p", json!({}));
+    assert!(harness.open_jobs().is_empty());
+    harness.set_variables(key, json!({"id": "A-1"}), false);
+    harness.resolve_incident();
+    assert_eq!(harness.open_jobs(), ["ship"]);
+    harness.publish("m", "A-1", 0, json!({}));
+    assert_eq!(harness.open_jobs(), ["undo"]);
+}
+
 fn ad_hoc(settings: &str, inside: &str) -> Harness {
     let all = element("adHocSubProcess", "all", &format!("<zeebe:adHoc {settings}/>"), inside);
     Harness::deployed(&[file("p", &[path("start all after"), all, task("after", "")])])

@@ -269,3 +269,14 @@ fn an_interrupted_sub_process_migrates_at_its_end_listener() {
     test.complete_job("after", json!({}));
     test.check_completed();
 }
+
+#[test]
+fn a_parallel_gateway_migrates_between_its_listeners() {
+    let fork = element("parallelGateway", "fork", &listeners(&["start first", "start second"]), "");
+    let parts = [path("start fork end"), fork];
+    let mut test = MigrationTest::new(&parts, &parts, json!({}));
+    test.complete_job("first", json!({}));
+    assert_eq!(test.migrate(&[("fork", "fork")]), "");
+    test.complete_job("second", json!({}));
+    test.check_completed();
+}

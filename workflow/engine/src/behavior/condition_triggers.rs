@@ -118,7 +118,7 @@ pub fn evaluate(context: &mut Context<'_, '_, '_>, mut evaluation: Evaluation<'_
                 .affected_scope(context.state, id.1, &value)
                 .is_none_or(|scope_key| evaluate_one(context, id.1, &value, scope_key, has_full_budget));
         if !is_done {
-            let end_key = evaluation.end_key.unwrap_or_else(|| context.next_key());
+            let end_key = evaluation.end_key.unwrap_or_else(|| context.keys.upper_bound());
             let rest = ConditionalSubscriptionValue { causes: evaluation.causes, end_key, ..value };
             context.command(id.1, ValueType::ConditionalSubscription, Intent::Trigger, &rest);
             return context.buffers.give(bytes);

@@ -282,7 +282,10 @@ fn check_state(
         "is being interrupted"
     } else if row.interrupted_by < 0 && i64::from(row.active_flows) != tokens_at_joins {
         "has sequence flows that were taken and not gone on from"
-    } else if context.state.first_trigger(key).is_some() {
+    // A parallel gateway never consumes the results of its listeners.
+    } else if element.element_type != ElementType::ParallelGateway
+        && context.state.first_trigger(key).is_some()
+    {
         "is handling an event"
     } else {
         return Ok(());

@@ -358,7 +358,12 @@ impl Harness {
     /// Checks that a replay of the log leads to the same state.
     pub fn check_replay(&self) {
         let replayed = self.replayed();
-        assert_eq!(replayed.digest(), self.engine.digest(), "replay ends in another state");
+        assert_eq!(
+            replayed.state().first_difference(self.engine.state()),
+            None,
+            "replay ends in another state"
+        );
+        assert_eq!(replayed.digest(), self.engine.digest());
         assert_eq!(replayed.next_position(), self.engine.next_position());
         assert_eq!(replayed.has_pending(), self.engine.has_pending());
         // The time of resending to other partitions is not stored.

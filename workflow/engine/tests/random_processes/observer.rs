@@ -117,6 +117,14 @@ impl Observer {
             if is_step && record.header.record_type == RecordType::Command {
                 self.steps.insert(record.header.position);
             }
+            // A buffered message has arrived just after its subscription was closed.
+            if (record.header.record_type, record.header.value_type)
+                == (RecordType::CommandRejection, ValueType::ProcessMessageSubscription)
+                && record.header.intent.name(record.header.value_type) == "CORRELATE"
+            {
+                let subscription: ProcessMessageSubscriptionValue<'_> = value_of(&record);
+                self.happenings.push((subscription.process_instance_key, Happening::Race));
+            }
             if record.header.record_type == RecordType::Event {
                 self.read(&record).ok_or_else(|| {
                     format!("a record refers to something that has ended: {:?}", record.header)

@@ -145,7 +145,7 @@ impl Suspensions {
         let Some((pick, mut delay)) = self.planned else { return runs.disturbed.perform(action) };
         let can_race = happenings.iter().enumerate().any(|(at, (instance, it))| {
             *instance != happenings[0].0
-                || *it == Happening::Termination
+                || matches!(it, Happening::Termination | Happening::Race)
                 || (at > 0 && *it == Happening::Event)
         });
         let is_lost = matches!(action, Action::Publish { is_buffered: false, .. } | Action::Broadcast(_));
@@ -213,7 +213,11 @@ impl Disturbance for Suspensions {
             self.resume(runs)?;
             runs.history.push("  and then the action above".to_owned());
         }
-        self.suspend_during(runs, action, &instances, &happenings)?;
+        if is_contested {
+            runs.disturbed.perform(action)?;
+        } else {
+            self.suspend_during(runs, action, &instances, &happenings)?;
+        }
         // A termination ends the suspension.
         self.current.take_if(|suspension| is_ending(&runs.disturbed, suspension.keys.1));
         let Some(suspension) = &mut self.current else { return runs.compare() };
