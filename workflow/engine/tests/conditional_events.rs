@@ -204,6 +204,20 @@ fn a_condition_that_fails_again_leaves_the_same_state_as_its_replay() {
 }
 
 #[test]
+fn a_condition_that_failed_for_an_item_is_evaluated_for_that_item_again() {
+    let work =
+        element("serviceTask", "work", r#"<zeebe:taskDefinition type="work"/>"#, &for_each("=[1]", ""));
+    let event = attached("event", "work", true, &when("local = 1 and assert(true, is_repaired)"));
+    let (mut harness, instance) =
+        started(&[path("start work end"), work, event], json!({"is_repaired": false}));
+    let item = *harness.keys_of("PROCESS_INSTANCE", "ELEMENT_ACTIVATED").last().unwrap();
+    harness.set_variables(item, json!({"local": 1}), true);
+    harness.set_variables(instance, json!({"is_repaired": true}), false);
+    assert_eq!(harness.keys_of("INCIDENT", "CREATED").len(), 1);
+    assert_eq!(completions(&harness, "event"), 1);
+}
+
+#[test]
 fn a_migration_keeps_mapped_conditions_and_evaluates_new_ones() {
     let version = |events: [(&str, &str); 2]| {
         let events: String =

@@ -211,3 +211,30 @@ fn joined_flows_have_one_result() {
     harness.complete_next("joined", json!({}));
     assert_eq!(harness.variable(key, "sums"), Some(json!([3])));
 }
+
+#[test]
+fn a_completion_condition_terminates_items_that_already_have_their_results() {
+    let script = r#"<zeebe:script expression="=1" resultVariable="result"/>"#;
+    let condition = "<bpmn:completionCondition>=true</bpmn:completionCondition>";
+    for count in (2..120).step_by(3) {
+        let items = multi_instance_of(
+            &format!(r#"inputCollection="=for i in 1..{count} return i""#),
+            false,
+            condition,
+        );
+        let parts =
+            [path("start each ship end"), element("scriptTask", "each", script, &items), task("ship", "")];
+        for max_commands_in_batch in [3, config().max_commands_in_batch] {
+            let mut harness = Harness::with(EngineConfig { max_commands_in_batch, ..config() });
+            harness.deploy_bytes(&[file("p", &parts)]);
+            harness.create("p", json!({}));
+            assert_eq!(
+                harness.open_jobs(),
+                ["ship"],
+                "{count} items, {max_commands_in_batch} commands in a batch"
+            );
+            harness.complete_next("ship", json!({}));
+            harness.check_no_instance();
+        }
+    }
+}

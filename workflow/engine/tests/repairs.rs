@@ -280,3 +280,14 @@ fn a_parallel_gateway_migrates_between_its_listeners() {
     test.complete_job("second", json!({}));
     test.check_completed();
 }
+
+#[test]
+fn a_parallel_gateway_that_is_terminated_between_its_listeners_does_not_continue() {
+    let fork = element("parallelGateway", "fork", &listeners(&["start first", "start second"]), "");
+    let mut harness = Harness::deployed(&[file("p", &[path("start fork ship"), fork, task("ship", "")])]);
+    let instance = harness.create("p", json!({}));
+    harness.complete_next("first", json!({}));
+    let gateway = harness.instance_of("fork");
+    harness.modify(instance, &[], &[gateway]);
+    harness.check_no_instance();
+}

@@ -11,7 +11,7 @@
 use tidemill_core::level::Level;
 use tidemill_model::{Element, ElementType, PropertyText};
 use tidemill_record::message_pack::EMPTY_DOCUMENT;
-use tidemill_record::value::{ConditionCause, ConditionalSubscriptionValue, Value};
+use tidemill_record::value::{ConditionCause, ConditionalSubscriptionValue, IncidentValue, Value};
 use tidemill_record::{ConditionalSubscriptionIntent as Intent, List, ValueType};
 
 use super::variables::Owner;
@@ -22,7 +22,7 @@ use crate::expression::{self, Property};
 use crate::failure::Failure;
 use crate::instance::Instance;
 use crate::limits::{BATCH_BYTES_SOFT, CONDITIONS_PER_COMMAND_MAX};
-use crate::state::{ConditionId, ElementState, MultiInstanceRow, State};
+use crate::state::{ConditionId, ElementState, MultiInstanceRow, NumberRow, State};
 
 const FIRST: ConditionId = (i64::MIN, i64::MIN);
 
@@ -75,11 +75,14 @@ pub fn subscription_opened(
     });
 }
 
-/// Has the failed conditions of an element instance evaluated again. Returns false if there are none.
-pub fn retry_failed(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> bool {
+/// Has the failed conditions of an element instance evaluated again. Returns false if there are none. `failed_in` is the
+/// variable scope of its incident, which can be an item of a multi-instance activity.
+pub fn retry_failed(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>, failed_in: i64) -> bool {
+    let is_item = body_of(context.state, failed_in) == Some(instance.key);
+    let scope = Instance { key: if is_item { failed_in } else { instance.key }, ..*instance };
     let failed = context.state.conditions_of(instance.key).filter(|(_, value)| value.has_failed);
     let keys: Vec<i64> = failed.map(|(key, _)| key).collect();
-    keys.iter().for_each(|key| subscription_opened(context, instance, *key));
+    keys.iter().for_each(|key| subscription_opened(context, &scope, *key));
     !keys.is_empty()
 }
 
@@ -138,8 +141,10 @@ impl<'a> Evaluation<'a> {
     fn next(self, state: &State) -> Option<ConditionId> {
         let candidates = self.own_causes().filter_map(|cause| match cause.subscription_key {
             ..0 => next_on(state, cause.scope_key, cause.variable_name, self.from),
-            key => Some((cause.scope_key, key))
-                .filter(|id| *id >= self.from && state.conditional_subscriptions.contains(id)),
+            key => std::iter::once(cause.scope_key)
+                .chain(body_of(state, cause.scope_key))
+                .map(|owner| (owner, key))
+                .find(|id| *id >= self.from && state.conditional_subscriptions.contains(id)),
         });
         candidates.min()
     }
@@ -166,16 +171,27 @@ impl<'a> Evaluation<'a> {
                 .variable(value.scope_key, cause.variable_name)
                 .is_some_and(|(scope_key, _)| scope_key == cause.scope_key)
         };
-        let local = self
-            .own_causes()
-            .find(|cause| accepts(cause) && body_of(state, cause.scope_key) == Some(value.scope_key));
+        let local = self.own_causes().find(|cause| {
+            (cause.subscription_key == key || accepts(cause))
+                && body_of(state, cause.scope_key) == Some(value.scope_key)
+        });
         if let Some(cause) = local {
             return Some(cause.scope_key);
         }
         self.own_causes()
             .any(|cause| cause.subscription_key == key || (accepts(&cause) && is_visible(&cause)))
-            .then_some(value.scope_key)
+            .then(|| failed_item(state, value).unwrap_or(value.scope_key))
     }
+}
+
+/// The instance of a multi-instance activity for which a condition has failed, while the incident is open.
+fn failed_item(state: &State, value: &ConditionalSubscriptionValue<'_>) -> Option<i64> {
+    if !value.has_failed {
+        return None;
+    }
+    let NumberRow { number: incident_key } = state.element_incidents.row(&value.scope_key)?;
+    let incident: IncidentValue<'_> = state.incidents.row(&incident_key)?;
+    Some(incident.variable_scope_key).filter(|item| body_of(state, *item) == Some(value.scope_key))
 }
 
 /// The body of an active instance of a multi-instance activity; `None` for other element instances.
@@ -225,7 +241,8 @@ fn evaluate_one(
             Err(failure) => {
                 let (id, cause) = (&event.id, failure.message);
                 let message = format!("Expected to evaluate the condition of '{id}', but it failed: {cause}");
-                incidents::raise_for_event(context, instance, Failure::new(failure.error_type, message));
+                let failure = Failure::new(failure.error_type, message).in_scope(scope_key);
+                incidents::raise_for_event(context, instance, failure);
             }
         }
     });

@@ -38,9 +38,15 @@ pub fn take_trigger(context: &mut Context<'_, '_, '_>, scope_key: i64) -> Option
     Some(copy(context.buffers, context.state.first_trigger(scope_key)?))
 }
 
-/// Like [`take_trigger`], for a boundary event.
-pub fn take_boundary_trigger(context: &mut Context<'_, '_, '_>, scope_key: i64) -> Option<TakenTrigger> {
-    Some(copy(context.buffers, context.state.first_boundary_trigger(scope_key)?))
+/// Like [`take_trigger`], for a boundary event. The results of the element's own job, script or listener are skipped.
+pub fn take_boundary_trigger(
+    context: &mut Context<'_, '_, '_>,
+    instance: &Instance<'_>,
+) -> Option<TakenTrigger> {
+    let is_boundary = |trigger: &Trigger<'_>| {
+        instance.element.boundary_events.contains(&ElementIndex(trigger.row.element_index as u32))
+    };
+    Some(copy(context.buffers, context.state.triggers_of(instance.key).find(is_boundary)?))
 }
 
 fn copy(buffers: &mut Buffers, trigger: Trigger<'_>) -> TakenTrigger {
@@ -156,7 +162,7 @@ pub fn trigger(
     } else if element.interrupting {
         transitions::request_termination(context, instance);
     } else {
-        let taken = take_boundary_trigger(context, instance.key);
+        let taken = take_boundary_trigger(context, instance);
         if let Some(taken) = taken {
             activate_triggered_event(context, instance, taken);
         }
@@ -180,6 +186,6 @@ pub fn can_trigger(context: &Context<'_, '_, '_>, element_instance_key: i64) -> 
         && context.state.first_trigger(element_instance_key).is_none_or(|_| {
             // During a suspension, the end of a called process waits for its turn among the events.
             context.state.first_deferral(row.process_instance_key).is_some()
-                && context.state.first_boundary_trigger(element_instance_key).is_none()
+                && context.state.has_only_call_result(element_instance_key)
         })
 }

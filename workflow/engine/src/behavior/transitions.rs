@@ -199,7 +199,7 @@ pub fn finish_termination(context: &mut Context<'_, '_, '_>, instance: &Instance
         .state
         .element(instance.flow_scope_key)
         .is_some_and(|scope| scope.element_state() == ElementState::Activated && scope.interrupted_by < 0);
-    let trigger = if goes_on { events::take_boundary_trigger(context, instance.key) } else { None };
+    let trigger = if goes_on { events::take_boundary_trigger(context, instance) } else { None };
     terminated(context, instance);
     incidents::resolve_of(context, instance);
     match trigger.filter(|_| !context.state.is_interrupted(instance.process_instance_key)) {

@@ -16,7 +16,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return context.reject(RejectionType::NotFound, &reason, body);
     };
     let (job_key, element_instance_key) = (incident.job_key, incident.element_instance_key);
-    let error_type = incident.error_type;
+    let (error_type, failed_in) = (incident.error_type, incident.variable_scope_key);
     let needs_retries = matches!(
         error_type,
         ErrorType::JobNoRetries
@@ -46,7 +46,8 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         context.definition(row.process_definition_key).expect("the definition of an instance exists");
     let instance = Instance::from_row(&definition, element_instance_key, &row);
     let has_failed_events = row.element_state() == ElementState::Activated
-        && (timers::retry_failed(context, &instance) | condition_triggers::retry_failed(context, &instance));
+        && (timers::retry_failed(context, &instance)
+            | condition_triggers::retry_failed(context, &instance, failed_in));
     if row.job_key < 0 && context.state.task_transition(element_instance_key).is_some() {
         // The listeners for a cancellation also run in a scope that is ending.
         task_listeners::proceed(context, &instance);

@@ -152,9 +152,9 @@ impl State {
         self.triggers_of(scope_key).find(|trigger| !trigger.row.starts)
     }
 
-    /// The oldest trigger of a boundary event. The result of a called process, which has the key of its activity, is none.
-    pub fn first_boundary_trigger(&self, scope_key: i64) -> Option<Trigger<'_>> {
-        self.triggers_of(scope_key).find(|trigger| !trigger.row.starts && trigger.key != scope_key)
+    /// Whether a scope has no trigger other than the result of a called process, which has the key of its activity.
+    pub fn has_only_call_result(&self, scope_key: i64) -> bool {
+        self.triggers_of(scope_key).all(|trigger| trigger.row.starts || trigger.key == scope_key)
     }
 
     /// The oldest event trigger of this start event of an event sub-process.

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tidemill_record::value::{
-    ConditionalSubscriptionValue, ErrorValue, IncidentValue, JobBatchValue, JobValue, ProcessInstanceValue,
-    ProcessMessageSubscriptionValue, SignalSubscriptionValue, TimerValue, UserTaskValue, Value,
-    VariableValue,
+    ConditionalSubscriptionValue, ErrorValue, IncidentValue, JobBatchValue, JobValue,
+    ProcessInstanceBatchValue, ProcessInstanceValue, ProcessMessageSubscriptionValue,
+    SignalSubscriptionValue, TimerValue, UserTaskValue, Value, VariableValue,
 };
 use tidemill_record::{RecordType, RecordView, ValueType, message_pack_to_json, records};
 
@@ -38,6 +38,8 @@ pub struct Work {
     pub due_ms: Option<i64>,
     /// The message of an incident.
     pub message: String,
+    /// The position of the command that created it.
+    source_position: i64,
 }
 
 /// Something that has happened in a process instance.
@@ -112,10 +114,17 @@ impl Observer {
                 record.header.value_type,
                 ValueType::ProcessInstance | ValueType::ProcessInstanceBatch
             );
-            let is_step =
-                is_step && !record.header.intent.name(record.header.value_type).starts_with("TERMINATE");
+            let terminates = record.header.intent.name(record.header.value_type).starts_with("TERMINATE");
             if is_step && record.header.record_type == RecordType::Command {
-                self.steps.insert(record.header.position);
+                if !terminates {
+                    self.steps.insert(record.header.position);
+                } else if record.header.value_type == ValueType::ProcessInstanceBatch
+                    && !self.steps.is_empty()
+                {
+                    // The children may complete before they are terminated.
+                    let batch: ProcessInstanceBatchValue<'_> = value_of(&record);
+                    self.happenings.push((batch.process_instance_key, Happening::Race));
+                }
             }
             // A buffered message has arrived just after its subscription was closed.
             if (record.header.record_type, record.header.value_type)
@@ -193,7 +202,8 @@ impl Observer {
             }
             _ => return Some(()),
         };
-        self.work.insert(key, Work { owner, value_type, label, due_ms, message });
+        let source_position = record.header.source_position;
+        self.work.insert(key, Work { owner, value_type, label, due_ms, message, source_position });
         Some(())
     }
 
@@ -237,6 +247,10 @@ impl Observer {
             if !is_over {
                 return Some(());
             }
+        }
+        // A condition has interrupted a user task in the command that created it.
+        if work.label == "creating" && work.source_position == record.header.source_position {
+            self.happenings.push((self.elements.get(&work.owner)?.instance, Happening::Race));
         }
         self.work.remove(&key);
         if intent == "ERROR_THROWN" {

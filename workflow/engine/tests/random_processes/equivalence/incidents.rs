@@ -74,5 +74,5 @@ impl Disturbance for Failures {
 
 #[test]
 fn a_resolved_incident_changes_nothing() {
-    check::<Failures>("incidents", &[], 24);
+    check::<Failures>("incidents", &[6604], 24);
 }

@@ -26,8 +26,8 @@ struct Suspension {
     /// Whether the instance has advanced in the undisturbed run since the suspension, and whether it has created a timer.
     is_behind: bool,
     lacks_timer: bool,
-    /// Whether it has terminated a called instance there, which continues in the disturbed run.
-    spares_called: bool,
+    /// Whether it has terminated a called instance or returned to its caller there. Those still take events in the disturbed run.
+    delays_others: bool,
 }
 
 /// The keys of an instance in both runs, and its path.
@@ -57,14 +57,14 @@ fn suspend(run: &mut Run<'_>, keys: (i64, i64)) -> Result<Option<Suspension>, St
     }
     run.command("PROCESS_INSTANCE", "SUSPEND", keys.1, &json!({}))?;
     run.expect_accepted("the suspension")?;
-    Ok(Some(Suspension { keys, is_behind: false, lacks_timer: false, spares_called: false }))
+    Ok(Some(Suspension { keys, is_behind: false, lacks_timer: false, delays_others: false }))
 }
 
 impl Suspension {
     fn note(&mut self, happenings: &[(i64, Happening)]) {
         self.is_behind |=
             happenings.iter().any(|(instance, it)| *instance == self.keys.0 && *it != Happening::Termination);
-        self.spares_called |= self.is_behind
+        self.delays_others |= self.is_behind
             && happenings
                 .iter()
                 .any(|(instance, it)| *instance != self.keys.0 && *it == Happening::Termination);
@@ -86,7 +86,7 @@ impl Suspension {
         let is_race = happenings.iter().any(|(_, it)| *it == Happening::Race);
         overtakes
             || is_race
-            || self.spares_called
+            || self.delays_others
             || match action {
                 // A timer counts from the time at which its token arrives. This includes the next repetition of a cycle.
                 Action::AdvanceTo(_) => self.lacks_timer,
@@ -222,6 +222,8 @@ impl Disturbance for Suspensions {
         self.current.take_if(|suspension| is_ending(&runs.disturbed, suspension.keys.1));
         let Some(suspension) = &mut self.current else { return runs.compare() };
         suspension.note(&happenings);
+        let is_called = runs.disturbed.observer.root() != Some(suspension.keys.1);
+        suspension.delays_others |= is_called && is_ending(&runs.undisturbed, suspension.keys.0);
         if happenings.is_empty() { Ok(()) } else { runs.check_invariants() }
     }
 
