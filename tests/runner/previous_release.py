@@ -71,7 +71,8 @@ CORRECTIONS = [
 
 # Scenarios whose outcome was corrected; see tests/records/corrected/README.md. Their current versions are used.
 CORRECTED_SCENARIOS = [
-    "boundary_key_incident", "event_sub_error", "event_sub_error_outer", "listener_again", "listener_gateways", "multi_changed",
+    "boundary_key_incident", "delete_process", "event_sub_error", "event_sub_error_outer", "listener_again", "listener_gateways",
+    "multi_changed", "refused_models",
 ]
 
 
