@@ -237,7 +237,8 @@ fn invalid_requests_are_named() {
         create(message!(proto::CreateProcessInstanceRequest { runtime_instructions: [Default::default()] })),
         "Expected each of the runtimeInstructions of CreateProcessInstance to be 'terminate', but one is empty or unknown"
     );
-    for tags in [vec![""], vec!["9"], vec!["a b"], vec![&*"a".repeat(101)], vec!["a"; 11]] {
+    let eleven = "a b c d e f g h i j k".split(' ').collect();
+    for tags in [vec![""], vec!["9"], vec!["a b"], vec![&*"a".repeat(101)], eleven] {
         let tags: Vec<String> = tags.into_iter().map(str::to_owned).collect();
         assert!(
             create(message!(proto::CreateProcessInstanceRequest { tags: tags }))
