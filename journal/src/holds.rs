@@ -19,6 +19,8 @@ struct Hold {
     is_strict: AtomicBool,
     /// New work is refused while the log is written beyond this position.
     admitted: AtomicI64,
+    /// The number of records by which the consumer may lag. See [`LogHold::limit_lag`].
+    lag_max: AtomicI64,
     is_recovering: AtomicBool,
 }
 
@@ -38,6 +40,7 @@ impl LogHold {
             bytes_max,
             is_strict: is_strict.into(),
             admitted: i64::MAX.into(),
+            lag_max: 1.into(),
             is_recovering: false.into(),
         });
         let mut holds = journal.shared.holds.lock();
@@ -93,6 +96,12 @@ impl LogHold {
         }
     }
 
+    /// Sets the distance before the admitted position at which the consumer has no lag.
+    pub fn limit_lag(&self, record_count: i64) {
+        assert!(record_count > 0, "a consumer may lag");
+        self.hold.lag_max.store(record_count, Ordering::Relaxed);
+    }
+
     /// Sets whether the consumer is restoring entries that it has missed. A strict one counts as doing so until the first
     /// call, and while it needs entries before the start of the log.
     pub fn set_recovering(&self, is_recovering: bool) {
@@ -137,6 +146,8 @@ pub(crate) struct Holds {
     exceeded: AtomicUsize,
     /// The lowest position up to which the holds admit new work.
     admitted: AtomicI64,
+    /// The lag limit of the hold with that position.
+    lag_max: AtomicI64,
     pub(crate) is_any_recovering: AtomicBool,
     /// The positions of the last entry with a jump that was appended since the log was opened.
     jump: Mutex<Range<i64>>,
@@ -148,6 +159,7 @@ impl Default for Holds {
             all: Mutex::default(),
             exceeded: 0.into(),
             admitted: i64::MAX.into(),
+            lag_max: 1.into(),
             is_any_recovering: false.into(),
             jump: Mutex::default(),
         }
@@ -188,8 +200,12 @@ impl Holds {
         let locked = self.lock();
         let holds: Vec<Arc<Hold>> = locked.iter().filter_map(Weak::upgrade).collect();
         change(&holds);
-        let lowest = holds.iter().map(|hold| hold.admitted.load(Ordering::Relaxed)).min();
-        self.admitted.store(lowest.unwrap_or(i64::MAX), Ordering::Relaxed);
+        let limits = holds
+            .iter()
+            .map(|hold| (hold.admitted.load(Ordering::Relaxed), hold.lag_max.load(Ordering::Relaxed)));
+        let (admitted, lag_max) = limits.min().unwrap_or((i64::MAX, 1));
+        self.admitted.store(admitted, Ordering::Relaxed);
+        self.lag_max.store(lag_max, Ordering::Relaxed);
         self.is_any_recovering
             .store(holds.iter().any(|hold| hold.is_recovering.load(Ordering::Relaxed)), Ordering::Relaxed);
     }
@@ -197,6 +213,13 @@ impl Holds {
     pub(crate) fn is_any_exceeded(&self, written_position: i64) -> bool {
         self.exceeded.load(Ordering::Relaxed) > 0
             || self.record_count(self.admitted.load(Ordering::Relaxed)..written_position) > 0
+    }
+
+    /// The lag of the slowest consumer as a fraction of its limit.
+    pub(crate) fn lag(&self, written_position: i64) -> f64 {
+        let lag_max = self.lag_max.load(Ordering::Relaxed);
+        self.record_count(self.admitted.load(Ordering::Relaxed) - lag_max..written_position) as f64
+            / lag_max as f64
     }
 
     #[cold]

@@ -248,6 +248,21 @@ impl JournalHandle {
         wanted.map(|segment| segment.bytes).sum()
     }
 
+    /// The size of the durable entries from `index` on. It may include a few hundred KiB before them.
+    pub fn written_bytes_from(&self, index: u64) -> u64 {
+        let segments = self.shared.lock_segments();
+        let bytes = |segment: &Arc<SegmentView>| {
+            let start = segment
+                .sparse
+                .lock()
+                .expect("no holder panics")
+                .seek_index(index)
+                .map_or(0, |(offset, _)| offset);
+            segment.durable_end.load(Ordering::Acquire).saturating_sub(start)
+        };
+        segments.iter().filter(|segment| segment.last_index.load(Ordering::Acquire) >= index).map(bytes).sum()
+    }
+
     /// The first entry of each segment, in their order. A reader gets there without passing others.
     pub fn segment_starts(&self) -> Vec<u64> {
         self.shared.lock_segments().iter().map(|segment| segment.base_index + 1).collect()

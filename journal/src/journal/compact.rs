@@ -90,6 +90,11 @@ impl Journal {
         self.shared.holds.is_any_exceeded(self.shared.written_position.load(Ordering::Relaxed))
     }
 
+    /// The lag of the slowest strict consumer, as a fraction of the lag at which the partition refuses new work.
+    pub fn consumer_lag(&self) -> f64 {
+        self.shared.holds.lag(self.shared.written_position.load(Ordering::Relaxed))
+    }
+
     /// Whether a consumer is restoring entries that it has missed.
     pub fn has_recovering_consumer(&self) -> bool {
         self.shared.holds.is_any_recovering.load(Ordering::Relaxed)

@@ -6,13 +6,14 @@ use rusqlite::Connection;
 use rusqlite::types::{Value, ValueRef};
 
 use crate::archive::Segment;
-use crate::tables::{TABLES, table_number};
-use crate::{History, database};
+use crate::store::redo::{REDO_TABLES, RecentLog};
+use crate::tables::{TABLES, Table, table_number};
+use crate::{History, database, list_items};
 
 /// A row: the process instance that it belongs to, or 0, and its values.
 pub type ContentRow = (i64, String);
 
-/// Sorted rows, by file and table. All segments count as the file `ended`.
+/// Sorted rows, by file and table. All segments count as the file `ended`, and recent instances as rows of `open.db`.
 pub type Contents = BTreeMap<String, Vec<ContentRow>>;
 
 impl History {
@@ -24,11 +25,25 @@ impl History {
         let (files, mut contents) = (self.settings.files(partition), Contents::new());
         for (file, path) in [("open.db", files.running()), ("definitions.db", files.definitions())] {
             let connection = database::open_existing(&path)?;
+            list_items::register(&connection)?;
             let mut names = connection
                 .prepare("SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite%'")?;
             for name in names.query_map([], |row| row.get::<_, String>(0))? {
                 let name = name?;
-                contents.insert(format!("{file}/{name}"), rows_of(&connection, &name)?);
+                if name != "list_item" && !REDO_TABLES.contains(&name.as_str()) {
+                    contents.insert(format!("{file}/{name}"), rows_of(&connection, &name)?);
+                }
+            }
+        }
+        let (_, recent) = RecentLog::read(&database::open_existing(&files.running())?, 0)?;
+        for (table, Table { name, columns, .. }) in TABLES.iter().enumerate() {
+            let rows = contents.entry(format!("open.db/{name}")).or_default();
+            for (key, document) in recent.documents() {
+                rows.extend(
+                    document
+                        .rows(table)
+                        .map(|row| (key, text_of((0..columns.len()).map(|column| row.cell(column))))),
+                );
             }
         }
         for number in files.segments()? {
@@ -55,7 +70,9 @@ fn text_of<'a>(cells: impl Iterator<Item = ValueRef<'a>>) -> String {
 }
 
 fn rows_of(connection: &Connection, table: &str) -> rusqlite::Result<Vec<ContentRow>> {
-    let mut statement = connection.prepare(&format!("SELECT * FROM {table}"))?;
+    let all = || format!("SELECT * FROM {table}");
+    let mut statement = connection
+        .prepare(&table_number(table).map_or_else(all, |table| list_items::selection(&TABLES[table])))?;
     let owner = table_number(table).map(|table| statement.column_index(TABLES[table].owner)).transpose()?;
     let count = statement.column_count();
     let rows = statement.query_map([], |row| {

@@ -1,5 +1,6 @@
 //! Opens and removes SQLite files, and classifies their errors.
 
+use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -30,6 +31,18 @@ pub fn open(path: &Path) -> rusqlite::Result<Connection> {
     ))?;
     connection.set_prepared_statement_cache_capacity(128);
     Ok(connection)
+}
+
+/// Makes the commits of a connection durable only with [`sync`]. A power failure can lose the last ones, but never corrupts
+/// the file.
+pub fn defer_syncs(connection: &Connection) -> rusqlite::Result<()> {
+    connection.execute_batch("PRAGMA synchronous = NORMAL")
+}
+
+/// Makes all commits to a database durable. SQLite flushes the header of the write-ahead log and its checkpoints itself.
+pub fn sync(path: &Path) -> rusqlite::Result<()> {
+    // Closing a file releases the locks of the process on it, but SQLite has none on this one.
+    File::open(with_suffix(path, COMPANIONS[0])).and_then(|log| log.sync_data()).map_err(io_error)
 }
 
 /// Sets the size of a connection's page cache.

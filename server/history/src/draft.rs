@@ -1,14 +1,16 @@
 //! The changes since the last write. A stored row is loaded when a record changes it.
 
-use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasherDefault, Hasher};
 
-use rusqlite::{Connection, ErrorCode, OptionalExtension};
-use serde_json::value::RawValue;
+use rusqlite::{Connection, ErrorCode, OptionalExtension, params_from_iter};
 use tidemill_record::HistoryDeletionType;
 
-use crate::archive::Chunk;
 use crate::counts::Counts;
+use crate::document::{Changeable, Documents};
+use crate::list_items::Items;
+use crate::recent::Recent;
 use crate::row::{Row, Text};
 use crate::sampling::Level;
 use crate::tables::*;
@@ -39,82 +41,93 @@ impl Hasher for KeyHasher {
 /// A map by the engine's keys.
 pub type KeyMap<T> = HashMap<i64, T, BuildHasherDefault<KeyHasher>>;
 
-/// Rows of one table by key.
+/// Changed rows of one table by key, and the previous values of those that were loaded from `open.db`.
 #[derive(Debug)]
-pub struct Rows<T>(pub KeyMap<T>);
+pub struct Rows<T>(pub KeyMap<T>, KeyMap<T>);
 
 impl<T> Default for Rows<T> {
     fn default() -> Self {
-        Self(HashMap::default())
+        Self(HashMap::default(), HashMap::default())
     }
 }
 
-/// The running instances as they are stored.
+/// The running instances as of the last write.
 pub struct Stored<'c> {
     pub connection: &'c Connection,
-    /// No row that is stored has a higher key: what is new need not be looked for.
+    pub recent: &'c Recent,
+    /// No stored row has a higher key, so new rows need no lookup.
     pub key_max: i64,
 }
 
-impl Stored<'_> {
-    fn load<T: Row>(&self, key: i64) -> rusqlite::Result<Option<T>> {
-        if key > self.key_max || key <= 0 {
-            return Ok(None);
+impl<T: Changeable> Rows<T> {
+    /// The row of this key, wherever it is.
+    pub fn get(&mut self, key: i64, stored: &Stored<'_>) -> rusqlite::Result<Option<&mut T>> {
+        let vacant = match self.0.entry(key) {
+            Entry::Occupied(row) => return Ok(Some(row.into_mut())),
+            Entry::Vacant(_) if !(1..=stored.key_max).contains(&key) => return Ok(None),
+            Entry::Vacant(vacant) => vacant,
+        };
+        if let Some(row) = stored.recent.row::<T>(key) {
+            return Ok(Some(vacant.insert(row.clone())));
         }
         let sql = format!("SELECT * FROM main.{} WHERE {} = ?", T::TABLE, T::COLUMNS[0].0);
-        self.connection.prepare_cached(&sql)?.query_row([key], T::take).optional()
+        let row = stored.connection.prepare_cached(&sql)?.query_row([key], T::take).optional()?;
+        self.1.extend(row.clone().map(|row| (key, row)));
+        Ok(row.map(|row| vacant.insert(row)))
     }
 }
 
 impl<T: Row> Rows<T> {
-    /// The row of this key, wherever it is.
-    pub fn get(&mut self, key: i64, stored: &Stored<'_>) -> rusqlite::Result<Option<&mut T>> {
-        if !self.0.contains_key(&key)
-            && let Some(row) = stored.load(key)?
-        {
-            self.0.insert(key, row);
-        }
-        Ok(self.0.get_mut(&key))
-    }
-
     /// Adds or replaces a row.
     pub fn put(&mut self, row: T) {
         self.0.insert(row.key(), row);
     }
 
+    /// Updates only the changed columns of loaded rows, so that SQLite leaves the other indexes alone.
     fn write(&self, stored: &Stored<'_>) -> rusqlite::Result<()> {
-        if self.0.is_empty() {
-            return Ok(());
+        let (mut added, mut updated) = (Vec::new(), BTreeMap::<u64, Vec<&T>>::new());
+        for (key, row) in &self.0 {
+            let Some(previous) = self.1.get(key) else {
+                added.push(row);
+                continue;
+            };
+            let changed = row.cells().zip(previous.cells()).enumerate().filter(|(_, (new, old))| new != old);
+            updated.entry(changed.map(|(column, _)| 1 << column).sum()).or_default().push(row);
         }
-        let mut replacing = stored.connection.prepare_cached(&T::insertion())?;
-        // A statement that replaces needs a statement journal, which costs more than the row.
-        let mut adding = stored.connection.prepare_cached(&T::insertion().replacen(" OR REPLACE", "", 1))?;
-        let mut rows: Vec<&T> = self.0.values().collect();
-        rows.sort_unstable_by_key(|row| row.key());
-        for row in rows {
-            match row.put(if row.key() <= stored.key_max { &mut replacing } else { &mut adding }) {
-                Err(error) if error.sqlite_error_code() == Some(ErrorCode::ConstraintViolation) => {
-                    row.put(&mut replacing)?
-                }
-                result => result?,
+        for (mask, mut rows) in updated.into_iter().filter(|(mask, _)| *mask != 0) {
+            let columns: Vec<usize> =
+                (1..T::COLUMNS.len()).filter(|column| mask >> column & 1 == 1).collect();
+            let assignments: Vec<String> =
+                columns.iter().map(|column| format!("{} = ?", T::COLUMNS[*column].0)).collect();
+            let sql = format!("UPDATE main.{} SET {} WHERE key = ?", T::TABLE, assignments.join(", "));
+            let mut statement = stored.connection.prepare_cached(&sql)?;
+            rows.sort_unstable_by_key(|row| row.key());
+            for row in rows {
+                statement
+                    .execute(params_from_iter(columns.iter().chain(&[0]).map(|column| row.cell(*column))))?;
             }
         }
-        Ok(())
+        insert_rows(added, stored.connection, stored.key_max)
     }
 }
 
-/// Adds the rows that a statement returns for an instance, and sorts by key. Rows that are already there are newer.
-fn add_stored<T: Row>(
-    rows: &mut Vec<T>,
-    connection: &Connection,
-    sql: &str,
-    instance: i64,
-) -> rusqlite::Result<()> {
-    for row in connection.prepare_cached(sql)?.query_map([instance], T::take)? {
-        rows.push(row?);
+/// Inserts or replaces rows. Those with a key above `key_max` are expected to be new.
+pub fn insert_rows<T: Row>(mut rows: Vec<&T>, connection: &Connection, key_max: i64) -> rusqlite::Result<()> {
+    if rows.is_empty() {
+        return Ok(());
     }
-    rows.sort_by_key(T::key);
-    rows.dedup_by_key(|row| row.key());
+    let mut replacing = connection.prepare_cached(&T::insertion())?;
+    // A statement that replaces needs a statement journal, which costs more than the row.
+    let mut adding = connection.prepare_cached(&T::insertion().replacen(" OR REPLACE", "", 1))?;
+    rows.sort_unstable_by_key(|row| row.key());
+    for row in rows {
+        match row.put(if row.key() <= key_max { &mut replacing } else { &mut adding }) {
+            Err(error) if error.sqlite_error_code() == Some(ErrorCode::ConstraintViolation) => {
+                row.put(&mut replacing)?
+            }
+            result => result?,
+        }
+    }
     Ok(())
 }
 
@@ -124,8 +137,10 @@ macro_rules! draft {
         #[derive(Debug, Default)]
         pub struct Draft {
             $(pub $rows: Rows<$row>,)+
-            /// Changed items of list variables, by the variable's key: index and JSON.
-            pub items: KeyMap<Vec<(usize, String)>>,
+            /// Changed items of list variables, by the variable's key.
+            pub items: KeyMap<Items>,
+            /// The keys of the variables that have a new value, which replaces their stored items.
+            pub replaced: Vec<i64>,
             /// The marks of stuck instances; `None` for one that is removed.
             pub stuck: KeyMap<Option<Stuck>>,
             /// Ended instances and evaluations, in log order.
@@ -138,24 +153,23 @@ macro_rules! draft {
             pub definitions: Definitions,
         }
 
-        /// All rows of one instance.
-        #[derive(Debug, Default)]
-        pub struct Document {
-            $(pub $rows: Vec<$row>,)+
-        }
-
         impl Draft {
             /// The number of changed rows.
             pub fn row_count(&self) -> usize {
                 self.ended.len() + self.stuck.len() $(+ self.$rows.0.len())+
             }
 
-            /// Moves the rows of the instances in `documents` there.
-            pub fn move_rows(&mut self, documents: &mut KeyMap<Box<Document>>) {
+            /// Moves rows to the document of their instance, if it is in `documents` or `recent`.
+            pub fn move_rows(&mut self, documents: &mut Documents, recent: &Recent) {
                 $(for (key, row) in std::mem::take(&mut self.$rows.0) {
-                    match documents.get_mut(&row.owner()) {
-                        Some(document) => document.$rows.push(row),
-                        None => drop(self.$rows.0.insert(key, row)),
+                    match documents.entry(row.owner()) {
+                        Entry::Vacant(owner) if !recent.contains(*owner.key()) => drop(self.$rows.0.insert(key, row)),
+                        owner => {
+                            let rows = &mut owner.or_default().$rows;
+                            // Most tables get a single row, for which a vector would reserve four.
+                            rows.reserve_exact(usize::from(rows.is_empty()));
+                            rows.push(row);
+                        }
                     }
                 })+
                 for document in documents.values_mut() {
@@ -167,24 +181,6 @@ macro_rules! draft {
             pub fn write_rows(&self, stored: &Stored<'_>) -> rusqlite::Result<()> {
                 $(self.$rows.write(stored)?;)+
                 self.write_stuck(stored.connection)
-            }
-        }
-
-        impl Document {
-            /// Adds the stored rows of an instance. `statements` select them, one for each of the [`TABLES`].
-            pub fn load(&mut self, connection: &Connection, statements: &[String], instance: i64) -> rusqlite::Result<()> {
-                let mut statements = statements.iter();
-                $(add_stored(&mut self.$rows, connection, statements.next().expect("one for each table"), instance)?;)+
-                Ok(())
-            }
-
-            /// Appends the rows to the chunks of a block.
-            pub fn append_to(&self, position: i64, chunks: &mut [Chunk]) {
-                let mut chunks = chunks.iter_mut();
-                $(
-                    let chunk = chunks.next().expect("one for each table");
-                    self.$rows.iter().for_each(|row| chunk.push(position, row.cells()));
-                )+
             }
         }
     };
@@ -204,21 +200,6 @@ impl Draft {
                 connection.prepare_cached("DELETE FROM main.stuck WHERE key = ?")?.execute([key]).map(drop)
             }
         })
-    }
-
-    /// Applies the changed items. Each list is parsed once, however many of its items have changed.
-    pub fn apply_items(&mut self) {
-        for (key, changes) in self.items.drain() {
-            let variable =
-                self.variables.0.get_mut(&key).expect("the variable was loaded with its first item");
-            let Ok(mut items) = serde_json::from_str::<Vec<&RawValue>>(&variable.value) else { continue };
-            for (index, json) in &changes {
-                if let (Some(item), Ok(json)) = (items.get_mut(*index), serde_json::from_str(json)) {
-                    *item = json;
-                }
-            }
-            variable.value = serde_json::to_string(&items).expect("parts of JSON are JSON").into();
-        }
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGua
 
 use crate::archive::Summary;
 use crate::query::Connections;
+use crate::recent::Recent;
 
 /// The state of a partition's files as of the last write.
 #[derive(Clone, Debug, Default)]
@@ -34,6 +35,8 @@ impl Catalog {
 #[derive(Debug, Default)]
 pub struct Gate {
     catalog: RwLock<Catalog>,
+    /// It changes only while the catalog is locked for writing.
+    recent: RwLock<Recent>,
     is_suspect: AtomicBool,
     /// Whether the store is about to copy the history of another replica, or is doing so.
     pub is_copying: AtomicBool,
@@ -56,6 +59,16 @@ impl Gate {
     /// The store holds this while it commits to several files, or replaces files.
     pub fn write(&self) -> RwLockWriteGuard<'_, Catalog> {
         self.catalog.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The recent instances as of the last write.
+    pub fn recent(&self) -> RwLockReadGuard<'_, Recent> {
+        self.recent.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Changes the recent instances. The catalog's lock makes that atomic with a commit.
+    pub fn recent_mut(&self, _catalog: &mut RwLockWriteGuard<'_, Catalog>) -> RwLockWriteGuard<'_, Recent> {
+        self.recent.write().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Reports that a search has found corruption.

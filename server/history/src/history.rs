@@ -5,6 +5,7 @@ use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
+use tidemill_core::level::Level;
 use tidemill_core::time::Clock;
 use tidemill_record::DEFAULT_TENANT;
 use tidemill_search::{Completeness, Part, Query, SearchError, Statistic, Visibility};
@@ -24,8 +25,8 @@ pub trait Cluster: Send + Sync {
     fn tenant(&self, partition: u32) -> Option<String>;
     /// The other brokers that may have the history of a partition.
     fn replicas(&self, partition: u32) -> Vec<Box<dyn Replica>>;
-    /// Whether no broker can return to release 0.2.
-    fn is_upgrade_finished(&self) -> bool;
+    /// The formats that all brokers can read.
+    fn level(&self) -> Level;
 }
 
 /// The history. Clones share their state.

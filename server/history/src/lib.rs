@@ -6,7 +6,8 @@
 //! `docs/internals/history.md` explains the design.
 //!
 //! ```text
-//! log ─▶ sinks ─▶ Projector ─▶ Draft ─▶ Store ─┬▶ open.db: running instances, as rows     ─┬▶ SQL ◀─ Query
+//!                                              ┌▶ Recent: new instances, in memory         ─┐
+//! log ─▶ sinks ─▶ Projector ─▶ Draft ─▶ Store ─┼▶ open.db: older instances, as rows        ─┼▶ SQL ◀─ Query
 //!                                              └▶ archive: ended ones, in compressed blocks ─┘
 //! ```
 //!
@@ -24,15 +25,18 @@ pub mod audit;
 mod contents;
 mod counts;
 mod database;
+mod document;
 mod draft;
 pub mod external;
 mod files;
 mod gate;
 mod history;
 pub mod limits;
+mod list_items;
 mod masks;
 mod projector;
 mod query;
+mod recent;
 mod replication;
 mod row;
 mod sampling;

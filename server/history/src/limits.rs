@@ -1,5 +1,7 @@
 //! Limits of the history.
 
+use std::time::Duration;
+
 /// The maximum number of buffered rows.
 pub const HISTORY_ROWS_PENDING_MAX: usize = 100_000;
 /// The maximum size of the records whose rows are buffered.
@@ -33,3 +35,14 @@ pub const AUDIT_WAITING_MAX: usize = 10_000;
 
 /// Connections of a partition that stay open between searches. A search needs one for each segment that it reads.
 pub const SEARCH_CONNECTIONS_KEPT_MAX: usize = 128;
+
+/// The recent instances of all partitions take at most the memory budget divided by this.
+pub const RECENT_MEMORY_DIVISOR: u64 = 16;
+/// The maximum size of a partition's recent instances in memory, and of their redo log.
+pub const RECENT_BYTES_MAX: u64 = 256 << 20;
+/// The redo log takes at most a partition's share of the disk divided by this.
+pub const RECENT_DISK_DIVISOR: u64 = 4;
+/// A recent instance is evicted when this many bytes of rows have been written for it.
+pub const RECENT_INSTANCE_BYTES_MAX: usize = 256 << 10;
+/// A recent instance is evicted after this time.
+pub const RECENT_TIME_MAX: Duration = Duration::from_secs(120);

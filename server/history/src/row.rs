@@ -2,14 +2,20 @@
 
 use std::fmt::Write;
 
-use rusqlite::types::ValueRef;
+use rusqlite::types::{FromSqlResult, ValueRef};
 use rusqlite::{Connection, Statement};
 
 /// Text of a row. Most texts are short IDs, which this type stores without an allocation.
 pub type Text = compact_str::CompactString;
 
+/// The values of a row of any table.
+pub trait Cells {
+    /// The value of a column. The key is column 0.
+    fn cell(&self, column: usize) -> ValueRef<'_>;
+}
+
 /// A row: declared once with [`crate::rows!`], which gives its table, its statements and its columns.
-pub trait Row: Sized {
+pub trait Row: Cells + Clone {
     /// Its table.
     const TABLE: &'static str;
     /// Its columns with their SQL types; the first one is the key.
@@ -29,6 +35,17 @@ pub trait Row: Sized {
     fn cells(&self) -> impl Iterator<Item = ValueRef<'_>>;
     /// Reads it.
     fn take(row: &rusqlite::Row<'_>) -> rusqlite::Result<Self>;
+    /// Builds it from its values, in the order of the columns.
+    fn from_cells<'a>(cells: impl Iterator<Item = ValueRef<'a>>) -> rusqlite::Result<Self>;
+
+    /// Its size in memory.
+    fn memory_bytes(&self) -> usize {
+        let allocated = |cell| match cell {
+            ValueRef::Text(text) if text.len() > size_of::<Text>() => text.len(),
+            _ => 0,
+        };
+        size_of::<Self>() + self.cells().map(allocated).sum::<usize>()
+    }
 
     /// About how many bytes one takes on the disk beside its texts, indexes included.
     fn own_bytes() -> usize {
@@ -90,8 +107,8 @@ pub trait Cell: Sized {
 
     /// The value.
     fn cell(&self) -> ValueRef<'_>;
-    /// Reads the value from a column.
-    fn read(row: &rusqlite::Row<'_>, column: usize) -> rusqlite::Result<Self>;
+    /// Converts the value of a column.
+    fn read(value: ValueRef<'_>) -> FromSqlResult<Self>;
 }
 
 impl Cell for i64 {
@@ -101,8 +118,8 @@ impl Cell for i64 {
         ValueRef::Integer(*self)
     }
 
-    fn read(row: &rusqlite::Row<'_>, column: usize) -> rusqlite::Result<Self> {
-        row.get(column)
+    fn read(value: ValueRef<'_>) -> FromSqlResult<Self> {
+        value.as_i64()
     }
 }
 
@@ -113,8 +130,8 @@ impl Cell for Text {
         ValueRef::Text(self.as_bytes())
     }
 
-    fn read(row: &rusqlite::Row<'_>, column: usize) -> rusqlite::Result<Self> {
-        row.get::<_, String>(column).map(Self::from)
+    fn read(value: ValueRef<'_>) -> FromSqlResult<Self> {
+        value.as_str().map(Self::from)
     }
 }
 
@@ -125,8 +142,8 @@ impl Cell for Box<[u8]> {
         ValueRef::Blob(self)
     }
 
-    fn read(row: &rusqlite::Row<'_>, column: usize) -> rusqlite::Result<Self> {
-        row.get(column)
+    fn read(value: ValueRef<'_>) -> FromSqlResult<Self> {
+        value.as_blob().map(Self::from)
     }
 }
 
@@ -164,9 +181,22 @@ macro_rules! rows {
             }
 
             fn take(row: &rusqlite::Row<'_>) -> rusqlite::Result<Self> {
-                let mut at = 0..;
-                let mut next = || at.next().expect("columns are few");
-                Ok(Self { $($field: $crate::row::Cell::read(row, next())?),+ })
+                Self::from_cells((0..).map_while(|column| row.get_ref(column).ok()))
+            }
+
+            fn from_cells<'a>(mut cells: impl Iterator<Item = rusqlite::types::ValueRef<'a>>) -> rusqlite::Result<Self> {
+                let mut next = || cells.next().unwrap_or(rusqlite::types::ValueRef::Null);
+                Ok(Self { $($field: $crate::row::Cell::read(next())?),+ })
+            }
+        }
+
+        impl $crate::row::Cells for $name {
+            fn cell(&self, column: usize) -> rusqlite::types::ValueRef<'_> {
+                let mut numbers = 0..;
+                $(if numbers.next() == Some(column) {
+                    return $crate::row::Cell::cell(&self.$field);
+                })+
+                panic!("{} has no column {column}", $table)
             }
         }
     )+};

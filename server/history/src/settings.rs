@@ -5,7 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::files::Files;
-use crate::limits::{HISTORY_BYTES_PENDING_MAX, HISTORY_BYTES_PENDING_MIN, HISTORY_MEMORY_DIVISOR};
+use crate::limits::{
+    HISTORY_BYTES_PENDING_MAX, HISTORY_BYTES_PENDING_MIN, HISTORY_MEMORY_DIVISOR, RECENT_BYTES_MAX,
+    RECENT_DISK_DIVISOR, RECENT_MEMORY_DIVISOR,
+};
 use crate::masks::Masks;
 
 /// The level of detail for ended instances.
@@ -65,6 +68,12 @@ impl Settings {
         usize::try_from(share)
             .unwrap_or(usize::MAX)
             .clamp(HISTORY_BYTES_PENDING_MIN, HISTORY_BYTES_PENDING_MAX)
+    }
+
+    /// The maximum size of a partition's recent instances in memory, and of their redo log.
+    pub(crate) fn recent_bytes(&self) -> usize {
+        let share = self.memory_bytes / RECENT_MEMORY_DIVISOR / self.partition_count.load(Ordering::Relaxed);
+        share.min(self.share() / RECENT_DISK_DIVISOR).min(RECENT_BYTES_MAX) as usize
     }
 
     /// The files of a partition.

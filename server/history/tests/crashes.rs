@@ -98,6 +98,8 @@ fn victim() {
         store.deliver(&batch).unwrap();
         if at % 5 == 4 {
             store.flush().unwrap();
+        } else if at % 2 == 0 {
+            store.publish().unwrap();
         }
     }
     store.flush().unwrap();
@@ -158,7 +160,7 @@ fn rows_do_not_depend_on_when_they_are_written() {
     let (often, once) = (Folder::new("often"), Folder::new("once"));
     let mut log = Log::new(1);
     all_streams().iter().for_each(|name| log.append(name));
-    log.feed(&mut history(&once.0).open(1).unwrap());
+    log.feed(&mut crate::recent::rows_only(&once).open(1).unwrap());
     let mut store = history(&often.0).open(1).unwrap();
     for batch in log.batches(store.acknowledged(), 7) {
         store.deliver(&batch).unwrap();

@@ -33,8 +33,7 @@ fn an_instance_that_ends_after_the_deletion_of_its_definition_is_erased_too() {
     let history = history(&folder.0);
     let mut store = history.open(1).unwrap();
     log.feed(&mut store);
-    let open = rusqlite::Connection::open(folder.0.join("1/open.db")).unwrap();
-    assert_eq!(open.query_row("SELECT count(*) FROM instance", [], |row| row.get::<_, i64>(0)), Ok(1));
+    assert_eq!(history.contents(1).unwrap()["open.db/instance"].len(), 1);
     log.append_entries(rest);
     log.feed(&mut store);
     assert!(

@@ -8,6 +8,7 @@ mod streams;
 mod crashes;
 mod filters;
 mod parts;
+mod recent;
 mod replication;
 mod retention;
 mod scale;

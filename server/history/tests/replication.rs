@@ -45,8 +45,8 @@ impl Cluster for Peer {
         vec![Box::new(Self(self.0.clone(), self.1.clone(), Mutex::default()))]
     }
 
-    fn is_upgrade_finished(&self) -> bool {
-        true
+    fn level(&self) -> tidemill_core::level::Level {
+        tidemill_core::level::Level::LATEST
     }
 }
 

@@ -10,6 +10,7 @@ use std::time::Instant;
 
 use serde_json::json;
 use tidemill_core::time::{Clock, Timestamp};
+use tidemill_history::limits::RECENT_TIME_MAX;
 use tidemill_history::{History, Masks, Mode, Settings};
 use tidemill_sinks::{Batch, OpenSink};
 
@@ -75,17 +76,11 @@ fn filled(folder: &Folder, size: Size, start_ms: i64, clock: Clock) -> History {
     history
 }
 
-/// Steps are those of the database: they say what a search costs, whatever the machine does meanwhile.
-#[test]
-fn lists_cost_no_more_where_there_is_more() {
-    let folder = Folder::new("scale");
-    // No search takes longer than it may by a clock that stands.
-    let (clock, _) = Clock::simulated(Timestamp(START_MS));
-    let size = Size { ended: 50_000, span_ms: 2 * DAY_MS, running: 50_000, incidents: 1_000 };
-    let history = filled(&folder, size, START_MS, clock);
+/// `item_steps` is the additional cost that each item of a page may have.
+fn assert_lists_are_cheap(history: &History, item_steps: u64) {
     let mut slow = Vec::new();
-    for (name, path, body) in lists(&history) {
-        let (steps, answer) = ask(&history, &path, &body.to_string());
+    for (name, path, body) in lists(history) {
+        let (steps, answer) = ask(history, &path, &body.to_string());
         println!("{steps:>9} {name}");
         let is_none = answer.contains("\"items\":[]");
         assert_eq!(
@@ -93,11 +88,30 @@ fn lists_cost_no_more_where_there_is_more() {
             ["called instances", "failing jobs"].contains(&name.as_str()),
             "{name}: {answer}"
         );
-        if steps > STEPS_MAX {
+        if steps > STEPS_MAX + item_steps * body["page"]["limit"].as_u64().unwrap_or(0) {
             slow.push((name, steps));
         }
     }
     assert!(slow.is_empty(), "these go through all that there is: {slow:?}");
+}
+
+/// Steps are those of the database: they say what a search costs, whatever the machine does meanwhile.
+#[test]
+fn lists_cost_no_more_where_there_is_more() {
+    let folder = Folder::new("scale");
+    // No search takes longer than it may by a clock that stands.
+    let (clock, time) = Clock::simulated(Timestamp(START_MS));
+    let size = Size { ended: 50_000, span_ms: 2 * DAY_MS, running: 50_000, incidents: 1_000 };
+    let history = filled(&folder, size, START_MS, clock);
+    let mut store = history.open(1).unwrap();
+    // While running instances are in memory, both tiers can fill the page. After their eviction, only one does.
+    for item_steps in [100, 0] {
+        assert_lists_are_cheap(&history, item_steps);
+        time.advance_ns(RECENT_TIME_MAX.as_nanos() as u64);
+        while store.needs_flush() {
+            store.flush().unwrap();
+        }
+    }
 
     // The matches are too many to be sorted at once, and all but one are older than all other instances.
     let open = rusqlite::Connection::open(folder.0.join("1/open.db")).unwrap();

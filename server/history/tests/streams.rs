@@ -62,20 +62,30 @@ impl Log {
         self.time_ms += 60_000;
     }
 
+    /// Appends an event.
+    pub fn append_event(&mut self, value_type: &str, intent: &str, key: i64, value: Json) {
+        let position = self.next_position;
+        self.put(&serde_json::json!({
+            "valueType": value_type, "intent": intent, "recordType": "EVENT", "rejectionType": "NULL_VAL", "key": key, "value": value,
+        }));
+        assert!(self.next_position > position, "the value is valid");
+    }
+
     /// Appends the event of a deletion from the history.
     pub fn append_deletion(&mut self, kind: &str, key: i64) {
-        self.put(&serde_json::json!({
-            "valueType": "HISTORY_DELETION", "intent": "DELETED", "recordType": "EVENT", "rejectionType": "NULL_VAL",
-            "value": {"resourceKey": key, "resourceType": kind},
-        }));
+        self.append_event(
+            "HISTORY_DELETION",
+            "DELETED",
+            -1,
+            serde_json::json!({"resourceKey": key, "resourceType": kind}),
+        );
     }
 
     /// Appends an event about the mark of a stuck instance.
     pub fn append_dead_end(&mut self, intent: &str, key: i64, instance: i64) {
-        self.put(&serde_json::json!({
-            "valueType": "DEAD_END", "intent": intent, "recordType": "EVENT", "rejectionType": "NULL_VAL", "key": key,
-            "value": {"processInstanceKey": instance, "reason": "JOIN", "elementId": "join"},
-        }));
+        let value =
+            serde_json::json!({"processInstanceKey": instance, "reason": "JOIN", "elementId": "join"});
+        self.append_event("DEAD_END", intent, key, value);
     }
 
     /// Appends entries that were split off.

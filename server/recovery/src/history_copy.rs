@@ -96,8 +96,8 @@ impl Cluster for HistoryPeers {
         replicas.map(|replica| Box::new(replica) as _).collect()
     }
 
-    fn is_upgrade_finished(&self) -> bool {
-        self.view.level().get() >= Level::RELEASE_0_3
+    fn level(&self) -> Level {
+        self.view.level().get()
     }
 }
 

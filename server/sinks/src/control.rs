@@ -21,8 +21,12 @@ pub struct State {
     pub paused_until_ns: Option<u64>,
     /// An operator has chosen to lose records rather than to apply backpressure.
     pub skips: bool,
-    /// Entries up to this one are wanted now, by those who ask the sink.
+    /// The last entry that a reader is waiting for.
     pub wanted_index: u64,
+    /// The entry of the reader that has waited longest. Later readers must not delay it.
+    pub first_wanted_index: u64,
+    /// When a reader last waited for the sink, or its lag was large, monotonic ns.
+    pub urgent_at_ns: Option<u64>,
     /// What the sink has acknowledged.
     pub acknowledged: Place,
     /// Time of the last record that was delivered, epoch ms.
@@ -52,6 +56,8 @@ impl Control {
             paused_until_ns: None,
             skips: false,
             wanted_index: 0,
+            first_wanted_index: 0,
+            urgent_at_ns: None,
             acknowledged: Place::START,
             delivered_ms: 0,
             at_end_ns: now_ns,
@@ -84,14 +90,18 @@ impl Control {
         !result.timed_out()
     }
 
-    /// Has the sink flush as soon as it has entry `index`.
-    pub fn want(&self, index: u64) {
-        self.update(|state| state.wanted_index = state.wanted_index.max(index));
+    /// Makes the sink publish its records as soon as it has entry `index`.
+    pub fn want(&self, index: u64, now_ns: u64) {
+        self.update(|state| {
+            if state.wanted_index <= state.acknowledged.index {
+                state.first_wanted_index = index;
+            }
+            (state.wanted_index, state.urgent_at_ns) = (state.wanted_index.max(index), Some(now_ns));
+        });
     }
 
     /// Waits until the sink has acknowledged entry `index`; `false` when that takes longer than `timeout`.
     pub fn reach(&self, index: u64, timeout: Duration) -> bool {
-        self.want(index);
         // Who does not go on is not waited for.
         let goes_on =
             |state: &State| !state.is_stopped && state.failure.is_empty() && state.paused_until_ns.is_none();

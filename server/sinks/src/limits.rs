@@ -8,6 +8,8 @@ pub const SINK_BATCH_BYTES: usize = 1 << 20;
 pub const SINK_LOG_BYTES_MAX: u64 = 8 << 30;
 /// A working sink that must see every record applies backpressure when it lags by this many.
 pub const SINK_LAG_RECORDS_MAX: i64 = 400_000;
+/// It also applies backpressure when it lags by this many bytes of the log.
+pub const SINK_LAG_BYTES_MAX: u64 = 256 << 20;
 /// The longest pause between two attempts of a sink that fails.
 pub const SINK_RETRY_PAUSE_MAX: Duration = Duration::from_secs(10);
 /// The longest time that a sink may be paused: a forgotten one costs records.

@@ -248,7 +248,7 @@ impl Sinks {
         };
         let end_ns = self.0.clock.monotonic_ns() + timeout.as_nanos() as u64;
         for (_, index, control) in &wanted {
-            control.want(*index);
+            control.want(*index, self.0.clock.monotonic_ns());
         }
         let is_late = |(_, index, control): &(u32, u64, Arc<Control>)| {
             let left_ns = end_ns.saturating_sub(self.0.clock.monotonic_ns());

@@ -1,6 +1,6 @@
 //! Feeds one sink from one log, a turn at a time. A thread rests between turns; the simulator lets time pass.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +10,9 @@ use tidemill_journal::{JournalHandle, LogHold};
 
 use crate::control::{Control, State};
 use crate::feed::{self, Batch, Next};
-use crate::limits::{SINK_LAG_RECORDS_MAX, SINK_REASON_LENGTH_MAX, SINK_REPAIR_WAIT, SINK_RETRY_PAUSE_MAX};
+use crate::limits::{
+    SINK_LAG_BYTES_MAX, SINK_LAG_RECORDS_MAX, SINK_REASON_LENGTH_MAX, SINK_REPAIR_WAIT, SINK_RETRY_PAUSE_MAX,
+};
 use crate::place::records_in;
 use crate::{Duty, Failure, Gap, OnLag, Place, Setup, Sink};
 
@@ -24,6 +26,11 @@ const IDLE_LOOK_COUNT: u32 = 100;
 const STATE_LOOK: Duration = Duration::from_secs(1);
 /// The first pause after a failure; it doubles.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// A sink keeps its normal priority for this long after a reader has waited for it, or it has fallen behind, ns.
+const URGENT_NS: u64 = 30_000_000_000;
+/// A shorter part of the log says little about the size of its records.
+const MEASURED_BYTES_MIN: u64 = 8 << 20;
 
 /// Has nothing to do for a while.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,8 +78,8 @@ struct Feeding {
     damaged_since_ns: Option<u64>,
     /// When a state was looked for, monotonic ns, and the entry that it is of.
     state_wanted: Option<(u64, Option<u64>)>,
-    /// The lag in records at which backpressure starts.
-    lag_max: i64,
+    /// The lowest lag since it was opened or resumed, in records. Only the lag beyond it causes backpressure.
+    excess_lag: i64,
     /// Whether the sink was copied from a replica, whose log may be longer than the local one.
     may_be_ahead: bool,
 }
@@ -101,10 +108,32 @@ impl SinkRunner {
         self.control.lock().failure.clone()
     }
 
-    /// Takes turns until it is stopped.
+    /// Takes turns until it is stopped. An unprivileged thread cannot raise its priority again, so the turns that nobody
+    /// waits for run on a second thread.
     pub(crate) fn run(mut self) {
-        give_way();
-        while let Some(rest) = self.turn() {
+        loop {
+            let in_background = || {
+                give_way();
+                self.run_while(false)
+            };
+            let background = std::thread::scope(|scope| {
+                let thread = std::thread::Builder::new().spawn_scoped(scope, in_background).ok()?;
+                Some(thread.join().unwrap_or_else(|panic| resume_unwind(panic)))
+            });
+            if !(background.unwrap_or_else(|| self.run_while(false)) && self.run_while(true)) {
+                return;
+            }
+        }
+    }
+
+    /// Takes turns while its urgency is as given. Returns `false` once it is stopped.
+    fn run_while(&mut self, is_urgent: bool) -> bool {
+        loop {
+            let now_ns = self.clock.monotonic_ns();
+            if self.control.lock().urgent_at_ns.is_some_and(|at_ns| now_ns < at_ns + URGENT_NS) != is_urgent {
+                return true;
+            }
+            let Some(rest) = self.turn() else { return false };
             if !rest.time.is_zero() {
                 let is_left_alone = |state: &State| !state.is_stopped && state.wanted_index <= rest.read;
                 self.control.wait_while(rest.time, is_left_alone);
@@ -209,7 +238,7 @@ impl SinkRunner {
         self.report_skip(&feeding);
         if is_paused {
             self.hold.admit_up_to(i64::MAX);
-            feeding.lag_max = i64::MAX;
+            feeding.excess_lag = i64::MAX;
             return Ok(Some((feeding, Rest::of(IDLE_LOOK_AGAIN))));
         }
         self.limit_lag(&mut feeding);
@@ -247,9 +276,18 @@ impl SinkRunner {
     fn limit_lag(&self, feeding: &mut Feeding) {
         let is_strict = self.is_strict();
         let lag = self.journal.record_count_from(feeding.place.next_position);
-        feeding.lag_max = feeding.lag_max.min(lag + SINK_LAG_RECORDS_MAX / 2).max(SINK_LAG_RECORDS_MAX);
+        // The journal compares positions, so the limit in bytes is converted with the size of the unread records.
+        let lag_bytes = self.journal.written_bytes_from(feeding.place.index + 1);
+        let record_bytes =
+            if lag_bytes < MEASURED_BYTES_MIN { 1 } else { (lag_bytes / lag.unsigned_abs().max(1)).max(1) };
+        let limit = SINK_LAG_RECORDS_MAX.min((SINK_LAG_BYTES_MAX / record_bytes).max(1) as i64);
+        feeding.excess_lag = feeding.excess_lag.min(lag);
+        self.hold.limit_lag(limit);
+        if is_strict && lag > feeding.excess_lag + limit / 8 {
+            self.control.lock().urgent_at_ns = Some(self.clock.monotonic_ns());
+        }
         self.hold.admit_up_to(if is_strict {
-            feeding.place.next_position + feeding.lag_max
+            feeding.place.next_position + feeding.excess_lag + limit
         } else {
             i64::MAX
         });
@@ -271,7 +309,7 @@ impl SinkRunner {
             looks_without_record: 0,
             damaged_since_ns: None,
             state_wanted: None,
-            lag_max: i64::MAX,
+            excess_lag: i64::MAX,
             may_be_ahead: false,
         };
         // The failure is over only when the sink makes progress, or has nothing to do.
@@ -380,13 +418,28 @@ impl SinkRunner {
         self.flush_when_due(feeding)
     }
 
-    /// Flushes when the time has come, or when what is wanted was delivered.
+    /// Flushes when it is time, and publishes the records that a reader is waiting for.
     fn flush_when_due(&self, feeding: &mut Feeding) -> Result<(), Failure> {
-        let Some(since_ns) = feeding.unflushed_since_ns else { return Ok(()) };
-        let waited_ns = self.clock.monotonic_ns().saturating_sub(since_ns);
-        let wanted = self.control.lock().wanted_index;
-        let is_wanted = feeding.sink.acknowledged().index < wanted && wanted <= feeding.place.index;
-        if is_wanted || u128::from(waited_ns) >= self.setup.flush_after.as_nanos() {
+        let now_ns = self.clock.monotonic_ns();
+        if feeding.unflushed_since_ns.is_none() && !feeding.sink.needs_flush() {
+            return Ok(());
+        }
+        let waited_ns = now_ns.saturating_sub(*feeding.unflushed_since_ns.get_or_insert(now_ns));
+        let acknowledged = feeding.sink.acknowledged().index;
+        let wanted = {
+            let mut state = self.control.lock();
+            if state.first_wanted_index <= acknowledged {
+                state.first_wanted_index = state.wanted_index;
+            }
+            state.first_wanted_index
+        };
+        if acknowledged < wanted && wanted <= feeding.place.index {
+            feeding.sink.publish()?;
+            assert_eq!(feeding.sink.acknowledged(), feeding.place, "all delivered records are published");
+            feeding.unflushed_since_ns.take_if(|_| !feeding.sink.needs_flush());
+            self.acknowledge(feeding);
+        }
+        if u128::from(waited_ns) >= self.setup.flush_after.as_nanos() {
             self.flush(feeding)?;
         }
         Ok(())
@@ -435,6 +488,9 @@ impl SinkRunner {
         self.hold_log(feeding);
         feeding.looks_without_record = feeding.looks_without_record.saturating_add(1);
         let is_idle = feeding.looks_without_record > IDLE_LOOK_COUNT;
+        if is_idle {
+            feeding.batch = Batch::default();
+        }
         let time = if is_idle { IDLE_LOOK_AGAIN } else { LOOK_AGAIN };
         Ok(Rest { time, read: feeding.place.index })
     }

@@ -24,7 +24,7 @@ impl Failure {
 ///
 /// After a failure the sink is dropped and opened anew: it goes on behind what it has acknowledged.
 pub trait Sink: Send {
-    /// Behind which entry everything is durable; that is where it goes on after a start.
+    /// The position up to which the target has the records. A sink that is opened continues here.
     fn acknowledged(&self) -> Place;
 
     /// The position at which it would continue after a crash. The log after it is retained.
@@ -48,6 +48,20 @@ pub trait Sink: Send {
     /// # Errors
     /// The target does not take it now.
     fn flush(&mut self) -> Result<(), Failure>;
+
+    /// Acknowledges the delivered records for a reader that is waiting. They need not be durable before [`Sink::flush`], if
+    /// [`Sink::persisted`] and [`Sink::needs_flush`] say so.
+    ///
+    /// # Errors
+    /// The target is unavailable.
+    fn publish(&mut self) -> Result<(), Failure> {
+        self.flush()
+    }
+
+    /// Whether [`Sink::flush`] has work to do although all delivered records are acknowledged.
+    fn needs_flush(&self) -> bool {
+        false
+    }
 
     /// Notes records that it will never see, durably, and that it goes on at `next`.
     ///

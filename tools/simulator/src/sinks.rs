@@ -147,6 +147,14 @@ impl Sink for NotedSink {
         self.sink.flush()
     }
 
+    fn persisted(&self) -> Place {
+        self.sink.persisted()
+    }
+
+    fn needs_flush(&self) -> bool {
+        self.sink.needs_flush()
+    }
+
     fn skip(&mut self, gap: Gap, next: Place) -> Result<(), Failure> {
         self.note(|given| given.miss(gap, next));
         self.sink.skip(gap, next)

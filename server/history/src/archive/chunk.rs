@@ -17,6 +17,7 @@ use libdeflater::{CompressionLvl, Compressor};
 use rusqlite::types::ValueRef;
 
 use crate::database::corruption;
+use crate::row::Cells;
 use crate::tables::TABLES;
 
 /// The column with the position in the log.
@@ -78,6 +79,11 @@ impl Chunk {
         Self { table, columns: types.map(empty).collect() }
     }
 
+    /// An empty chunk for each table.
+    pub fn of_all_tables() -> Vec<Self> {
+        (0..TABLES.len()).map(Self::new).collect()
+    }
+
     /// The number of rows.
     pub fn row_count(&self) -> usize {
         self.integers(POSITION).len()
@@ -135,20 +141,26 @@ impl Chunk {
         Bounds { row_count: self.row_count() as i64, ranges: self.columns.iter().map(range).collect() }
     }
 
-    /// The stored form.
-    pub fn encode(&self) -> Vec<u8> {
-        let mut plain = Vec::with_capacity(self.text_bytes() + 2 * self.row_count() * self.columns.len());
-        put_number(self.row_count() as i64, &mut plain);
-        put_number(self.columns.len() as i64, &mut plain);
+    /// Appends the uncompressed form.
+    pub fn put_plain(&self, plain: &mut Vec<u8>) {
+        plain.reserve(self.text_bytes() + 2 * self.row_count() * self.columns.len());
+        put_number(self.row_count() as i64, plain);
+        put_number(self.columns.len() as i64, plain);
         for column in &self.columns {
             match column {
-                Column::Integers(values) => put_differences(values.iter().copied(), &mut plain),
+                Column::Integers(values) => put_differences(values.iter().copied(), plain),
                 Column::Texts(bytes, ends) => {
-                    put_differences(ends.iter().map(|end| *end as i64), &mut plain);
+                    put_differences(ends.iter().map(|end| *end as i64), plain);
                     plain.extend_from_slice(bytes);
                 }
             }
         }
+    }
+
+    /// The stored form.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut plain = Vec::new();
+        self.put_plain(&mut plain);
         // For a whole buffer, libdeflate's first level is faster than that of flate2, and its output is a quarter smaller.
         let mut compressor = Compressor::new(CompressionLvl::new(1).expect("the level is valid"));
         let mut stored = vec![0; compressor.zlib_compress_bound(plain.len())];
@@ -163,17 +175,20 @@ impl Chunk {
         ZlibDecoder::new(stored)
             .read_to_end(&mut plain)
             .map_err(|error| corruption(format!("cannot decompress an archived block: {error}")))?;
-        Self::parse(table, &plain).ok_or_else(|| corruption("an archived block is malformed"))
+        let mut input = &plain[..];
+        let chunk = Self::take_plain(table, &mut input).filter(|_| input.is_empty());
+        chunk.ok_or_else(|| corruption("an archived block is malformed"))
     }
 
-    fn parse(table: usize, mut input: &[u8]) -> Option<Self> {
-        let row_count =
-            usize::try_from(take_number(&mut input)?).ok().filter(|count| *count <= input.len())?;
-        let column_count = usize::try_from(take_number(&mut input)?).ok().filter(|count| *count > 0)?;
+    /// Reads the uncompressed form; `None` if it is malformed.
+    pub fn take_plain(table: usize, input: &mut &[u8]) -> Option<Self> {
+        let row_count = usize::try_from(take_number(input)?).ok().filter(|count| *count <= input.len())?;
         let mut chunk = Self::new(table);
+        let column_count =
+            usize::try_from(take_number(input)?).ok().filter(|it| (1..=chunk.columns.len()).contains(it))?;
         for (at, column) in chunk.columns.iter_mut().enumerate() {
             let numbers =
-                if at < column_count { take_differences(row_count, &mut input)? } else { vec![0; row_count] };
+                if at < column_count { take_differences(row_count, input)? } else { vec![0; row_count] };
             match column {
                 Column::Integers(values) => *values = numbers,
                 Column::Texts(bytes, ends) => {
@@ -184,7 +199,7 @@ impl Chunk {
                 }
             }
         }
-        input.is_empty().then_some(chunk)
+        Some(chunk)
     }
 }
 
@@ -197,6 +212,25 @@ pub struct Bounds {
 }
 
 impl Bounds {
+    /// The bounds of rows that are not archived. Their position counts as 0.
+    pub fn of_rows<'a>(table: usize, rows: impl Iterator<Item = &'a dyn Cells>) -> Self {
+        let columns = TABLES[table].columns;
+        let mut bounds = Self { row_count: 0, ranges: vec![(0, 0); 1 + columns.len()] };
+        for row in rows {
+            for (column, (low, high)) in bounds.ranges[1..].iter_mut().enumerate() {
+                if let ValueRef::Integer(value) = row.cell(column) {
+                    (*low, *high) = if bounds.row_count == 0 {
+                        (value, value)
+                    } else {
+                        (value.min(*low), value.max(*high))
+                    };
+                }
+            }
+            bounds.row_count += 1;
+        }
+        bounds
+    }
+
     /// The lowest and the highest value of an integer column; `None` without rows.
     pub fn range(&self, column: usize) -> Option<(i64, i64)> {
         (self.row_count > 0).then(|| self.ranges.get(column).copied().unwrap_or_default())

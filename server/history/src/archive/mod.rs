@@ -13,16 +13,17 @@ mod selection;
 mod terms;
 
 use std::cell::Cell;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use rusqlite::Connection;
 
 pub use chunk::{Bounds, Chunk, POSITION, column_number};
-pub use segment::{Block, Segment, Summary};
-pub use selection::{Selection, Subset, Values};
+pub use segment::{Segment, Summary};
+pub use selection::{Selection, Values};
 
 use crate::database::{self, io_error};
-use crate::draft::Document;
+use crate::document::Document;
 use crate::files::Files;
 use crate::limits::{BLOCK_ROWS, BLOCK_TEXT_BYTES};
 use crate::tables::TABLES;
@@ -51,11 +52,12 @@ pub struct Archive {
     /// The numbers of the first and the last segment, and the size of all before the last.
     earlier_bytes: Cell<Option<((i64, i64), u64)>>,
     /// The segment that was the last one at the previous commit. Searches read it, so its transaction waits for the next.
-    closing: Option<Connection>,
+    closing: Option<Tail>,
 }
 
 /// The last segment, while it is open for writing.
 struct Tail {
+    path: PathBuf,
     connection: Connection,
     is_new: bool,
     day: Option<i64>,
@@ -66,6 +68,8 @@ struct Tail {
     stored: Vec<Chunk>,
     chunks: Vec<Chunk>,
     is_changed: bool,
+    /// Whether a block was written since the last [`Archive::sync`].
+    needs_sync: bool,
 }
 
 impl Archive {
@@ -144,15 +148,15 @@ impl Archive {
             whole.include(&chunk.bounds());
             whole.row_count -= tail.stored.get(chunk.table).map_or(0, Chunk::row_count) as i64;
         }
-        tail.is_changed = false;
+        (tail.is_changed, tail.needs_sync) = (false, true);
         segment.write_summary(summary)
     }
 
     fn next_segment(&mut self) -> rusqlite::Result<()> {
         self.write_block()?;
         match self.tail.take() {
-            Some(tail) if tail.is_new => close(tail.connection)?,
-            Some(tail) => self.closing = Some(tail.connection),
+            Some(tail) if tail.is_new => tail.close()?,
+            Some(tail) => self.closing = Some(tail),
             None => {}
         }
         let summary = Summary { number: self.next_number, bounds: vec![Bounds::default(); TABLES.len()] };
@@ -167,27 +171,38 @@ impl Archive {
         if self.tail.as_ref().is_some_and(|tail| tail.is_changed) {
             self.write_block()?;
             let tail = self.tail.as_mut().expect("it was there");
+            // A full block can be large, and is not needed again.
+            if tail.is_block_full() {
+                return tail.next_block();
+            }
             tail.stored.clone_from(&tail.chunks);
         }
         Ok(())
     }
 
-    /// Makes everything that was appended durable.
+    /// Makes everything that was appended visible. It is durable after [`Self::sync`].
     pub fn commit(&mut self) -> rusqlite::Result<()> {
         self.prepare()?;
-        self.closing.take().map_or(Ok(()), close)?;
+        self.closing.take().map_or(Ok(()), Tail::close)?;
         let Some(tail) = &mut self.tail else { return Ok(()) };
         tail.is_new = false;
         commit(&tail.connection)
     }
 
-    /// Closes the file that is written. All changes must be committed.
+    /// Makes all commits durable.
+    pub fn sync(&mut self) -> rusqlite::Result<()> {
+        let Some(tail) = self.tail.as_mut().filter(|tail| tail.needs_sync) else { return Ok(()) };
+        tail.needs_sync = false;
+        database::sync(&tail.path)
+    }
+
+    /// Closes the file that is written. All changes must be durable.
     fn close_tail(&mut self) {
         self.earlier_bytes.set(None);
         let tail = self.tail.take();
         assert!(
-            tail.is_none_or(|tail| !tail.is_changed && tail.connection.is_autocommit()),
-            "changes are committed"
+            tail.is_none_or(|tail| !tail.is_changed && !tail.needs_sync && tail.connection.is_autocommit()),
+            "changes are durable"
         );
     }
 
@@ -293,23 +308,38 @@ fn commit(connection: &Connection) -> rusqlite::Result<()> {
     if connection.is_autocommit() { Ok(()) } else { connection.execute_batch("COMMIT") }
 }
 
-/// Commits the last changes of a segment. Searches may keep it open, and with it the write-ahead log.
-fn close(connection: Connection) -> rusqlite::Result<()> {
-    commit(&connection)?;
-    database::empty_log(&connection).map(drop)
-}
-
 impl Tail {
+    /// Commits the last changes of a segment. Searches may keep it open, and with it the write-ahead log.
+    fn close(self) -> rusqlite::Result<()> {
+        commit(&self.connection)?;
+        database::sync(&self.path)?;
+        database::empty_log(&self.connection).map(drop)
+    }
+
     fn open(files: &Files, summary: &Summary, is_new: bool, cache_bytes: usize) -> rusqlite::Result<Self> {
-        let connection = database::open(&files.segment(summary.number))?;
+        let path = files.segment(summary.number);
+        let connection = database::open(&path)?;
         database::limit_cache(&connection, cache_bytes)?;
         let (segment, transaction) = (Segment(&connection), connection.unchecked_transaction()?);
         segment.create()?;
         let number = segment.last_block()?;
         let (stored, bytes) = (segment.block(number).into_chunks()?, database::used_bytes(&connection)?);
         transaction.commit()?;
+        database::defer_syncs(&connection)?;
         let day = summary.times().map(|(_, last_ms)| last_ms.div_euclid(DAY_MS));
-        Ok(Self { connection, is_new, day, bytes, number, chunks: stored.clone(), stored, is_changed: false })
+        let chunks = stored.clone();
+        Ok(Self {
+            path,
+            connection,
+            is_new,
+            day,
+            bytes,
+            number,
+            chunks,
+            stored,
+            is_changed: false,
+            needs_sync: false,
+        })
     }
 
     fn is_block_full(&self) -> bool {
@@ -319,8 +349,7 @@ impl Tail {
 
     fn next_block(&mut self) -> rusqlite::Result<()> {
         assert!(!self.is_changed, "the block is written");
-        (self.number, self.stored, self.chunks) =
-            (self.number + 1, Vec::new(), (0..TABLES.len()).map(Chunk::new).collect());
+        (self.number, self.stored, self.chunks) = (self.number + 1, Vec::new(), Chunk::of_all_tables());
         self.bytes = database::used_bytes(&self.connection)?;
         Ok(())
     }

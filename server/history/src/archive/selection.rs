@@ -7,9 +7,11 @@ use std::collections::{BTreeSet, HashSet};
 
 use rusqlite::types::ValueRef;
 
-use super::chunk::{Bounds, Chunk, Column, column_number};
+use super::chunk::{Bounds, Chunk, column_number};
 use super::segment::{Block, Segment};
 use super::terms::Indexing;
+use crate::document::Document;
+use crate::row::Cells;
 use crate::tables::table_number;
 
 /// Reading this many blocks costs less than looking up more terms.
@@ -51,8 +53,18 @@ impl Values {
         }
     }
 
-    fn contains(&self, column: &Column, row: usize) -> bool {
-        match (self, column.get(row)) {
+    /// Whether all integers of a range are among the values.
+    pub fn covers(&self, (low, high): (i64, i64)) -> bool {
+        match self {
+            Self::Range(first, last) => *first <= low && high <= *last,
+            Self::Integers(values) => low == high && values.contains(&low),
+            Self::Texts(_) => false,
+        }
+    }
+
+    /// Whether a value is among them.
+    pub fn contains(&self, value: ValueRef<'_>) -> bool {
+        match (self, value) {
             (Self::Texts(texts), ValueRef::Text(text)) => texts.contains(text),
             (_, ValueRef::Integer(value)) => self.overlaps((value, value)),
             _ => true,
@@ -95,17 +107,12 @@ impl Selection {
 
     /// Whether rows within these bounds, which are by table, may be selected.
     pub fn overlaps(&self, bounds: &[Bounds]) -> bool {
-        match self {
-            Self::All(all) => all.iter().all(|part| part.overlaps(bounds)),
-            Self::Any(any) => any.iter().any(|part| part.overlaps(bounds)),
-            Self::Row(table, tests) => {
-                let bounds = &bounds[*table];
-                let overlaps = |(column, values): &(usize, Values)| {
-                    bounds.range(*column).is_some_and(|it| values.overlaps(it))
-                };
-                bounds.row_count > 0 && tests.iter().all(overlaps)
-            }
-        }
+        self.evaluate(&|table, tests| {
+            let overlaps = |(column, values): &(usize, Values)| {
+                bounds[table].range(*column).is_some_and(|it| values.overlaps(it))
+            };
+            bounds[table].row_count > 0 && tests.iter().all(overlaps)
+        })
     }
 
     /// The blocks of a segment that have the necessary terms.
@@ -125,17 +132,50 @@ impl Selection {
     pub fn instances(&self, block: &mut Block<'_>) -> rusqlite::Result<Subset> {
         self.subset(0, &mut |table, tests| {
             let chunk = block.chunk(table)?;
-            let owners = chunk.owners().iter().enumerate().filter(|(row, _)| passes(tests, chunk, *row));
+            let owners = chunk
+                .owners()
+                .iter()
+                .enumerate()
+                .filter(|(row, _)| passes(tests, |column| chunk.columns[column].get(*row)));
             Ok(Some(owners.map(|(_, owner)| *owner).collect()))
+        })
+    }
+
+    /// Whether an instance in memory is selected.
+    pub fn has_document(&self, document: &Document) -> bool {
+        self.evaluate(&|table, tests| {
+            document.rows(table).any(|row| passes(tests, |column| row.cell(column - 1)))
         })
     }
 
     /// Whether a row itself passes the tests.
     pub fn has_row(&self, chunk: &Chunk, row: usize) -> bool {
+        self.evaluate(&|table, tests| {
+            table == chunk.table && passes(tests, |column| chunk.columns[column].get(row))
+        })
+    }
+
+    /// Like [`Self::has_row`], for a row in memory.
+    pub fn has_cells(&self, own_table: usize, row: &dyn Cells) -> bool {
+        self.evaluate(&|table, tests| table == own_table && passes(tests, |column| row.cell(column - 1)))
+    }
+
+    /// Only the tests of one table. All others count as passed.
+    pub fn of_table(&self, own_table: usize) -> Self {
+        let each = |parts: &[Self]| parts.iter().map(|part| part.of_table(own_table)).collect();
         match self {
-            Self::All(all) => all.iter().all(|part| part.has_row(chunk, row)),
-            Self::Any(any) => any.iter().any(|part| part.has_row(chunk, row)),
-            Self::Row(table, tests) => *table == chunk.table && passes(tests, chunk, row),
+            Self::All(all) => Self::All(each(all)),
+            Self::Any(any) => Self::Any(each(any)),
+            Self::Row(table, _) if *table == own_table => self.clone(),
+            Self::Row(..) => Self::EVERYTHING,
+        }
+    }
+
+    fn evaluate(&self, of_row: &impl Fn(usize, &[(usize, Values)]) -> bool) -> bool {
+        match self {
+            Self::All(all) => all.iter().all(|part| part.evaluate(of_row)),
+            Self::Any(any) => any.iter().any(|part| part.evaluate(of_row)),
+            Self::Row(table, tests) => of_row(*table, tests),
         }
     }
 
@@ -159,8 +199,8 @@ impl Selection {
     }
 }
 
-fn passes(tests: &[(usize, Values)], chunk: &Chunk, row: usize) -> bool {
-    tests.iter().all(|(column, values)| values.contains(&chunk.columns[*column], row))
+fn passes<'a>(tests: &[(usize, Values)], cell: impl Fn(usize) -> ValueRef<'a>) -> bool {
+    tests.iter().all(|(column, values)| values.contains(cell(*column)))
 }
 
 /// Stops evaluating the subsets as soon as no more than `enough` members are left.

@@ -9,12 +9,12 @@ use tidemill_sinks::Failure;
 
 use crate::History;
 use crate::archive::{Chunk, POSITION, Segment, Summary};
-use crate::database;
 use crate::files::Files;
 use crate::gate::Gate;
 use crate::limits::{BLOCK_ROWS, BLOCK_TEXT_BYTES};
 use crate::settings::Mode;
 use crate::tables::{TABLES, Table};
+use crate::{database, list_items};
 
 /// Describes which finished instances a history still has.
 #[derive(Clone, Copy, Debug, Default)]
@@ -74,6 +74,7 @@ impl History {
         }
         let running = database::open_existing(&files.running()).map_err(failure)?;
         running.execute("ATTACH ? AS d", [files.definitions().to_string_lossy()]).map_err(failure)?;
+        list_items::register(&running).map_err(failure)?;
         let retained = Retained {
             first_position: catalog.first_position(),
             expired_position: catalog.expired_position,
@@ -161,8 +162,8 @@ impl EndedReader {
     ) -> Result<(), Failure> {
         let failed = |error| self.failed(error);
         let _snapshot = self.running.unchecked_transaction().map_err(failed)?;
-        for (table, Table { name, owner, columns }) in TABLES.iter().enumerate() {
-            let sql = format!("SELECT * FROM main.{name} WHERE {owner} = ?");
+        for (table, schema @ Table { owner, columns, .. }) in TABLES.iter().enumerate() {
+            let sql = format!("{} WHERE t.{owner} = ?", list_items::selection(schema));
             let mut statement = self.running.prepare(&sql).map_err(failed)?;
             let (mut rows, mut chunk) = (statement.query([key]).map_err(failed)?, Chunk::new(table));
             while let Some(row) = rows.next().map_err(failed)? {

@@ -72,7 +72,6 @@ impl Projector {
     /// Returns the draft and starts a new one.
     pub fn take_draft(&mut self) -> Draft {
         self.pending_bytes = 0;
-        self.draft.apply_items();
         std::mem::take(&mut self.draft)
     }
 

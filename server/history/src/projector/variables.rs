@@ -35,8 +35,9 @@ impl Projector {
         }
         let Some(owner) = self.draft.running(instance, stored)? else { return Ok(()) };
         owner.bytes += bytes as i64;
-        if !self.draft.items.is_empty() {
+        if record.header.intent != VariableIntent::Created.into() {
             self.draft.items.remove(&key);
+            self.draft.replaced.push(key);
         }
         let (scope, name, hash) = (value.scope_key, value.name.into(), values::hash(&text));
         self.draft.variables.put(Variable {
@@ -57,11 +58,10 @@ impl Projector {
         let (key, value) = (record.header.key, VariableItemValue::take(record.body)?);
         let Some(instance) = self.draft.running(value.process_instance_key, stored)? else { return Ok(()) };
         instance.bytes += value.value.0.len() as i64;
-        let Some(variable) = self.draft.variables.get(key, stored)? else { return Ok(()) };
         if let (Shown::Whole, Ok(index)) = (self.masks.of(value.name), usize::try_from(value.index)) {
             let items = self.draft.items.entry(key).or_default();
-            self.pending_bytes += if items.is_empty() { variable.value.len() } else { 0 };
-            items.push((index, json_of(value.value.0)));
+            items.instance = value.process_instance_key;
+            items.changes.push((index, json_of(value.value.0)));
         }
         Ok(())
     }

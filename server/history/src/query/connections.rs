@@ -5,14 +5,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rusqlite::Connection;
-use rusqlite::functions::{Context, FunctionFlags};
 use tidemill_search::Visibility;
 
+use super::functions::Session;
 use super::visibility;
+use crate::database;
 use crate::limits::SEARCH_CONNECTIONS_KEPT_MAX;
 use crate::row::{Row, default_of, existing_columns};
 use crate::tables::{Stuck, TABLES, Table};
-use crate::{database, values};
 
 /// Prepared statements that a connection keeps.
 const STATEMENTS_KEPT: usize = 32;
@@ -34,6 +34,7 @@ pub struct Target {
 #[derive(Debug)]
 pub struct Lent {
     pub connection: Connection,
+    pub session: Session,
     target: Target,
     generation: u64,
 }
@@ -46,7 +47,7 @@ pub struct Connections {
     generation: AtomicU64,
 }
 
-fn connect(target: &Target) -> rusqlite::Result<Connection> {
+fn connect(target: &Target, session: &Session) -> rusqlite::Result<Connection> {
     let connection = target.path.as_deref().map_or_else(in_memory, database::open_existing)?;
     connection.set_prepared_statement_cache_capacity(STATEMENTS_KEPT);
     if let Some(definitions) = &target.definitions {
@@ -62,25 +63,7 @@ fn connect(target: &Target) -> rusqlite::Result<Connection> {
     if let Some(visibility) = &target.visibility {
         connection.execute_batch(&visibility::views(visibility))?;
     }
-    let (flags, tenant) =
-        (FunctionFlags::SQLITE_UTF8 | FunctionFlags::SQLITE_DETERMINISTIC, target.tenant.clone());
-    let of_text = |change: fn(&str) -> String| {
-        move |call: &mut Context<'_>| call.get_raw(0).as_str().map(change).map_err(database::corruption)
-    };
-    connection.create_scalar_function("tenant", 0, flags, move |_| Ok(tenant.clone()))?;
-    connection.create_scalar_function(
-        "canonical",
-        1,
-        flags,
-        of_text(|json| values::canonical(json).into_owned()),
-    )?;
-    connection.create_scalar_function(
-        "preview",
-        1,
-        flags,
-        of_text(|json| values::preview(json).to_owned()),
-    )?;
-    connection.create_scalar_function("folded", 1, flags, of_text(str::to_lowercase))?;
+    session.register(&connection, target.tenant.clone())?;
     connection.pragma_update(None, "query_only", target.path.is_some())?;
     Ok(connection)
 }
@@ -111,11 +94,13 @@ impl Connections {
         }
         let generation = self.generation.load(Ordering::Acquire);
         drop(kept);
-        Ok(Lent { connection: connect(&target)?, target, generation })
+        let session = Session::default();
+        Ok(Lent { connection: connect(&target, &session)?, session, target, generation })
     }
 
     /// Keeps a connection for the next search, without its cached pages.
     pub fn give_back(&self, lent: Lent) {
+        lent.session.reset(None);
         let is_ready = lent.connection.execute_batch("ROLLBACK; PRAGMA shrink_memory").is_ok();
         let mut kept = self.lock();
         let is_current = lent.generation == self.generation.load(Ordering::Acquire);

@@ -101,7 +101,7 @@ impl History {
         let sources = self.check_corruption(self.sources())?;
         // An outage of the external store must not delay another sink.
         sources.include_expired(false);
-        self.check_corruption(sources.rows(|_| Ok(selection.clone()), &sql, take))?;
+        self.check_corruption(sources.rows(|_, _| Ok(selection.clone()), &sql, take))?;
         Ok(found)
     }
 }

@@ -1,6 +1,6 @@
 //! List searches: the first items in the requested order, and their total.
 //!
-//! Segments and blocks are read in the order of the best item that their bounds allow. Once the page is full, those that
+//! Segments, blocks and pages are read in the order of the best item that their bounds allow. Once the page is full, those that
 //! cannot improve it are only counted, within a budget.
 
 use std::cmp::Ordering;
@@ -11,9 +11,12 @@ use tidemill_search::entity::DRAINING;
 use tidemill_search::limits::{SEARCH_COUNT_MAX, SEARCH_PAGE_BYTES_MAX};
 use tidemill_search::{Found, Item, Kind, Page, Query, SearchError, Start, Value};
 
+use super::exact::ExactFilter;
 use super::expired::groups;
+use super::parts::Part;
+use super::pruning::Tier;
 use super::reader::Reader;
-use super::sources::{Sources, View, candidates};
+use super::sources::{Sources, View, blocks};
 use super::sql::{self, MANY, Plan, Sql};
 use super::{pruning, render};
 use crate::archive::{Bounds, Selection, Summary, Values};
@@ -76,23 +79,23 @@ impl Sources {
     /// The first matches of all partitions, from the start of the page on.
     pub fn find(&self, query: &Query) -> Result<Found, SearchError> {
         let (mut finder, mut segments) = (Finder::new(query), Vec::new());
-        let selections =
-            self.0.iter().map(|view| pruning::of_query(query, view)).collect::<Result<Vec<_>, _>>()?;
-        for (view, selection) in self.0.iter().zip(&selections) {
+        let scope = |view| Scope::new(query, view, Tier::Ended);
+        let scopes = self.0.iter().map(scope).collect::<Result<Vec<_>, _>>()?;
+        for scope @ Scope { view, selection, .. } in &scopes {
             // Instances leave this file when they end, so searching it for ended ones would usually read all rows in vain.
             if !is_for_ended_instances(query) || has_ended_instances(&view.running)? {
                 finder.read_file(&view.running, true)?;
             }
+            let recent = Scope::new(query, view, Tier::Recent)?;
+            finder.read_parts(&recent, view.pages(&recent.selection))?;
             let selected = view.segments.iter().filter(|summary| selection.overlaps(&summary.bounds));
-            segments.extend(
-                selected.map(|summary| (finder.extremes(&summary.bounds, true), view, selection, summary)),
-            );
+            segments.extend(selected.map(|summary| (finder.extremes(&summary.bounds, true), scope, summary)));
         }
         segments.sort_by(|one, other| query.compare(&one.0, &other.0));
-        for (_, view, selection, summary) in segments {
-            finder.read_segment(view, selection, summary)?;
+        for (_, scope, summary) in segments {
+            finder.read_segment(scope, summary)?;
         }
-        for (view, selection) in self.0.iter().zip(&selections) {
+        for Scope { view, selection, .. } in &scopes {
             finder.read_expired(view, selection)?;
         }
         finder.finish()
@@ -123,6 +126,23 @@ fn has_ended_instances(running: &Reader) -> Result<bool, SearchError> {
     let (count, _) =
         running.count(&Sql::new("SELECT 1 FROM main.instance WHERE ended > 0", []), 1, &mut { i64::MAX })?;
     Ok(count > 0)
+}
+
+/// A query's filter as it applies to one tier of a partition.
+struct Scope<'v> {
+    view: &'v View,
+    selection: Selection,
+    exact: Option<ExactFilter>,
+}
+
+impl<'v> Scope<'v> {
+    fn new(query: &Query, view: &'v View, tier: Tier) -> Result<Self, SearchError> {
+        Ok(Self {
+            view,
+            selection: pruning::of_query(query, view, tier)?,
+            exact: ExactFilter::new(query, view)?,
+        })
+    }
 }
 
 struct Finder<'q> {
@@ -230,15 +250,22 @@ impl<'q> Finder<'q> {
         Ok(())
     }
 
-    fn read_segment(
-        &mut self,
-        view: &View,
-        selection: &Selection,
-        summary: &Summary,
-    ) -> Result<(), SearchError> {
+    fn add_count(&mut self, count: u64) {
+        self.total += count.min(SEARCH_COUNT_MAX.saturating_sub(self.total));
+    }
+
+    fn read_segment(&mut self, scope: &Scope<'_>, summary: &Summary) -> Result<(), SearchError> {
         let may_improve = self.may_improve(&summary.bounds);
+        if !may_improve {
+            if let Some(count) = scope.exact.as_ref().and_then(|exact| exact.count_of(&summary.bounds)) {
+                self.add_count(count);
+                return Ok(());
+            }
+            // Opening thousands of small segments takes few steps, but a long time.
+            self.has_more |= scope.view.limits.is_half_over();
+        }
         let is_needed = self.counts() || may_improve;
-        let Some(segment) = is_needed.then(|| view.segment(summary)).transpose()?.flatten() else {
+        let Some(segment) = is_needed.then(|| scope.view.segment(summary)).transpose()?.flatten() else {
             return Ok(());
         };
         if self.tables.iter().all(|table| TABLES[*table].name == Instance::TABLE)
@@ -246,21 +273,37 @@ impl<'q> Finder<'q> {
         {
             return self.read_file(&segment, may_improve);
         }
-        let blocks = candidates(&segment, selection)?.into_iter();
+        self.read_parts(scope, blocks(&segment, &scope.selection)?.into_iter())
+    }
+
+    fn read_parts<'p>(
+        &mut self,
+        scope: &Scope<'_>,
+        parts: impl Iterator<Item = (Part<'p>, Vec<Bounds>)>,
+    ) -> Result<(), SearchError> {
         let mut order: Vec<_> =
-            blocks.map(|(block, bounds)| (self.extremes(&bounds, true), block, bounds)).collect();
+            parts.map(|(part, bounds)| (self.extremes(&bounds, true), part, bounds)).collect();
         order.sort_by(|one, other| self.query.compare(&one.0, &other.0));
-        for (_, block, bounds) in order {
-            let (counts, may_improve) = (self.counts(), self.may_improve(&bounds));
+        let all_needed = pruning::needed_rows(self.query, &self.of_block[0], &scope.selection);
+        for (_, part, bounds) in order {
+            let (mut counts, may_improve) = (self.counts(), self.may_improve(&bounds));
+            if let Some(exact) = scope.exact.as_ref().filter(|_| counts) {
+                let count = || scope.view.count(part, exact, &mut self.count_steps_left);
+                let count = exact.count_of(&bounds).map_or_else(count, Ok)?;
+                self.add_count(count);
+                counts = false;
+            }
             let narrowed = match (counts, may_improve) {
                 (false, false) => continue,
-                (false, true) => Some(Selection::All(vec![self.improving(), selection.clone()])),
+                (false, true) => Some(Selection::All(vec![self.improving(), scope.selection.clone()])),
                 (true, _) => None,
             };
-            let selection = narrowed.as_ref().unwrap_or(selection);
-            let Some(reader) =
-                view.load((&segment, block), selection, &self.tables, &mut self.count_steps_left)?
-            else {
+            let needed = narrowed
+                .as_ref()
+                .map(|selection| pruning::needed_rows(self.query, &self.of_block[0], selection));
+            let (selection, needed) =
+                (narrowed.as_ref().unwrap_or(&scope.selection), needed.as_ref().unwrap_or(&all_needed));
+            let Some(reader) = scope.view.load(part, selection, needed, &mut self.count_steps_left)? else {
                 continue;
             };
             if may_improve {

@@ -233,7 +233,7 @@ impl Sources {
         let (selection, mut pairs) =
             (Selection::column(table, by, Values::of(keys.iter().copied())), Vec::new());
         self.rows(
-            |_| Ok(selection.clone()),
+            |_, _| Ok(selection.clone()),
             &Sql::new(sql, [json!(keys).to_string().into()]),
             |row| {
                 pairs.push([row.get(0)?, row.get(1)?]);
@@ -296,7 +296,7 @@ impl Sources {
     /// For each name, the variable of the first scope that has one.
     fn innermost(&self, instance: i64, scopes: &[i64]) -> Result<Vec<i64>, SearchError> {
         let mut first = HashMap::<String, (usize, i64)>::new();
-        let own = |_: &_| Ok(Selection::column("variable", "instance", Values::of([instance])));
+        let own = |_: &_, _| Ok(Selection::column("variable", "instance", Values::of([instance])));
         self.rows(
             own,
             &Sql::new("SELECT scope, name, key FROM variable WHERE instance = ?", [instance.into()]),

@@ -3,7 +3,8 @@
 //! ```text
 //! Query ─▶ SQL ───────▶ open.db
 //!       │           ├─▶ a segment's table of instances, if the query needs no other table
-//!       │           └─▶ an in-memory database with the selected instances of one block, or of an external store
+//!       │           └─▶ an in-memory database with selected rows of a block, of a page of recent instances,
+//!       │               or of an external store
 //!       └▶ Selection ─▶ which segments, blocks and instances are read
 //! ```
 //!
@@ -12,9 +13,12 @@
 
 mod connections;
 mod elements;
+mod exact;
 mod expired;
 mod find;
+mod functions;
 mod lookup;
+mod parts;
 mod pruning;
 mod reader;
 mod render;

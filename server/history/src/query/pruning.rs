@@ -1,18 +1,30 @@
-//! Derives from a filter which archived instances can match. What it cannot analyse selects everything.
+//! Derives from a filter which archived and recent instances can match. What it cannot analyse selects everything.
+
+use std::collections::BTreeSet;
 
 use tidemill_search::Operator::{Eq, Ge, Gt, Le, Lt};
 use tidemill_search::schema::Comparison;
 use tidemill_search::{Condition, Entity, Field, Query, SearchError, Test, Value, Visibility};
 
+use super::parts::Needed;
 use super::sources::View;
 use super::sql::{self, Link, Sql};
 use crate::archive::{Selection, Values, column_number};
 use crate::row::Row;
-use crate::tables::{DecisionInstance, Variable, state, table_number};
+use crate::tables::{DecisionInstance, TABLES, Variable, state, table_number};
 use crate::values;
 
 /// Columns of instances that have terms, but no index in SQL.
 const ONLY_TERMS: [&str; 3] = ["t.business_id", "t.root", "t.parent_element"];
+
+/// The instances to which a selection is applied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tier {
+    /// The running instances in memory.
+    Recent,
+    /// The archive and the external store.
+    Ended,
+}
 
 /// The archived table with the items of an entity.
 pub fn table_of(entity: &Entity) -> Option<usize> {
@@ -33,14 +45,19 @@ pub fn needs_terms(filter: &Condition) -> bool {
 }
 
 /// The instances whose rows can match a query.
-pub fn of_query(query: &Query, view: &View) -> Result<Selection, SearchError> {
-    of_filter(query.entity, &query.filter, view)
+pub fn of_query(query: &Query, view: &View, tier: Tier) -> Result<Selection, SearchError> {
+    of_filter(query.entity, &query.filter, view, tier)
 }
 
 /// Like [`of_query`].
-pub fn of_filter(entity: &Entity, filter: &Condition, view: &View) -> Result<Selection, SearchError> {
+pub fn of_filter(
+    entity: &Entity,
+    filter: &Condition,
+    view: &View,
+    tier: Tier,
+) -> Result<Selection, SearchError> {
     let Some(table) = table_of(entity) else { return Ok(Selection::NOTHING) };
-    let mut all = vec![of_condition(entity, table, filter, view)?, Selection::Row(table, Vec::new())];
+    let mut all = vec![of_condition(entity, table, filter, view, tier)?, Selection::Row(table, Vec::new())];
     if let Some(Visibility::Processes(_)) = view.visibility() {
         all.push(of_definitions(table, &Sql::new("1", []), view)?);
     }
@@ -52,9 +69,10 @@ fn of_condition(
     table: usize,
     condition: &Condition,
     view: &View,
+    tier: Tier,
 ) -> Result<Selection, SearchError> {
     let each = |parts: &[Condition]| {
-        parts.iter().map(|it| of_condition(entity, table, it, view)).collect::<Result<_, _>>()
+        parts.iter().map(|it| of_condition(entity, table, it, view, tier)).collect::<Result<_, _>>()
     };
     let (field, test) = match condition {
         Condition::All(all) => return each(all).map(Selection::All),
@@ -69,7 +87,7 @@ fn of_condition(
         }
         Condition::Is(field, test) => (field, test),
     };
-    if requires_running(entity, field, test) {
+    if requires_indexed(field, test) || (tier == Tier::Ended && requires_running(entity, field, test)) {
         return Ok(Selection::NOTHING);
     }
     let table = match Link::of(condition) {
@@ -99,13 +117,19 @@ fn of_condition(
 
 /// Rows of the process definitions that meet a condition.
 fn of_definitions(table: usize, condition: &Sql, view: &View) -> Result<Selection, SearchError> {
+    let keys = definition_keys(condition, view)?;
+    Ok(Selection::Row(
+        table,
+        column_number(table, "definition").map(|column| (column, keys)).into_iter().collect(),
+    ))
+}
+
+/// The keys of the process definitions that meet a condition.
+pub fn definition_keys(condition: &Sql, view: &View) -> Result<Values, SearchError> {
     let (mut sql, mut keys) = (Sql::new("SELECT key FROM d.process WHERE ", []), Vec::new());
     sql.append(condition);
     view.running.rows(&sql, |row| row.get(0).map(|key| keys.push(key)).map(|()| true))?;
-    Ok(Selection::Row(
-        table,
-        column_number(table, "definition").map(|column| (column, Values::of(keys))).into_iter().collect(),
-    ))
+    Ok(Values::of(keys))
 }
 
 /// The only values that pass a test.
@@ -142,10 +166,43 @@ fn requires_running(entity: &Entity, field: &Field, test: &Test) -> bool {
     let runs = |state: &Value| matches!(state, Value::Integer(it) if entity.running_states.contains(it));
     match (field.source, test) {
         ("t.state", _) => operands(test).is_some_and(|states| states.iter().all(runs)),
-        // An ended instance has no active element and no open incident.
+        // An ended instance has no active element.
         ("e.state", Test::Compare(Eq, state)) => *state == Value::Integer(state::ACTIVE),
+        _ => false,
+    }
+}
+
+/// Whether a test needs an open incident, a failed job or the mark of a stuck instance. Only `open.db` has such instances.
+fn requires_indexed(field: &Field, test: &Test) -> bool {
+    match (field.source, test) {
         ("i.message" | "i.message_hash", _) => *test != Test::Exists(false),
         (_, Test::Compare(Eq, Value::Integer(value))) => *value != 0 && field.is_of_running,
         _ => false,
     }
+}
+
+/// The rows that the statement for a query's items needs. `selection` is that of the query.
+pub fn needed_rows(query: &Query, items: &Sql, selection: &Selection) -> Needed {
+    fn variable_names(condition: &Condition, names: &mut BTreeSet<Vec<u8>>) {
+        match condition {
+            Condition::All(parts) | Condition::Any(parts) => {
+                parts.iter().for_each(|part| variable_names(part, names))
+            }
+            Condition::Variable(_, name, _) => drop(names.insert(name.clone().into_bytes())),
+            Condition::Is(..) => {}
+        }
+    }
+    let own_table = table_of(query.entity);
+    let tests = |table: usize| {
+        if Some(table) == own_table && items.read_count(table) == 1 {
+            return selection.of_table(table);
+        }
+        if Some(table) == own_table || TABLES[table].name != Variable::TABLE {
+            return Selection::EVERYTHING;
+        }
+        let mut names = BTreeSet::new();
+        variable_names(&query.filter, &mut names);
+        Selection::column(Variable::TABLE, "name", Values::Texts(names))
+    };
+    items.tables().into_iter().map(|table| (table, tests(table))).collect()
 }

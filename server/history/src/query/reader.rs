@@ -14,9 +14,10 @@ use super::sql::Sql;
 use super::visibility;
 use crate::database::is_corruption;
 use crate::gate::Gate;
+use crate::list_items;
 
 /// Steps of SQLite between two checks of the limits.
-const STEPS_PER_CHECK: i64 = 10_000;
+const STEPS_PER_CHECK: i64 = 1_000;
 
 /// The limits of one search.
 pub struct Limits {
@@ -37,6 +38,11 @@ impl Limits {
         Arc::new(Self { clock: clock.clone(), deadline_ns, steps_left, total_steps, visibility })
     }
 
+    /// Whether half of the time has passed.
+    pub(super) fn is_half_over(&self) -> bool {
+        self.clock.monotonic_ns() + SEARCH_TIME_MAX.as_nanos() as u64 / 2 > self.deadline_ns
+    }
+
     /// Accounts for work outside of SQLite, and fails after the deadline.
     pub(super) fn charge(&self, steps: u64) -> Result<(), SearchError> {
         self.total_steps.fetch_add(steps, Relaxed);
@@ -49,7 +55,9 @@ pub struct Reader {
     /// `None` only while it is dropped.
     lent: Option<Lent>,
     gate: Arc<Gate>,
-    limits: Arc<Limits>,
+    pub(super) limits: Arc<Limits>,
+    /// Whether the values of variables must be combined with their changed items.
+    pub(super) has_list_items: bool,
 }
 
 impl Drop for Reader {
@@ -80,7 +88,12 @@ impl Reader {
         lent.connection
             .prepare_cached("SELECT 1 FROM main.sqlite_schema LIMIT 1")?
             .query_row([], |_| Ok(()))?;
-        Ok(Self { lent: Some(lent), gate: Arc::clone(gate), limits: Arc::clone(limits) })
+        Ok(Self {
+            lent: Some(lent),
+            gate: Arc::clone(gate),
+            limits: Arc::clone(limits),
+            has_list_items: false,
+        })
     }
 
     pub(super) fn connection(&self) -> &Connection {
@@ -94,7 +107,11 @@ impl Reader {
         mut take: impl FnMut(&rusqlite::Row<'_>) -> rusqlite::Result<bool>,
     ) -> Result<i64, SearchError> {
         let rewritten = |visibility| visibility::rewritten(visibility, &sql.text);
-        let text = self.limits.visibility.as_ref().map_or(Cow::Borrowed(&*sql.text), rewritten);
+        let mut text = self.limits.visibility.as_ref().map_or(Cow::Borrowed(&*sql.text), rewritten);
+        for alias in ["t", "v"].into_iter().filter(|_| self.has_list_items) {
+            text = text.replace(&format!("{alias}.value"), &list_items::current_value(alias)).into();
+        }
+        self.lent.as_ref().expect("it is not dropped").session.reset(Some(&self.limits));
         let mut run = || {
             let mut statement = self.connection().prepare_cached(&text)?;
             let mut rows = statement.query(params_from_iter(&sql.parameters))?;

@@ -1,27 +1,31 @@
 //! The databases on which a search runs its SQL.
 
 use std::cell::OnceCell;
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use rusqlite::{Connection, params_from_iter};
 use tidemill_search::{Aggregates, SearchError, Visibility, add_to};
 
 use super::connections::Target;
+use super::exact::ExactFilter;
 use super::expired::{Expired, groups};
+use super::parts::{Needed, Part, all_rows, copy_chunk};
+use super::pruning::Tier;
 use super::reader::{Limits, Reader, search_error};
 use super::sql::Sql;
-use crate::archive::{Block, Bounds, Chunk, Segment, Selection, Subset, Summary};
+use crate::archive::{Bounds, Chunk, Segment, Selection, Summary};
 use crate::external::ExternalStore;
 use crate::files::Files;
 use crate::gate::Gate;
+use crate::list_items;
+use crate::recent::Page;
 use crate::row::Row;
-use crate::tables::{Instance, TABLES, Table, table_number};
+use crate::tables::{Instance, table_number};
 
-/// The cost of reading a block and of copying one of its rows, in steps of SQLite that take the same time.
+/// The cost of reading a block or a page and of copying a row, in steps of SQLite that take the same time.
 const STEPS_PER_BLOCK: u64 = 500;
+const STEPS_PER_PAGE: u64 = 50;
 const STEPS_PER_ROW: u64 = 8;
 
 /// The selected partitions.
@@ -36,6 +40,7 @@ pub struct View {
     /// `None` unless the partition is exported to a store that can be searched.
     pub(super) expired: Option<Expired>,
     pub(super) running: Reader,
+    pages: Vec<Arc<Page>>,
     pub(super) segments: Vec<Arc<Summary>>,
     /// The last segment grows, so its transaction starts together with that of `running`.
     last: Option<Rc<Reader>>,
@@ -55,8 +60,9 @@ impl View {
         if !catalog.is_open {
             return Ok(None);
         }
-        let running = Reader::open(target(&files, Some(files.running()), &tenant, limits), &gate, limits)
+        let mut running = Reader::open(target(&files, Some(files.running()), &tenant, limits), &gate, limits)
             .map_err(search_error)?;
+        running.has_list_items = list_items::exist(running.connection()).map_err(search_error)?;
         let (segments, limits) = (catalog.segments.clone(), Arc::clone(limits));
         let mut view = Self {
             files,
@@ -65,6 +71,7 @@ impl View {
             limits,
             expired: external.map(|(store, partition)| Expired::new(store, partition, &gate, &catalog)),
             running,
+            pages: gate.recent().pages().cloned().collect(),
             segments,
             last: None,
             scratch: OnceCell::new(),
@@ -94,35 +101,51 @@ impl View {
         }
     }
 
-    /// Copies the selected instances of a block into memory, with their rows in `tables`. Returns `None` if there are none,
-    /// and subtracts the cost from `budget`.
+    /// The pages that may have selected instances, with the bounds of the tables that the selection tests.
+    pub(super) fn pages(&self, selection: &Selection) -> impl Iterator<Item = (Part<'_>, Vec<Bounds>)> {
+        let tables = selection.tables();
+        let pages =
+            self.pages.iter().map(move |page| (Part::Page(page), page.bounds(tables.iter().copied())));
+        pages.filter(|(_, bounds)| selection.overlaps(bounds))
+    }
+
+    /// Accounts for reading a part, and subtracts the cost from `budget`.
+    fn charge(&self, part: Part<'_>, steps: u64, budget: &mut i64) -> Result<(), SearchError> {
+        let steps = steps + if matches!(part, Part::Block(..)) { STEPS_PER_BLOCK } else { STEPS_PER_PAGE };
+        *budget -= steps as i64;
+        self.limits.charge(steps)
+    }
+
+    /// Copies the needed rows of the selected instances into memory. Returns `None` if there are no such instances.
     pub(super) fn load(
         &self,
-        (segment, block): (&Reader, i64),
+        part: Part<'_>,
         selection: &Selection,
-        tables: &[usize],
+        needed: &Needed,
         budget: &mut i64,
     ) -> Result<Option<&Reader>, SearchError> {
-        self.limits.charge(STEPS_PER_BLOCK)?;
-        *budget -= STEPS_PER_BLOCK as i64;
-        let mut block = Segment(segment.connection()).block(block);
-        let instances = selection.instances(&mut block).map_err(search_error)?;
-        if instances.as_ref().is_some_and(|instances| instances.is_empty()) {
-            return Ok(None);
-        }
         let scratch = self.scratch()?;
-        let row_count =
-            copy_rows(&mut block, &instances, tables, scratch.connection()).map_err(search_error)?;
-        self.limits.charge(row_count * STEPS_PER_ROW)?;
-        *budget -= (row_count * STEPS_PER_ROW) as i64;
-        Ok(Some(scratch))
+        let row_count = part.copy(selection, needed, scratch.connection()).map_err(search_error)?;
+        self.charge(part, row_count.unwrap_or(0) * STEPS_PER_ROW, budget)?;
+        Ok(row_count.map(|_| scratch))
+    }
+
+    /// Counts the matches in a part without copying them.
+    pub(super) fn count(
+        &self,
+        part: Part<'_>,
+        filter: &ExactFilter,
+        budget: &mut i64,
+    ) -> Result<u64, SearchError> {
+        let count = filter.count(part).map_err(search_error)?;
+        self.charge(part, count, budget).map(|()| count)
     }
 
     /// Copies rows into memory. They replace the earlier rows of their tables.
     pub(super) fn load_chunks(&self, chunks: &[Chunk]) -> Result<&Reader, SearchError> {
         let scratch = self.scratch()?;
         for chunk in chunks {
-            copy_chunk(chunk, &None, scratch.connection()).map_err(search_error)?;
+            copy_chunk(chunk, |_| true, scratch.connection()).map_err(search_error)?;
         }
         Ok(scratch)
     }
@@ -144,46 +167,24 @@ fn target(files: &Files, path: Option<PathBuf>, tenant: &str, limits: &Limits) -
     }
 }
 
-fn copy_rows(
-    block: &mut Block<'_>,
-    instances: &Subset,
-    tables: &[usize],
-    scratch: &Connection,
-) -> rusqlite::Result<u64> {
-    tables.iter().map(|table| copy_chunk(block.chunk(*table)?, instances, scratch)).sum()
-}
-
-fn copy_chunk(chunk: &Chunk, instances: &Subset, scratch: &Connection) -> rusqlite::Result<u64> {
-    let (Table { name, columns, .. }, mut count) = (&TABLES[chunk.table], 0);
-    scratch.prepare_cached(&format!("DELETE FROM main.{name}"))?.execute([])?;
-    let marks = vec!["?"; columns.len()].join(",");
-    let mut insertion =
-        scratch.prepare_cached(&format!("INSERT OR IGNORE INTO main.{name} VALUES ({marks})"))?;
-    for (row, owner) in chunk.owners().iter().enumerate() {
-        if instances.as_ref().is_none_or(|instances| instances.contains(owner)) {
-            count += insertion.execute(params_from_iter(chunk.cells(row)))? as u64;
-        }
-    }
-    Ok(count)
-}
-
-/// The blocks of a segment that may have selected instances.
-pub(super) fn candidates(
-    segment: &Reader,
+/// The blocks of a segment that may have selected instances, with the bounds of the tables that the selection tests.
+pub(super) fn blocks<'a>(
+    segment: &'a Reader,
     selection: &Selection,
-) -> Result<BTreeMap<i64, Vec<Bounds>>, SearchError> {
-    Segment(segment.connection()).candidates(selection).map_err(search_error)
+) -> Result<Vec<(Part<'a>, Vec<Bounds>)>, SearchError> {
+    let blocks = Segment(segment.connection()).candidates(selection).map_err(search_error)?;
+    Ok(blocks.into_iter().map(|(number, bounds)| (Part::Block(segment, number), bounds)).collect())
 }
 
 impl Sources {
-    /// Runs a statement on the running instances and on the selected ended ones, until `take` returns `false`.
+    /// Runs a statement on `open.db` and on the selected instances of the other tiers, until `take` returns `false`.
     pub(super) fn rows(
         &self,
-        select: impl Fn(&View) -> Result<Selection, SearchError>,
+        select: impl Fn(&View, Tier) -> Result<Selection, SearchError>,
         sql: &Sql,
         mut take: impl FnMut(&rusqlite::Row<'_>) -> rusqlite::Result<bool>,
     ) -> Result<(), SearchError> {
-        let tables = sql.tables();
+        let (tables, needed) = (sql.tables(), all_rows(sql.tables()));
         let mut run = |reader: &Reader| {
             let mut goes_on = true;
             reader.rows(sql, |row| take(row).inspect(|more| goes_on = *more)).map(|_| goes_on)
@@ -192,11 +193,19 @@ impl Sources {
             if !run(&view.running)? {
                 return Ok(());
             }
-            let selection = select(view)?;
+            let selection = select(view, Tier::Recent)?;
+            for (page, _) in view.pages(&selection) {
+                if let Some(reader) = view.load(page, &selection, &needed, &mut 0)?
+                    && !run(reader)?
+                {
+                    return Ok(());
+                }
+            }
+            let selection = select(view, Tier::Ended)?;
             for summary in view.segments.iter().rev().filter(|summary| selection.overlaps(&summary.bounds)) {
                 let Some(segment) = view.segment(summary)? else { continue };
-                for block in candidates(&segment, &selection)?.into_keys() {
-                    if let Some(reader) = view.load((&segment, block), &selection, &tables, &mut 0)?
+                for (block, _) in blocks(&segment, &selection)? {
+                    if let Some(reader) = view.load(block, &selection, &needed, &mut 0)?
                         && !run(reader)?
                     {
                         return Ok(());
@@ -233,7 +242,7 @@ impl Sources {
     ) -> Result<Option<T>, SearchError> {
         let mut found = None;
         self.rows(
-            |_| Ok(selection.clone()),
+            |_, _| Ok(selection.clone()),
             sql,
             |row| read(row).map(|value| found = Some(value)).map(|()| false),
         )?;
@@ -243,7 +252,7 @@ impl Sources {
     /// Sums the rows of statements. Each row has `name_count` names, then its numbers.
     pub(super) fn sum(
         &self,
-        select: impl Fn(&View) -> Result<Selection, SearchError>,
+        select: impl Fn(&View, Tier) -> Result<Selection, SearchError>,
         name_count: usize,
         statements: &[Sql],
     ) -> Result<Aggregates, SearchError> {

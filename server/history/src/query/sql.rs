@@ -35,11 +35,15 @@ impl Sql {
         });
     }
 
+    /// How often it reads one of the [`TABLES`].
+    pub fn read_count(&self, table: usize) -> usize {
+        let names = self.text.split("FROM ").skip(1).filter_map(|rest| rest.split([' ', '\n', ')']).next());
+        names.filter(|name| *name == TABLES[table].name).count()
+    }
+
     /// The tables of instances that it reads.
     pub fn tables(&self) -> Vec<usize> {
-        let names: Vec<&str> =
-            self.text.split("FROM ").skip(1).filter_map(|rest| rest.split([' ', '\n', ')']).next()).collect();
-        (0..TABLES.len()).filter(|table| names.contains(&TABLES[*table].name)).collect()
+        (0..TABLES.len()).filter(|table| self.read_count(*table) > 0).collect()
     }
 
     /// Adds another part behind it.
@@ -186,18 +190,23 @@ impl Link {
     /// Few are found first, many are scanned for from each row that may match.
     fn put(&self, conditions: &[&Condition], are_many: bool, sql: &mut Sql) {
         let Self { outer, inner, rows, also } = self;
-        sql.push(&match are_many {
-            false => format!("{outer} IN (SELECT {inner} FROM {rows} WHERE {also}"),
-            true => {
-                // The first index of each table is that of its instances.
-                let table = rows.split(' ').next().expect("a table");
-                format!(
-                    "EXISTS (SELECT 1 FROM {rows} INDEXED BY {table}_by_0 WHERE {inner} = {outer} AND {also}"
-                )
-            }
-        });
+        if !are_many {
+            sql.push(&format!("{outer} IN (SELECT {inner} FROM {rows} WHERE {also}"));
+            put_inner(conditions, sql);
+            return sql.push(")");
+        }
+        // An instance can have many of the rows that are searched, and must be scanned only once.
+        let remembered = (*outer == "t.instance").then(|| format!("{}, {outer}", sql.text.len()));
+        if let Some(key) = &remembered {
+            sql.push(&format!("ifnull(recall({key}), remember({key}, "));
+        }
+        // The first index of each table is that of its instances.
+        let table = rows.split(' ').next().expect("a table");
+        sql.push(&format!(
+            "EXISTS (SELECT 1 FROM {rows} INDEXED BY {table}_by_0 WHERE {inner} = {outer} AND {also}"
+        ));
         put_inner(conditions, sql);
-        sql.push(")");
+        sql.push(if remembered.is_some() { ")))" } else { ")" });
     }
 }
 
@@ -417,8 +426,9 @@ fn put_test(field: &Field, test: &Test, sql: &mut Sql) {
             if matches!(field.kind, Kind::Text(true)) {
                 sql.push(&format!("{name} <> '' AND "));
             }
-            sql.push(&format!("{name} GLOB "));
-            sql.bind(&Value::Text(glob(pattern)));
+            sql.push("matches(");
+            sql.bind(&Value::Text(pattern.clone()));
+            sql.push(&format!(", {name})"));
         }
         Test::Exists(exists) => {
             let none = match field.kind.null() {

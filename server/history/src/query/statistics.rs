@@ -8,7 +8,7 @@ use tidemill_search::{
     TimeSpan, Usage, add_to, rows_of,
 };
 
-use super::pruning::{of_filter, of_query};
+use super::pruning::{Tier, of_filter, of_query};
 use super::sources::{Sources, View};
 use super::sql::{Sql, condition};
 use crate::archive::{Selection, Values};
@@ -37,9 +37,9 @@ fn filtered(mut start: Sql, filter: &Condition, end: &str) -> Sql {
     start
 }
 
-/// Selects no ended instances.
+/// Selects nothing outside of `open.db`, which has the counters and all instances with open incidents.
 #[allow(clippy::unnecessary_wraps, reason = "it has the signature of a selection")]
-fn running(_: &View) -> Result<Selection, SearchError> {
+fn running(_: &View, _: Tier) -> Result<Selection, SearchError> {
     Ok(Selection::NOTHING)
 }
 
@@ -82,7 +82,7 @@ impl Sources {
                     elements(&format!("t.definition = ? AND t.instance IN (SELECT t.key FROM {from} WHERE "));
                 let own = Selection::column("element", "definition", Values::of([key]));
                 self.sum(
-                    |view| Ok(Selection::All(vec![own.clone(), of_query(query, view)?])),
+                    |view, tier| Ok(Selection::All(vec![own.clone(), of_query(query, view, tier)?])),
                     1,
                     &[filtered(Sql::new(sql, [key.into()]), &query.filter, ") GROUP BY t.element_id")],
                 )
@@ -106,7 +106,7 @@ impl Sources {
                     format!("SELECT t.name, count(*) FROM {} WHERE t.definition = ? AND ", VARIABLES.from);
                 let own = Selection::column("variable", "definition", Values::of([key]));
                 self.sum(
-                    |_| Ok(own.clone()),
+                    |_, _| Ok(own.clone()),
                     1,
                     &[filtered(Sql::new(sql, [key.into()]), &query.filter, " GROUP BY t.name")],
                 )
@@ -118,7 +118,11 @@ impl Sources {
                      WHERE (t.state IN ({CREATED}, {MIGRATED}) OR t.kind = {REPEATING}) AND ",
                     MESSAGE_SUBSCRIPTIONS.from
                 );
-                self.sum(running, 3, &[filtered(Sql::new(sql, []), &query.filter, " GROUP BY t.definition")])
+                let open = |view: &View, tier| match tier {
+                    Tier::Recent => of_filter(&MESSAGE_SUBSCRIPTIONS, &query.filter, view, tier),
+                    Tier::Ended => Ok(Selection::NOTHING),
+                };
+                self.sum(open, 3, &[filtered(Sql::new(sql, []), &query.filter, " GROUP BY t.definition")])
             }
             Statistic::Jobs(statistic, span) => self.jobs(statistic, span, &query.filter),
             Statistic::Usage(ref usage) => self.usage(usage),
@@ -141,7 +145,9 @@ impl Sources {
         for (table, time, columns, condition) in statements {
             let sql = format!("SELECT tenant(), {columns} FROM {table} WHERE {condition} GROUP BY 1, 2");
             let last_ms = if table == "user_task" { i64::MAX } else { end_ms };
-            let archived = |_: &View| Ok(Selection::column(table, time, Values::Range(start_ms, last_ms)));
+            let first_ms = |tier| if tier == Tier::Recent && table == "user_task" { 0 } else { start_ms };
+            let archived =
+                |_: &View, tier| Ok(Selection::column(table, time, Values::Range(first_ms(tier), last_ms)));
             for (names, sums) in self.sum(archived, 2, &[Sql::new(sql, [start_ms.into(), end_ms.into()])])? {
                 add_to(&mut total, names, &sums);
             }
@@ -182,7 +188,7 @@ impl Sources {
         let in_span =
             Selection::All(in_span.map(|(column, values)| Selection::column("job", column, values)).into());
         self.sum(
-            |view| Ok(Selection::All(vec![in_span.clone(), of_filter(&JOBS, filter, view)?])),
+            |view, tier| Ok(Selection::All(vec![in_span.clone(), of_filter(&JOBS, filter, view, tier)?])),
             groups.split(',').count(),
             &[filtered(sql, filter, &format!(" GROUP BY {groups}"))],
         )
@@ -190,7 +196,7 @@ impl Sources {
 
     pub(super) fn element_counts(&self, instance: i64) -> Result<Response, SearchError> {
         let sql = Sql::new(elements("t.instance = ? GROUP BY t.element_id"), [instance.into()]);
-        let own = |_: &View| Ok(Selection::column("element", "instance", Values::of([instance])));
+        let own = |_: &View, _| Ok(Selection::column("element", "instance", Values::of([instance])));
         Ok(Response::json(
             &Statistic::Elements(instance).render(self.sum(own, 1, &[sql])?, &Coverage::default()),
         ))
@@ -201,7 +207,7 @@ impl Sources {
                      CAST(ifnull((SELECT root FROM instance i WHERE i.key = t.instance), 0) AS TEXT),
                      tenant(), 0
                    FROM flow t LEFT JOIN d.process p ON p.key = t.definition WHERE t.instance = ?";
-        let own = |_: &View| Ok(Selection::column("flow", "instance", Values::of([key])));
+        let own = |_: &View, _| Ok(Selection::column("flow", "instance", Values::of([key])));
         let flows = rows_of(self.sum(own, 5, &[Sql::new(sql, [key.into()])])?);
         let items = flows.map(|([element, definition, process, root, tenant], [_])| {
             json!({"sequenceFlowId": format!("{key}_{element}"), "processInstanceKey": key.to_string(),

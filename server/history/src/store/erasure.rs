@@ -5,14 +5,16 @@
 //! that started during the deletion ends later.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use rusqlite::{Connection, params};
 use tidemill_record::HistoryDeletionType;
 
-use super::{Store, definitions};
+use super::{Durability, Store, definitions};
 use crate::archive::{Erasure, Selection, Values};
 use crate::database::{self, io_error};
 use crate::draft::Draft;
+use crate::recent::Update;
 
 /// The delay before an erasure is repeated, if a reader has kept old pages.
 const REPEAT_NS: u64 = 250_000_000;
@@ -26,8 +28,8 @@ pub(super) fn create(connection: &Connection) -> rusqlite::Result<()> {
     )
 }
 
-/// Notes the deletions that a draft causes. It must be called in a transaction.
-pub(super) fn note(connection: &Connection, draft: &Draft) -> rusqlite::Result<()> {
+/// Notes the deletions that a draft causes, and returns whether there are any. It must be called in a transaction.
+pub(super) fn note(connection: &Connection, draft: &Draft) -> rusqlite::Result<bool> {
     let resource = HistoryDeletionType::Resource;
     for (kind, key) in &draft.deletions {
         let sql = "INSERT OR IGNORE INTO main.deletion (kind, key) VALUES (?, ?)";
@@ -42,7 +44,7 @@ pub(super) fn note(connection: &Connection, draft: &Draft) -> rusqlite::Result<(
     for instance in ended.filter(|instance| definitions.insert(instance.definition)) {
         connection.prepare_cached(sql)?.execute(params![resource as i64, instance.definition])?;
     }
-    Ok(())
+    connection.prepare_cached("SELECT 1 FROM main.deletion")?.exists([])
 }
 
 fn keys(connection: &Connection, sql: &str, parameter: i64) -> rusqlite::Result<Vec<i64>> {
@@ -88,12 +90,24 @@ impl Store {
         };
         let of_instances =
             Erasure::Instances(any("instance", [("key", &instances), ("definition", &resources)]));
-        let of_decisions =
-            Erasure::Rows(any("decision_instance", [("evaluation", &evaluations), ("decision", &decisions)]));
+        let with_decisions =
+            any("decision_instance", [("evaluation", &evaluations), ("decision", &decisions)]);
+        let of_decisions = Erasure::Rows(with_decisions.clone());
         let mut is_complete =
             self.archive.erase(&of_instances, is_repeated)? & self.archive.erase(&of_decisions, false)?;
 
-        self.running.execute_batch("BEGIN; UPDATE main.deletion SET is_repeated = 1")?;
+        self.running.execute_batch("BEGIN")?;
+        let is_new =
+            self.running.execute("UPDATE main.deletion SET is_repeated = 1 WHERE is_repeated = 0", [])? > 0;
+        // The redo log still has the rows of instances that have ended recently.
+        let is_logged = !evaluations.is_empty()
+            || !resources.is_empty()
+            || instances.iter().max().is_some_and(|key| self.recent_log.may_have(*key));
+        let update = if is_new && is_logged {
+            self.rewrite_recent(&with_decisions, &Arc::clone(&self.gate).recent())?
+        } else {
+            Update::default()
+        };
         instances.iter().try_for_each(|key| self.delete_instance(*key))?;
         let rows = [
             ("decision_instance", "evaluation", &evaluations),
@@ -108,7 +122,7 @@ impl Store {
             self.running
                 .execute("DELETE FROM main.subscription WHERE instance = 0 AND definition = ?", [resource])?;
         }
-        self.commit()?;
+        self.commit_with(Durability::Synced, update)?;
         is_complete &= database::empty_log(&self.running)?;
         if !resources.is_empty() {
             definitions::erase(&mut self.definitions, &resources)?;

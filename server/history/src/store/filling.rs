@@ -12,16 +12,16 @@ use std::collections::HashSet;
 use tidemill_record::{RecordView, ValueType};
 use tidemill_sinks::{Failure, Present};
 
-use super::{Store, definitions};
+use super::{Durability, Store, definitions};
 use crate::counts::Counts;
-use crate::draft::Stored;
+use crate::recent::Recent;
 use crate::row::Row;
 use crate::tables::*;
 
 impl Store {
     /// Takes the state as of the last delivered entry.
     pub(super) fn fill(&mut self, state: &mut dyn Present) -> Result<(), Failure> {
-        self.write().map_err(|error| self.failed(&error))?;
+        self.write(Durability::Synced).map_err(|error| self.failed(&error))?;
         let Some(unsure) = self.marks.unsure_key else { return Ok(()) };
         let known = self.forget_unsure(unsure).map_err(|error| self.failed(&error))?;
         let mut deployed = Vec::new();
@@ -39,7 +39,7 @@ impl Store {
             }
             count += 1;
             if self.projector.is_full(self.history.settings.buffer_bytes()) {
-                self.write().map_err(|error| self.failed(&error))?;
+                self.write(Durability::Synced).map_err(|error| self.failed(&error))?;
             }
         }
         self.end_gap(&deployed).map_err(|error| self.failed(&error))?;
@@ -62,8 +62,8 @@ impl Store {
                 | ValueType::Resource
         );
         deployed.extend(is_deployed.then_some(record.header.key));
-        let stored = Stored { connection: &self.running, key_max: self.marks.key_max };
-        if let Err(error) = self.projector.take(&record, &stored) {
+        // No instance stays in memory after a gap.
+        if let Err(error) = self.take(&record, &Recent::default()) {
             failed.get_or_insert(error);
         }
     }
@@ -81,6 +81,10 @@ impl Store {
         }
         transaction.execute(&format!("DELETE FROM main.instance WHERE NOT {IS_KNOWN}"), [unsure])?;
         transaction.execute("DELETE FROM main.stuck WHERE key NOT IN (SELECT key FROM main.instance)", [])?;
+        transaction.execute(
+            "DELETE FROM main.list_item WHERE instance NOT IN (SELECT key FROM main.instance)",
+            [],
+        )?;
         let known =
             transaction.prepare("SELECT key FROM main.instance")?.query_map([], |row| row.get(0))?.collect();
         transaction.commit().and(known)
@@ -99,7 +103,7 @@ impl Store {
                 .deleted
                 .extend(keys.into_iter().filter(|key| !deployed.contains(key)));
         }
-        self.write()?;
+        self.write(Durability::Synced)?;
         self.running.execute_batch("BEGIN")?;
         Counts::recount_running(&self.running)?;
         self.marks.unsure_key = None;

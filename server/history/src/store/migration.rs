@@ -11,13 +11,15 @@ use std::sync::Arc;
 
 use rusqlite::Connection;
 use rusqlite::functions::FunctionFlags;
+use tidemill_core::level::Level;
 use tidemill_record::KEY_PARTITION_SHIFT;
 
 use super::Store;
 use crate::archive::{DAY_MS, Summary, Values};
 use crate::counts::Counts;
 use crate::database::{self, io_error};
-use crate::draft::{Document, Ended};
+use crate::document::Document;
+use crate::draft::Ended;
 use crate::row::{Row, default_of, existing_columns};
 use crate::tables::*;
 use crate::values;
@@ -100,6 +102,7 @@ impl Store {
                     self.archive.append(&document, 0, time_ms, self.segment_bytes())?;
                 }
                 self.archive.commit()?;
+                self.archive.sync()?;
             }
         }
         Ok(())
@@ -168,7 +171,7 @@ impl Store {
 
     /// Removes the day files once release 0.2 cannot return, or when they have expired.
     pub(super) fn remove_day_files(&self, oldest_ms: i64) -> io::Result<()> {
-        let is_finished = self.history.cluster().is_some_and(|cluster| cluster.is_upgrade_finished());
+        let is_finished = self.history.cluster().is_some_and(|cluster| cluster.level() >= Level::RELEASE_0_3);
         for path in self.files.day_files()? {
             let start = format!("{}T00:00:00Z", path.file_stem().unwrap_or_default().display());
             if is_finished

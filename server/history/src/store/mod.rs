@@ -1,6 +1,6 @@
 //! Writes the history of one partition.
 //!
-//! A write commits three files, each durably, in this order:
+//! A write commits three files, in this order:
 //!
 //! ```text
 //! 1  definitions.db   deployed resources       writing them again has no effect
@@ -9,6 +9,9 @@
 //! ```
 //!
 //! A search that started between 2 and 3 would find an instance twice, so the [`Gate`] is closed for that time.
+//!
+//! A write for a waiting search does not sync the last two files. After a power failure, `open.db` can then be ahead of the
+//! archive, so such a write also puts the ended instances into the [`redo`] log.
 
 mod copying;
 mod corruption;
@@ -17,7 +20,9 @@ mod erasure;
 mod filling;
 pub(crate) mod marks;
 mod migration;
+mod placement;
 mod purge;
+pub(crate) mod redo;
 mod retention;
 
 use std::sync::atomic::Ordering;
@@ -25,32 +30,45 @@ use std::sync::{Arc, LazyLock};
 
 use rusqlite::Connection;
 use tidemill_core::background::Backoff;
-use tidemill_record::{HistoryDeletionIntent, ValueType};
+use tidemill_core::level::Level;
+use tidemill_record::{HistoryDeletionIntent, RecordView, ValueType};
 use tidemill_sinks::{Batch, Failure, Gap, Place, Present, Sink};
 
 use crate::archive::Archive;
 use crate::counts::Counts;
 use crate::database::{self, io_error};
-use crate::draft::{Document, Draft, KeyMap, Stored};
+use crate::draft::Stored;
 use crate::files::Files;
 use crate::gate::{Catalog, Gate};
 use crate::limits::{ARCHIVE_SEGMENT_BYTES, SEGMENTS_PER_SHARE};
 use crate::projector::Projector;
-use crate::sampling::Level;
+use crate::recent::{Recent, Update};
 use crate::tables::{TABLES, Table, create_tables};
-use crate::{History, replication};
+use crate::{History, list_items, replication};
 use copying::COPY_BACKOFF;
 use marks::{Marks, UNKNOWN, VERSION};
+use redo::{REDO_TABLES, RecentLog};
 
 /// For each table, the statements that read and delete the rows of an instance.
 static SELECTIONS: LazyLock<Vec<String>> = LazyLock::new(|| of_instance("SELECT *"));
-static DELETIONS: LazyLock<Vec<String>> = LazyLock::new(|| of_instance("DELETE"));
+static DELETIONS: LazyLock<Vec<String>> = LazyLock::new(|| {
+    [of_instance("DELETE"), vec!["DELETE FROM main.list_item WHERE instance = ?".to_owned()]].concat()
+});
 
 fn of_instance(verb: &str) -> Vec<String> {
     TABLES
         .iter()
         .map(|Table { name, owner, .. }| format!("{verb} FROM main.{name} WHERE {owner} = ?"))
         .collect()
+}
+
+/// When a write becomes durable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Durability {
+    /// Before it returns.
+    Synced,
+    /// With the next synced write.
+    Deferred,
 }
 
 /// The writer of a partition's history. After an error it must be dropped and opened again.
@@ -65,7 +83,10 @@ pub struct Store {
     projector: Projector,
     /// The marks as of the last delivered batch.
     marks: Marks,
-    /// The place of the last write.
+    recent_log: RecentLog,
+    /// The position of the last write.
+    visible: Place,
+    /// The position of the last synced write.
     durable: Place,
     /// The counters from this time on are replaced, because the log is read again.
     recount_from_ms: Option<i64>,
@@ -110,6 +131,7 @@ impl Store {
         definitions::create(&definitions)?;
         let cache_bytes = history.settings.buffer_bytes() / 2;
         database::limit_cache(&running, cache_bytes)?;
+        database::defer_syncs(&running)?;
         database::limit_cache(&definitions, cache_bytes)?;
         let mut store = Self {
             partition,
@@ -117,6 +139,8 @@ impl Store {
             gate: Arc::clone(gate),
             archive: Archive::open(&files, marks.first_segment, cache_bytes)?,
             projector: Projector::new(partition, &history.settings),
+            recent_log: RecentLog::default(),
+            visible: marks.place(),
             durable: marks.place(),
             files,
             running,
@@ -136,10 +160,14 @@ impl Store {
 
     /// Makes the files agree with each other.
     fn recover(&mut self) -> rusqlite::Result<()> {
+        redo::create(&self.running)?;
+        list_items::create(&self.running)?;
+        let (recent_log, recent) = RecentLog::read(&self.running, self.history.clock.monotonic_ns())?;
+        *self.gate.recent_mut(&mut self.gate.write()) = recent;
+        self.recent_log = recent_log;
         let is_current = self.marks.version == VERSION;
         if is_current {
-            self.archive.truncate(self.durable.next_position.max(self.marks.archive_from))?;
-            self.gate.connections.close();
+            self.recover_archive()?;
         } else {
             let last = self.archive.segments().iter().filter_map(|segment| segment.last_position()).max();
             self.marks.archive_from = last.map_or(0, |position| position + 1);
@@ -166,39 +194,74 @@ impl Store {
         self.erase()
     }
 
-    fn stored(&self) -> Stored<'_> {
-        Stored { connection: &self.running, key_max: self.marks.key_max }
+    /// Removes the rows that `open.db` does not know yet, and restores those that were not synced.
+    fn recover_archive(&mut self) -> rusqlite::Result<()> {
+        let unsynced = redo::read_archived(&self.running)?;
+        let end = self.durable.next_position.max(self.marks.archive_from);
+        self.archive.truncate(unsynced.keys().next().map_or(end, |first| end.min(*first)))?;
+        self.gate.connections.close();
+        for (position, document) in unsynced {
+            let evaluated_ms = document.decisions.first().map_or(0, |decision| decision.evaluated);
+            let time_ms = document.instances.first().map_or(evaluated_ms, |instance| instance.ended);
+            self.archive.append(&document, position, time_ms, self.segment_bytes())?;
+        }
+        Ok(())
     }
 
-    /// Writes the draft.
-    fn write(&mut self) -> rusqlite::Result<()> {
+    /// Whether no broker can return to release 0.3, which would ignore the redo log and the items of lists.
+    fn has_current_formats(&self) -> bool {
+        self.history.cluster().is_none_or(|cluster| cluster.level() >= Level::RELEASE_0_4)
+    }
+
+    /// Writes the draft. Returns the durability that it got, which can be more than was requested.
+    fn write(&mut self, requested: Durability) -> rusqlite::Result<Durability> {
         let mut draft = self.projector.take_draft();
         if !draft.definitions.is_empty() {
             definitions::write(&mut self.definitions, &draft.definitions)?;
         }
         self.running.execute_batch("BEGIN")?;
-        erasure::note(&self.running, &draft)?;
-        self.archive_ended(&mut draft)?;
-        draft.write_rows(&self.stored())?;
+        let has_deletions = erasure::note(&self.running, &draft)?;
+        let durability =
+            if has_deletions || !self.has_current_formats() { Durability::Synced } else { requested };
+        let update = self.write_rows(&mut draft, &Arc::clone(&self.gate).recent(), durability)?;
         if let Some(time_ms) = self.recount_from_ms.take() {
             Counts::forget_from(&self.running, time_ms)?;
         }
         draft.counts.write(&self.running)?;
-        self.commit()?;
-        self.erase()
+        self.commit_with(durability, update)?;
+        if durability == Durability::Synced {
+            self.erase()?;
+        }
+        Ok(durability)
     }
 
-    /// Commits the archive, and the open transaction of the running instances with the marks.
+    /// Durably commits the archive, and the open transaction of the running instances with the marks.
     fn commit(&mut self) -> rusqlite::Result<()> {
+        self.commit_with(Durability::Synced, Update::default())
+    }
+
+    fn commit_with(&mut self, durability: Durability, update: Update) -> rusqlite::Result<()> {
         let (marks, budget) = (&mut self.marks, &self.projector.budget);
         (marks.budget_left, marks.budget_pace, marks.budget_as_of) =
             (Some(budget.left), budget.pace_left, budget.as_of_ms);
         marks.key_max = self.projector.key_max;
         marks.write(&self.running)?;
+        let is_synced = durability == Durability::Synced;
+        if is_synced {
+            redo::clear_archived(&self.running)?;
+        }
         self.archive.prepare()?;
         let mut catalog = self.gate.write();
         self.archive.commit()?;
+        if is_synced {
+            self.archive.sync()?;
+        }
         self.running.execute_batch("COMMIT")?;
+        self.gate.recent_mut(&mut catalog).apply(
+            update,
+            self.recent_log.last_number,
+            self.history.clock.monotonic_ns(),
+        );
         *catalog = Catalog {
             is_open: true,
             segments: self.archive.segments().to_vec(),
@@ -207,37 +270,25 @@ impl Store {
             recorded_since_ms: marks.recorded_since_ms(),
             expired_position: marks.expired_position,
         };
-        self.durable = marks.place();
+        drop(catalog);
+        self.visible = marks.place();
+        if is_synced {
+            database::sync(&self.files.running())?;
+            self.durable = self.visible;
+        }
         Ok(())
     }
 
-    /// Moves the instances that have ended from the draft and the tables to the archive.
-    fn archive_ended(&mut self, draft: &mut Draft) -> rusqlite::Result<()> {
-        let instances = draft.ended.iter().filter(|ended| ended.instance > 0);
-        let mut documents: KeyMap<Box<Document>> =
-            instances.map(|ended| (ended.instance, Box::default())).collect();
-        draft.move_rows(&mut documents);
-        let migrated = self.migrated(&draft.ended)?;
-        for ended in draft.ended.drain(..) {
-            let mut document = documents.remove(&ended.instance).unwrap_or_default();
-            let is_archived = ended.position < self.marks.archive_from
-                || migrated.contains(&ended.decisions.first().map_or(ended.instance, |row| row.key));
-            document.decisions.extend(ended.decisions);
-            if (1..=self.marks.key_max).contains(&ended.instance) {
-                if ended.level == Level::Full {
-                    document.load(&self.running, &SELECTIONS, ended.instance)?;
-                }
-                self.delete_instance(ended.instance)?;
-            }
-            if ended.level != Level::Full {
-                self.marks.sampled_until = self.marks.sampled_until.max(ended.time_ms + 1);
-                *document = Document { instances: document.instances, ..Document::default() };
-            }
-            if ended.level != Level::Counts && !is_archived {
-                self.archive.append(&document, ended.position, ended.time_ms, self.segment_bytes())?;
-            }
+    /// Deletes all running instances and the rows of `other_tables`, and commits the open transaction.
+    fn clear_running(&mut self, other_tables: &[&str]) -> rusqlite::Result<()> {
+        let tables =
+            TABLES.iter().map(|table| table.name).chain(["now", "stuck", "list_item"]).chain(REDO_TABLES);
+        for table in tables.chain(other_tables.iter().copied()) {
+            self.running.execute(&format!("DELETE FROM main.{table}"), [])?;
         }
-        Ok(())
+        self.recent_log = RecentLog::default();
+        let removed = self.gate.recent().documents().map(|(key, _)| key).collect();
+        self.commit_with(Durability::Synced, Update { removed, ..Update::default() })
     }
 
     fn segment_bytes(&self) -> u64 {
@@ -251,6 +302,7 @@ impl Store {
     }
 
     fn project(&mut self, batch: &Batch) -> rusqlite::Result<()> {
+        let (gate, mut recent) = (Arc::clone(&self.gate), None);
         for record in batch.records_where(Projector::wants) {
             let record = record.map_err(io_error)?;
             let time_ms = record.header.timestamp;
@@ -270,33 +322,39 @@ impl Store {
                 self.gate.erasure_position.store(record.header.position, Ordering::Release);
             }
             if record.header.value_type == ValueType::Purge {
+                recent = None;
                 self.purge()?;
             }
-            self.projector
-                .take(&record, &Stored { connection: &self.running, key_max: self.marks.key_max })?;
+            self.take(&record, recent.get_or_insert_with(|| gate.recent()))?;
         }
         self.marks.set_place(batch.place());
         Ok(())
     }
 
+    fn take(&mut self, record: &RecordView<'_>, recent: &Recent) -> rusqlite::Result<()> {
+        let stored = Stored { connection: &self.running, recent, key_max: self.marks.key_max };
+        self.projector.take(record, &stored)
+    }
+
     /// Forgets the running instances. What the log still has replaces the archive from its first record on.
     fn reset(&mut self) -> rusqlite::Result<()> {
         self.running.execute_batch("BEGIN")?;
-        for table in TABLES.iter().map(|table| table.name).chain(["now", "stuck"]) {
-            self.running.execute(&format!("DELETE FROM main.{table}"), [])?;
-        }
         let mut marks = Marks::default();
         (marks.version, marks.archive_from) = (VERSION, UNKNOWN);
         (marks.sampled_until, marks.expired_until) = (self.marks.sampled_until, self.marks.expired_until);
         (marks.first_segment, marks.expired_position) =
             (self.marks.first_segment, self.marks.expired_position);
         (self.marks, self.projector) = (marks, Projector::new(self.partition, &self.history.settings));
-        self.commit()
+        self.clear_running(&[])
     }
 }
 
 impl Sink for Store {
     fn acknowledged(&self) -> Place {
+        self.visible
+    }
+
+    fn persisted(&self) -> Place {
         self.durable
     }
 
@@ -306,7 +364,19 @@ impl Sink for Store {
     }
 
     fn flush(&mut self) -> Result<(), Failure> {
-        self.write().and_then(|()| self.expire()).map_err(|error| self.failed(&error))
+        self.write(Durability::Synced).and_then(|_| self.expire()).map_err(|error| self.failed(&error))
+    }
+
+    fn publish(&mut self) -> Result<(), Failure> {
+        let written = self.write(Durability::Deferred).and_then(|durability| match durability {
+            Durability::Synced => self.expire(),
+            Durability::Deferred => Ok(()),
+        });
+        written.map_err(|error| self.failed(&error))
+    }
+
+    fn needs_flush(&self) -> bool {
+        self.visible != self.durable || self.is_eviction_due()
     }
 
     fn skip(&mut self, gap: Gap, next: Place) -> Result<(), Failure> {

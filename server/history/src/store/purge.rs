@@ -5,22 +5,12 @@
 
 use super::{Store, definitions};
 use crate::database::io_error;
-use crate::tables::TABLES;
 
 impl Store {
     /// Deletes all instances, definitions and counters, including those that are not written yet.
     pub(super) fn purge(&mut self) -> rusqlite::Result<()> {
         drop(self.projector.take_draft());
         self.running.execute_batch("BEGIN")?;
-        for table in TABLES.iter().map(|table| table.name).chain([
-            "now",
-            "stuck",
-            "count",
-            "deletion",
-            "erased_resource",
-        ]) {
-            self.running.execute(&format!("DELETE FROM main.{table}"), [])?;
-        }
         let marks = &mut self.marks;
         // Whatever was missing has been deleted, so the history is complete again.
         (marks.sampled_until, marks.expired_until, marks.gap_end) = (0, 0, 0);
@@ -28,7 +18,7 @@ impl Store {
         marks.first_segment =
             self.archive.segments().last().map_or(marks.first_segment, |last| last.number + 1);
         self.erasure_due_ns = None;
-        self.commit()?;
+        self.clear_running(&["count", "deletion", "erased_resource"])?;
         self.expect_copy();
         let mut catalog = self.gate.write();
         catalog.segments.clear();

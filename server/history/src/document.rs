@@ -1,0 +1,144 @@
+//! The rows of one instance, in memory.
+
+use std::collections::BTreeMap;
+
+use rusqlite::Connection;
+
+use crate::archive::{Chunk, POSITION};
+use crate::draft::{KeyMap, insert_rows};
+use crate::row::{Cells, Row};
+use crate::tables::*;
+use crate::with_instance_rows;
+
+/// Adds the rows that a statement returns for an instance, and sorts by key. Rows that are already there are newer.
+fn add_stored<T: Row>(
+    rows: &mut Vec<T>,
+    connection: &Connection,
+    sql: &str,
+    instance: i64,
+) -> rusqlite::Result<()> {
+    for row in connection.prepare_cached(sql)?.query_map([instance], T::take)? {
+        rows.push(row?);
+    }
+    rows.sort_by_key(T::key);
+    rows.dedup_by_key(|row| row.key());
+    Ok(())
+}
+
+/// Adds or replaces rows. Returns the memory of the replaced ones.
+fn merge_rows<T: Row>(rows: &mut Vec<T>, newer: Vec<T>) -> usize {
+    if rows.is_empty() {
+        *rows = newer;
+        return 0;
+    }
+    let mut replaced_bytes = 0;
+    for row in newer {
+        match rows.binary_search_by_key(&row.key(), T::key) {
+            Ok(at) => replaced_bytes += std::mem::replace(&mut rows[at], row).memory_bytes(),
+            Err(at) => rows.insert(at, row),
+        }
+    }
+    replaced_bytes
+}
+
+macro_rules! document {
+    ($($rows:ident: $row:ident),+) => {
+        /// Rows of one instance: all of them, or the changed ones. Each table is sorted by key.
+        #[derive(Clone, Debug, Default)]
+        pub struct Document {
+            $(pub $rows: Vec<$row>,)+
+        }
+
+        impl Document {
+            /// Adds the stored rows of an instance. `statements` select them, one for each of the [`TABLES`].
+            pub fn load(&mut self, connection: &Connection, statements: &[String], instance: i64) -> rusqlite::Result<()> {
+                let mut statements = statements.iter();
+                $(add_stored(&mut self.$rows, connection, statements.next().expect("one for each table"), instance)?;)+
+                Ok(())
+            }
+
+            /// Inserts the rows of several instances into the tables of running instances.
+            pub fn store(documents: &[Self], connection: &Connection) -> rusqlite::Result<()> {
+                $(insert_rows(documents.iter().flat_map(|document| &document.$rows).collect(), connection, 0)?;)+
+                Ok(())
+            }
+
+            /// Adds or replaces rows. Returns the memory of the replaced ones.
+            pub fn merge(&mut self, newer: Self) -> usize {
+                0 $(+ merge_rows(&mut self.$rows, newer.$rows))+
+            }
+
+            /// The size of the rows in memory.
+            pub fn memory_bytes(&self) -> usize {
+                0 $(+ self.$rows.iter().map(Row::memory_bytes).sum::<usize>())+
+            }
+
+            fn row(&self, table: usize, at: usize) -> Option<&dyn Cells> {
+                let mut numbers = 0..;
+                $(if numbers.next() == Some(table) {
+                    return self.$rows.get(at).map(|row| row as &dyn Cells);
+                })+
+                None
+            }
+
+            /// Appends the rows to the chunks of a block.
+            pub fn append_to(&self, position: i64, chunks: &mut [Chunk]) {
+                let mut chunks = chunks.iter_mut();
+                $(
+                    let chunk = chunks.next().expect("one for each table");
+                    self.$rows.iter().for_each(|row| chunk.push(position, row.cells()));
+                )+
+            }
+
+            /// Reverses [`Self::append_to`]. Returns the documents by their position.
+            pub fn from_chunks(chunks: &[Chunk]) -> rusqlite::Result<BTreeMap<i64, Self>> {
+                let (mut chunks, mut documents) = (chunks.iter(), BTreeMap::<i64, Self>::new());
+                $(
+                    let chunk = chunks.next().expect("one for each table");
+                    for (row, position) in chunk.integers(POSITION).iter().enumerate() {
+                        documents.entry(*position).or_default().$rows.push($row::from_cells(chunk.cells(row))?);
+                    }
+                )+
+                Ok(documents)
+            }
+        }
+    };
+}
+with_instance_rows!(document);
+
+impl Document {
+    /// The rows of one of the [`TABLES`].
+    pub fn rows(&self, table: usize) -> impl Iterator<Item = &dyn Cells> {
+        (0..).map_while(move |at| self.row(table, at))
+    }
+}
+
+/// Documents by the key of their instance.
+pub type Documents = KeyMap<Box<Document>>;
+
+/// A row that later events find by its key.
+pub trait Changeable: Row {
+    /// The rows of this type.
+    fn of(document: &Document) -> &[Self];
+}
+
+macro_rules! changeable {
+    ($($rows:ident: $row:ident),+) => {
+        $(impl Changeable for $row {
+            fn of(document: &Document) -> &[Self] {
+                &document.$rows
+            }
+        })+
+
+        impl Document {
+            /// The keys of the [`Changeable`] rows.
+            pub fn changeable_keys(&self) -> impl Iterator<Item = i64> {
+                std::iter::empty()$(.chain(self.$rows.iter().map(Row::key)))+
+            }
+        }
+    };
+}
+changeable!(
+    instances: Instance, elements: Element, variables: Variable, incidents: Incident, jobs: Job, user_tasks: UserTask,
+    subscriptions: Subscription
+);

@@ -1,0 +1,100 @@
+//! Copies rows that are not in SQL tables into an in-memory database, where a search can run its statements on them.
+
+use std::collections::HashSet;
+
+use rusqlite::types::ValueRef;
+use rusqlite::{Connection, params_from_iter};
+
+use super::reader::Reader;
+use crate::archive::{Chunk, Segment, Selection};
+use crate::recent::Page;
+use crate::tables::{TABLES, Table};
+
+/// A group of instances, with all of their rows.
+#[derive(Clone, Copy)]
+pub enum Part<'a> {
+    /// A block of a segment.
+    Block(&'a Reader, i64),
+    /// A page of recent instances.
+    Page(&'a Page),
+}
+
+/// The tables that a statement reads, each with the tests that its rows must pass to affect the result.
+pub type Needed = Vec<(usize, Selection)>;
+
+/// All rows of these tables.
+pub fn all_rows(tables: Vec<usize>) -> Needed {
+    tables.into_iter().map(|table| (table, Selection::EVERYTHING)).collect()
+}
+
+impl Part<'_> {
+    /// Replaces the tables of `scratch` by the needed rows of the selected instances. Returns the number of rows, or `None`
+    /// if no instance is selected.
+    pub fn copy(
+        self,
+        selection: &Selection,
+        needed: &Needed,
+        scratch: &Connection,
+    ) -> rusqlite::Result<Option<u64>> {
+        let mut count = 0;
+        match self {
+            Self::Block(segment, number) => {
+                let mut block = Segment(segment.connection()).block(number);
+                let instances = selection.instances(&mut block)?;
+                if instances.as_ref().is_some_and(HashSet::is_empty) {
+                    return Ok(None);
+                }
+                for (table, tests) in needed {
+                    let chunk = block.chunk(*table)?;
+                    let owners = chunk.owners();
+                    let is_needed = |row: usize| {
+                        instances.as_ref().is_none_or(|it| it.contains(&owners[row]))
+                            && tests.has_row(chunk, row)
+                    };
+                    count += copy_chunk(chunk, is_needed, scratch)?;
+                }
+            }
+            Self::Page(page) => {
+                let documents: Vec<_> =
+                    page.documents().filter(|(_, document)| selection.has_document(document)).collect();
+                if documents.is_empty() {
+                    return Ok(None);
+                }
+                for (table, tests) in needed {
+                    let rows = documents.iter().flat_map(|(_, document)| document.rows(*table));
+                    let rows = rows.filter(|row| tests.has_cells(*table, *row));
+                    let cells =
+                        rows.map(|row| (0..TABLES[*table].columns.len()).map(|column| row.cell(column)));
+                    count += replace_rows(*table, cells, scratch)?;
+                }
+            }
+        }
+        Ok(Some(count))
+    }
+}
+
+/// Replaces a table of `scratch` by some rows of a chunk. Returns their number.
+pub fn copy_chunk(
+    chunk: &Chunk,
+    is_needed: impl Fn(usize) -> bool,
+    scratch: &Connection,
+) -> rusqlite::Result<u64> {
+    replace_rows(
+        chunk.table,
+        (0..chunk.row_count()).filter(|row| is_needed(*row)).map(|row| chunk.cells(row)),
+        scratch,
+    )
+}
+
+fn replace_rows<'a>(
+    table: usize,
+    rows: impl Iterator<Item = impl Iterator<Item = ValueRef<'a>>>,
+    scratch: &Connection,
+) -> rusqlite::Result<u64> {
+    let Table { name, columns, .. } = &TABLES[table];
+    scratch.prepare_cached(&format!("DELETE FROM main.{name}"))?.execute([])?;
+    let marks = vec!["?"; columns.len()].join(",");
+    let mut insertion =
+        scratch.prepare_cached(&format!("INSERT OR IGNORE INTO main.{name} VALUES ({marks})"))?;
+    rows.map(|cells| insertion.execute(params_from_iter(cells)).map(|count| count as u64)).sum()
+}
