@@ -170,6 +170,7 @@ def broker_suites() -> Iterator[Step]:
     yield suite("history/lifecycle", "history.lifecycle")
     yield suite("history/durability", "history.durability")
     yield history_oracle("history/oracle", "--seeds", "0..16", "--per-cluster", "8")
+    yield slow(suite("shares", "broker.shares", cores=0.6))
     yield slow(suite("parallel", "broker.parallel", cores=0.6))
     for name in ("verbs", "cli_commands", "dev", "tenant_jobs", "dashboards", "batches", "selection", "search_filters", "isolation", "memory"):
         yield suite(name, f"broker.{name}")
@@ -222,6 +223,7 @@ def compatibility() -> Iterator[Step]:
     yield suite("compat/restored", "released.restored", cores=0.3)
     yield suite("compat/joined", "released.joined", cores=0.3)
     yield suite("compat/running", "released.running", cores=0.3)
+    yield suite("compat/redo", "released.redo", cores=0.3)
     yield shared("compat/data", "compat/check.py")
     yield shared("compat/stores", "compat/stores.py")
     for release, commit in RELEASES.items():
@@ -234,6 +236,7 @@ def compatibility() -> Iterator[Step]:
     yield shared("findings/engine", "findings/run.py", timed.parent / "engine")
     yield shared("findings/semantics", "findings/run.py", timed.parent / "semantics")
     yield optimised(shared("findings/timed", "findings/run.py", timed))
+    yield optimised(shared("findings/limits", "findings/run.py", timed.parent / "limits"))
     for name in ("safety", "history", "cluster"):
         step = shared(f"findings/{name}", "findings/run.py", timed.parent / name)
         # One case gives the history a fixed time to catch up, and the history's threads yield to other programs.

@@ -16,6 +16,7 @@ use tidemill_record::{Intent, ProcessInstanceBatchIntent, ProcessInstanceIntent,
 
 use crate::engine::Pending;
 use crate::limits::LONG_QUEUE_COMMANDS;
+use crate::loops::LoopWindow;
 use crate::processor;
 use crate::state::State;
 
@@ -126,6 +127,8 @@ struct Queue {
     turn: Option<Turn>,
     /// The net growth of the tables by its commands since the queue was last empty, bytes.
     growth: isize,
+    /// `None` until one of its commands is throttled.
+    loop_window: Option<Box<LoopWindow>>,
 }
 
 impl Queue {
@@ -256,9 +259,25 @@ impl Backlog {
         usize::try_from(self.queues[&root].growth).unwrap_or(0)
     }
 
-    /// Counts the growth of a queue from 0 again.
-    pub fn reset_growth(&mut self, root: i64) {
-        self.queues.get_mut(&root).expect("the caller has its command").growth = 0;
+    /// Notes the entry that a throttled command of a queue has written.
+    pub fn note_throttled_entry(&mut self, root: i64, entry: &[u8]) {
+        self.queues
+            .get_mut(&root)
+            .expect("the caller has its command")
+            .loop_window
+            .get_or_insert_default()
+            .note(entry);
+    }
+
+    /// A sequence flow of the loop that the instance is in, if it has run for too long.
+    pub fn repeated_flow(&self, root: i64) -> Option<&str> {
+        self.queues[&root].loop_window.as_ref()?.repeated_flow()
+    }
+
+    /// Gives a queue a new share of the memory and the log.
+    pub fn reset_usage(&mut self, root: i64) {
+        let queue = self.queues.get_mut(&root).expect("the caller has its command");
+        (queue.growth, queue.loop_window) = (0, None);
     }
 
     /// Removes the command that had the turn. It has changed the size of the tables by `growth` bytes.

@@ -32,6 +32,7 @@ mod instance;
 mod keys;
 pub mod limits;
 mod log;
+mod loops;
 mod plan;
 pub mod positions;
 mod processor;

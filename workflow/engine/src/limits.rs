@@ -53,6 +53,12 @@ pub const LEFTOVERS_INDEXED_MAX: usize = 1_024;
 pub const FOLLOW_UP_BYTES_WITHOUT_MEMORY: usize = 32 << 10;
 /// The number of consecutive commands without a wait state after which an instance is throttled.
 pub const THROTTLED_CHAIN_COMMANDS: u32 = 6_400;
+/// A batch counts at least one command for this many bytes of its records, so a chain is throttled after 16 MiB.
+pub const BYTES_PER_CHAIN_COMMAND: usize = (16 << 20) / THROTTLED_CHAIN_COMMANDS as usize;
+/// A loop without a wait state gets an incident when it has written this many bytes of records ...
+pub const LOOP_WINDOW_BYTES: usize = 128 << 20;
+/// ... in at least this many iterations.
+pub const LOOP_ITERATIONS_MIN: u32 = 10;
 /// The maximal number of leftover commands that an inclusive join searches for tokens.
 pub const LEFTOVERS_SEARCHED_MAX: usize = 64;
 /// The maximal number of leftover commands of its call hierarchy that a migration searches for those of its instance.

@@ -268,6 +268,16 @@ fn a_called_process_does_not_return_an_old_output_collection() {
 }
 
 #[test]
+fn a_long_output_collection_grows_by_single_items_and_is_read_as_one_list() {
+    let parts = by_model("", &[tasks("a"), condition("count(results) = 20")]);
+    let mut test = start(&parts, json!({"chosen": vec!["a"; 30]}));
+    let results: Vec<String> = (0..20).map(|number| format!("{number:01000}")).collect();
+    results.iter().for_each(|result| test.complete_job("a", json!({"result": result})));
+    assert_eq!(test.harness.keys_of("VARIABLE_ITEM", "UPDATED").len(), 15, "five results fill 4 KiB");
+    test.finish_with(json!(results));
+}
+
+#[test]
 fn the_output_collection_is_bounded() {
     let mut test =
         start(&by_model("", &[tasks("a")]), json!({"chosen": ["a", "a"], "result": "x".repeat(2 << 20)}));

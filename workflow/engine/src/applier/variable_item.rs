@@ -1,15 +1,26 @@
-//! VARIABLE_ITEM UPDATED: sets one item of a variable that is a list.
+//! VARIABLE_ITEM UPDATED: sets one item of a variable that is a list, or appends it.
 
 use tidemill_record::value::VariableItemValue;
 
 use super::ApplierContext;
-use crate::state::{BytesRow, State};
+use crate::state::{BytesRow, ListSize, SIZE_INDEX, State};
 use crate::table::text_hash_wide;
 
 pub fn apply(context: &mut ApplierContext<'_, '_>) {
     let value: VariableItemValue<'_> = context.value();
     let key = (value.scope_key, text_hash_wide(value.name), value.index as u32);
     let state = &mut *context.state;
+    let size = state
+        .local_variable(value.scope_key, value.name)
+        .and_then(|list| state.list_size(value.scope_key, &list));
+    if let Some(ListSize { length, bytes }) = size.filter(|size| size.length == key.2 as usize) {
+        let size = ListSize { length: length + 1, bytes: bytes + value.value.0.len() };
+        state.list_items.put(
+            &mut state.undo,
+            (key.0, key.1, SIZE_INDEX),
+            &BytesRow { bytes: &size.encode() },
+        );
+    }
     state.list_items.put(&mut state.undo, key, &BytesRow { bytes: value.value.0 });
 }
 

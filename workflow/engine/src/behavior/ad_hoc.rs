@@ -4,13 +4,13 @@
 
 use tidemill_model::graph::AdHoc;
 use tidemill_model::{Element, ElementType};
-use tidemill_record::message_pack::{Reader, Token, put_array_header};
 use tidemill_record::value::{AdHocSubProcessInstructionValue, JobValue};
 use tidemill_record::{
     AdHocSubProcessInstructionIntent, Document, ErrorType, JobKind, List, RejectionType, ValueType,
 };
 
 use super::jobs::{self, JobProperties};
+use super::lists::{self, EMPTY_LIST};
 use super::{incidents, scopes, transitions, variables};
 use crate::context::Context;
 use crate::definition::{AdHocProgram, Definition};
@@ -22,8 +22,6 @@ use crate::state::ElementState;
 
 /// The local variable that describes the activatable elements.
 const ELEMENTS_VARIABLE: &str = "adHocSubProcessElements";
-/// An empty list in MessagePack.
-const EMPTY_LIST: &[u8] = &[0x90];
 
 /// The type of a rejection and its cause, as a clause that follows "but".
 pub type Invalid = (RejectionType, String);
@@ -287,7 +285,7 @@ pub fn complete_flow(context: &mut Context<'_, '_, '_>, flow: &Instance<'_>) -> 
     let sub_process = Instance::from_row(flow.definition, flow.flow_scope_key, &row);
     let in_sub_process = |failure: Failure| failure.in_scope(sub_process.key);
     let output = next_output(context, &sub_process, flow)?;
-    let output = output.as_ref().map(|(name, list)| (*name, list.as_slice()));
+    let output = output.as_ref().map(|(name, item)| (*name, item.as_slice()));
     let (mut job, mut is_fulfilled) = (None, false);
     if !is_ending(context, sub_process.key) {
         job = evaluate_job(context, &sub_process).map_err(in_sub_process)?;
@@ -297,8 +295,8 @@ pub fn complete_flow(context: &mut Context<'_, '_, '_>, flow: &Instance<'_>) -> 
                     .map_err(in_sub_process)?;
         }
     }
-    if let Some((name, list)) = output {
-        variables::set(context, &flow.into(), sub_process.key, name, list);
+    if let Some((name, item)) = output {
+        lists::append_item(context, &flow.into(), sub_process.key, name, item);
     }
     super::compensations::subscribe(context, flow);
     transitions::completed(context, flow);
@@ -312,8 +310,8 @@ pub fn complete_flow(context: &mut Context<'_, '_, '_>, flow: &Instance<'_>) -> 
     Ok(())
 }
 
-/// The name of the output collection and its current value followed by the result of a flow; `None` if there is no output
-/// collection. The variable is missing if a migration has introduced it.
+/// The name of the output collection and the result of a flow, which fits into it; `None` if there is no output collection.
+/// The variable is missing if a migration has introduced it.
 fn next_output<'d>(
     context: &mut Context<'_, '_, '_>,
     sub_process: &Instance<'d>,
@@ -330,15 +328,18 @@ fn next_output<'d>(
         let message = format!("Unable to append an item to output collection '{name}' because {cause}.");
         Failure::new(ErrorType::ExtractValueError, message).in_scope(sub_process.key)
     };
-    let current = context.state.local_variable(sub_process.key, name).map_or(EMPTY_LIST, |row| row.value.0);
-    let mut reader = Reader::new(current);
-    let Some(Token::Array(length)) = reader.token() else { return Err(failure("its value is not a list")) };
-    if current.len() + item.len() > AD_HOC_OUTPUT_BYTES_MAX {
+    let bytes = match context.state.local_variable(sub_process.key, name) {
+        Some(row) => {
+            context
+                .state
+                .list_size(sub_process.key, &row)
+                .ok_or_else(|| failure("its value is not a list"))?
+                .bytes
+        }
+        None => EMPTY_LIST.len(),
+    };
+    if bytes + item.len() > AD_HOC_OUTPUT_BYTES_MAX {
         return Err(failure(&format!("it would exceed {AD_HOC_OUTPUT_BYTES_MAX} bytes")));
     }
-    let mut list = Vec::new();
-    put_array_header(&mut list, length + 1);
-    list.extend_from_slice(&current[reader.offset()..]);
-    list.extend_from_slice(&item);
-    Ok(Some((name, list)))
+    Ok(Some((name, item)))
 }

@@ -3,8 +3,10 @@
 //! A short list is written completely for each change, as in Zeebe. For a long list the total cost would be quadratic,
 //! so only the item is written. Readers always see the whole list.
 
+use std::borrow::Cow;
+
 use tidemill_core::level::Level;
-use tidemill_record::message_pack::{Reader, Token};
+use tidemill_record::message_pack::{Reader, Token, put_array_header};
 use tidemill_record::value::VariableItemValue;
 use tidemill_record::{PackedValue, ValueType, VariableItemIntent};
 
@@ -12,6 +14,10 @@ use super::condition_triggers;
 use super::variables::{self, Owner};
 use crate::context::Context;
 use crate::limits::LIST_BYTES_WRITTEN_WHOLE;
+use crate::state::State;
+
+/// An empty list in MessagePack.
+pub const EMPTY_LIST: &[u8] = &[0x90];
 
 /// The variable is no list or has no such item.
 #[derive(Debug)]
@@ -30,9 +36,7 @@ pub fn set_item(
     item: &[u8],
 ) -> Result<(), NoSuchItem> {
     let row = context.state.local_variable(scope_key, name).ok_or(NoSuchItem)?;
-    let mut reader = Reader::new(row.value.0);
-    let Some(Token::Array(length)) = reader.token() else { return Err(NoSuchItem) };
-    if at >= length {
+    if at >= context.state.list_size(scope_key, &row).ok_or(NoSuchItem)?.length {
         return Err(NoSuchItem);
     }
     let is_short = row.value.0.len() <= LIST_BYTES_WRITTEN_WHOLE || context.level < Level::RELEASE_0_2;
@@ -44,7 +48,53 @@ pub fn set_item(
         context.buffers.give(list);
         return Ok(());
     }
-    let key = row.key;
+    write_item(context, owner, (scope_key, name, row.key), at, item);
+    Ok(())
+}
+
+/// Appends an item to a list variable in exactly this scope. A missing variable counts as an empty list.
+///
+/// # Panics
+/// The variable is not a list.
+pub fn append_item(
+    context: &mut Context<'_, '_, '_>,
+    owner: &Owner<'_>,
+    scope_key: i64,
+    name: &str,
+    item: &[u8],
+) {
+    if let Some(row) =
+        context.state.local_variable(scope_key, name).filter(|_| context.level >= Level::RELEASE_0_4)
+    {
+        let size = context.state.list_size(scope_key, &row).expect("the caller checked the type");
+        if size.bytes > LIST_BYTES_WRITTEN_WHOLE {
+            return write_item(context, owner, (scope_key, name, row.key), size.length, item);
+        }
+    }
+    let list = with_appended(context.state, scope_key, name, item);
+    variables::set(context, owner, scope_key, name, &list);
+}
+
+/// The value that a variable has after [`append_item`].
+pub fn with_appended(state: &State, scope_key: i64, name: &str, item: &[u8]) -> Vec<u8> {
+    let row = state.local_variable(scope_key, name);
+    let current = row.as_ref().map_or(Cow::Borrowed(EMPTY_LIST), |row| state.value_of(scope_key, row));
+    let mut reader = Reader::new(&current);
+    let Some(Token::Array(length)) = reader.token() else { panic!("the caller checked the type") };
+    let mut list = Vec::new();
+    put_array_header(&mut list, length + 1);
+    list.extend_from_slice(&current[reader.offset()..]);
+    list.extend_from_slice(item);
+    list
+}
+
+fn write_item(
+    context: &mut Context<'_, '_, '_>,
+    owner: &Owner<'_>,
+    (scope_key, name, key): (i64, &str, i64),
+    at: usize,
+    item: &[u8],
+) {
     condition_triggers::variable_changed(context, owner, scope_key, name, false);
     let record = VariableItemValue {
         name,
@@ -57,7 +107,6 @@ pub fn set_item(
         ..VariableItemValue::default()
     };
     context.event(key, ValueType::VariableItem, VariableItemIntent::Updated, &record);
-    Ok(())
 }
 
 fn replace_item(list: &[u8], at: usize, item: &[u8], out: &mut Vec<u8>) {

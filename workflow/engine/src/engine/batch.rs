@@ -19,8 +19,9 @@ use crate::definition::MissingModel;
 use crate::effects::{Effects, EffectsSavepoint};
 use crate::keys::KeyGenerator;
 use crate::limits::{
-    AUTOMATIC_TIMER_MS_MIN, BATCH_BYTES_SOFT, FOLLOW_UP_BYTES_WITHOUT_MEMORY, RECORDS_IN_BATCH_MAX,
-    RECORDS_IN_BATCH_SOFT, STEPS_IN_BATCH_SOFT, STEPS_PER_CHAIN_COMMAND, THROTTLED_CHAIN_COMMANDS,
+    AUTOMATIC_TIMER_MS_MIN, BATCH_BYTES_SOFT, BYTES_PER_CHAIN_COMMAND, FOLLOW_UP_BYTES_WITHOUT_MEMORY,
+    RECORDS_IN_BATCH_MAX, RECORDS_IN_BATCH_SOFT, STEPS_IN_BATCH_SOFT, STEPS_PER_CHAIN_COMMAND,
+    THROTTLED_CHAIN_COMMANDS,
 };
 use crate::log::{Log, LogSavepoint, WrittenRecord};
 use crate::processor;
@@ -272,7 +273,8 @@ impl Engine {
             let position = record.header.position;
             self.add_pending(position, bytes);
             let steps = self.entry_start.steps_since();
-            self.chain_lengths.leave(position, command_count + (steps / STEPS_PER_CHAIN_COMMAND) as usize);
+            let weight = command_count.max(log.end() / BYTES_PER_CHAIN_COMMAND);
+            self.chain_lengths.leave(position, weight + (steps / STEPS_PER_CHAIN_COMMAND) as usize);
         }
     }
 

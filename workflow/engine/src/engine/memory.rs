@@ -1,11 +1,14 @@
-//! Memory limits for work that continues without a client.
+//! Limits for work that continues without a client.
 //!
-//! - A root process instance whose leftover commands take more than its share gets an incident. Its leftover commands
-//!   wait until the incident is resolved. The incident is in the log, so they also wait after a restart.
+//! - A root process instance gets an incident if its leftover commands take more than its share of the memory, or are in an
+//!   endless loop (`loops.rs`). Its leftover commands wait until the incident is resolved. The incident is in the log, so they
+//!   also wait after a restart.
 //! - While the broker's memory is exhausted, leftover commands and timers wait, except for terminations.
 //!
 //! Only the leader decides. Its decisions are ordinary records or none, so replicas need not know the limits.
 
+use tidemill_dmn::DecisionEvaluator;
+use tidemill_feel::Evaluator;
 use tidemill_record::value::IncidentValue;
 use tidemill_record::{ErrorType, IncidentIntent, ValueType};
 
@@ -16,11 +19,12 @@ use crate::context::CommandHeader;
 use crate::effects::Effects;
 use crate::failure::Failure;
 use crate::instance::Instance;
+use crate::limits::LOOP_WINDOW_BYTES;
 use crate::log::Log;
 use crate::state::{ElementRow, ElementState, NumberRow};
 use crate::table::Registry;
 
-/// The type of the incident. The protocol has none for memory, and no other incident has this one.
+/// The type of the incident. The protocol has none for these limits, and no other incident has this one.
 const INCIDENT_TYPE: ErrorType = ErrorType::Unknown;
 
 /// How much memory the tables of a partition may still take.
@@ -46,8 +50,10 @@ impl Engine {
         }
     }
 
-    /// Frees memory that the tables have allocated and no longer use.
+    /// Frees memory that the tables and buffers have allocated and no longer use.
     pub fn release_unused_memory(&mut self) {
+        (self.current, self.buffers, self.document_order) = Default::default();
+        (self.evaluator, self.decision_evaluator) = (Evaluator::new(), DecisionEvaluator::new());
         self.state.release_unused_memory();
     }
 
@@ -81,14 +87,11 @@ impl Engine {
         match row {
             Some(row) if row.element_state() == ElementState::Terminating => return None,
             Some(row) if row.element_state() == ElementState::Activated => {
-                let is_too_large = self.backlog.growth(root) > self.memory_limits.instance_bytes_max;
-                match self.incident_type_of(root) {
+                match (self.incident_type_of(root), self.exceeded_limit(root)) {
                     // An element instance has one incident at a time.
-                    Some(error_type) if error_type == INCIDENT_TYPE || is_too_large => {
-                        return Some(Pause::Incident);
-                    }
-                    None if is_too_large => {
-                        self.create_memory_incident(root, &row, log, effects);
+                    (Some(INCIDENT_TYPE), _) | (Some(_), Some(_)) => return Some(Pause::Incident),
+                    (None, Some(message)) => {
+                        self.create_pause_incident(root, &row, message, log, effects);
                         return Some(Pause::Incident);
                     }
                     _ => {}
@@ -110,19 +113,35 @@ impl Engine {
         self.state.incidents.row::<IncidentValue<'_>>(&number).map(|incident| incident.error_type)
     }
 
-    fn create_memory_incident(
+    /// The message for the incident of an instance that has to be paused.
+    fn exceeded_limit(&self, root: i64) -> Option<String> {
+        if self.backlog.growth(root) > self.memory_limits.instance_bytes_max {
+            return Some(format!(
+                "The process instance is paused, because it has taken more than {} MiB without waiting. That is the most \
+                 that one instance may take of the broker's memory (--memory) at once. Cancel the instance, or resolve \
+                 this incident to let it take as much again.",
+                self.memory_limits.instance_bytes_max >> 20
+            ));
+        }
+        self.backlog.repeated_flow(root).map(|flow| {
+            format!(
+                "The process instance is paused, because a loop through the sequence flow '{}' has written {} MiB of \
+                 records without reaching a wait state. Change the variables that end the loop and resolve this incident, \
+                 or cancel the instance.",
+                incidents::truncated(flow),
+                LOOP_WINDOW_BYTES >> 20
+            )
+        })
+    }
+
+    fn create_pause_incident(
         &mut self,
         root: i64,
         row: &ElementRow,
+        message: String,
         log: &mut Log<'_, '_>,
         effects: &mut Effects,
     ) {
-        let message = format!(
-            "The process instance is paused, because it has taken more than {} MiB without waiting. That is the most \
-             that one instance may take of the broker's memory (--memory) at once. Cancel the instance, or resolve \
-             this incident to let it take as much again.",
-            self.memory_limits.instance_bytes_max >> 20
-        );
         // With the leftover command as its source, a replay would take the event as the result of that command.
         (log.source_position, log.operation_reference) = (-1, -1);
         let (value_type, intent) = (ValueType::Incident, IncidentIntent::Created.into());

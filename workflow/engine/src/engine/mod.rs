@@ -387,7 +387,7 @@ impl Engine {
         let Some(root) = self.take_turn(position) else { return self.end_entry(&log) };
         if let Some(pause) = self.check_memory((position, root), &mut log, effects) {
             if log.record_count > 0 {
-                self.backlog.reset_growth(root);
+                self.backlog.reset_usage(root);
             }
             self.backlog.pause(root, pause);
             return self.end_entry(&log);
@@ -415,6 +415,9 @@ impl Engine {
         }
         self.mark_dead_ends(&mut log, effects, subject);
         let processed = self.end_entry(&log);
+        if pending.is_throttled {
+            self.backlog.note_throttled_entry(root, out.bytes());
+        }
         self.backlog.remove(root, position, subject, self.table_bytes() - bytes_before);
         processed
     }
@@ -477,6 +480,11 @@ impl Engine {
     /// The position of the next record.
     pub fn next_position(&self) -> i64 {
         self.counters.map_or_else(|| self.state.counter(Counter::Position), |counters| counters.position) + 1
+    }
+
+    /// A key above all that the leader has generated so far.
+    pub fn key_bound(&self) -> i64 {
+        self.keys.upper_bound()
     }
 
     /// Sets [`EngineConfig::is_restored`], which a broker may learn only after it has opened the partition.

@@ -1,13 +1,17 @@
 //! Expressions of ad-hoc sub-processes: the elements to activate and the completion condition.
 
+use std::cell::OnceCell;
+
 use tidemill_feel::{ResultType, Value, Variables};
 use tidemill_record::ErrorType;
 
 use super::{Property, ScopeVariables, evaluate, evaluate_over};
+use crate::behavior::lists;
 use crate::context::Context;
 use crate::definition::AdHocProgram;
 use crate::failure::Failure;
 use crate::instance::Instance;
+use crate::state::State;
 
 /// Evaluates `activeElementsCollection` to a list of strings.
 pub fn element_ids(
@@ -35,8 +39,12 @@ pub fn element_ids(
 
 /// The variables of a sub-process as they are when one of its flows has completed.
 struct AfterFlow<'s> {
-    /// The name and the next value of the output collection.
+    /// The name of the output collection, and the item that will be appended.
     output: Option<(&'s str, &'s [u8])>,
+    /// The collection with that item. It is built only if the condition reads it.
+    collection: OnceCell<Vec<u8>>,
+    state: &'s State,
+    sub_process_key: i64,
     /// The compiled sub-process.
     program: &'s AdHocProgram,
     flow: ScopeVariables<'s>,
@@ -46,7 +54,10 @@ struct AfterFlow<'s> {
 impl Variables for AfterFlow<'_> {
     fn get(&self, name: &str) -> Option<&[u8]> {
         match self.output {
-            Some((collection, value)) if collection == name => Some(value),
+            Some((collection, item)) if collection == name => Some(
+                self.collection
+                    .get_or_init(|| lists::with_appended(self.state, self.sub_process_key, name, item)),
+            ),
             _ if self.program.is_result(name) => self.flow.get(name),
             _ => self.sub_process.get(name),
         }
@@ -54,7 +65,7 @@ impl Variables for AfterFlow<'_> {
 }
 
 /// Evaluates the completion condition when a flow completes. It sees the flow's results, and `output`, which has the name
-/// and the next value of the output collection.
+/// of the output collection and its next item.
 pub fn condition<'c>(
     context: &'c mut Context<'_, '_, '_>,
     (program, property): (&'c AdHocProgram, &Property),
@@ -66,6 +77,9 @@ pub fn condition<'c>(
         property,
         |state| AfterFlow {
             output,
+            collection: OnceCell::new(),
+            state,
+            sub_process_key: flow.flow_scope_key,
             program,
             flow: ScopeVariables::new(state, flow.key).read_by(property),
             sub_process: ScopeVariables::new(state, flow.flow_scope_key).read_by(property),

@@ -41,6 +41,7 @@ pub use elements::Trigger;
 pub use growth::{SlotItem, SlotLocation, first_position, target_of};
 pub use identity::{IdentitySummaryRow, identity_row_bytes, session_bytes};
 pub use jobs::{JobPosition, prioritized_type, timer_owner};
+pub use list_items::{ListSize, SIZE_INDEX};
 pub use messages::{retention_slot, texts_hash};
 pub use resources::resource_hashes;
 pub use rows::{

@@ -29,7 +29,7 @@ record_value! {
     VariableItemValue {
         /// Name of the variable.
         shown name: &'a str = "", "name";
-        /// Index of the item, from 0.
+        /// Index of the item, from 0. The index after the last item appends one.
         shown index: i32 = 0, "index";
         /// The new value of the item.
         shown value: PackedValue<'a> = PackedValue(NIL), "value";

@@ -1,0 +1,111 @@
+//! Detects loops that never reach a wait state.
+//!
+//! The work of a throttled instance is divided into windows of [`LOOP_WINDOW_BYTES`] of records. An instance is in a loop if
+//! one scope has taken the same sequence flow throughout a window. A multi-instance activity is finite however large it is,
+//! and does not count, because each item has its own scope.
+
+use hashbrown::HashMap;
+use tidemill_record::value::{ProcessInstanceValue, Value};
+use tidemill_record::{ProcessInstanceIntent, ValueType, records};
+
+use crate::limits::{LOOP_ITERATIONS_MIN, LOOP_WINDOW_BYTES};
+
+/// The number of flows that one window tracks. A loop that starts later is found in the next window.
+const TRACKED_FLOWS_MAX: usize = 256;
+
+#[derive(Debug)]
+struct Repetition {
+    count: u32,
+    /// The offsets of the first and the last time in the window, bytes.
+    first: usize,
+    last: usize,
+}
+
+/// The current window of one root process instance.
+#[derive(Debug, Default)]
+pub struct LoopWindow {
+    bytes: usize,
+    /// By the scope's key and the ID of the sequence flow.
+    flows: HashMap<(i64, Box<str>), Repetition>,
+    repeated_flow: Option<Box<str>>,
+}
+
+impl LoopWindow {
+    /// Adds the records of an entry.
+    pub fn note(&mut self, entry: &[u8]) {
+        let taken = (ValueType::ProcessInstance, ProcessInstanceIntent::SequenceFlowTaken.into());
+        for record in records(entry)
+            .flatten()
+            .filter(|record| (record.header.value_type, record.header.intent) == taken)
+        {
+            let value = ProcessInstanceValue::take(record.body).expect("the engine wrote it");
+            let flow = (value.flow_scope_key, value.element_id.into());
+            if self.flows.len() < TRACKED_FLOWS_MAX || self.flows.contains_key(&flow) {
+                let repetition =
+                    self.flows.entry(flow).or_insert(Repetition { count: 0, first: self.bytes, last: 0 });
+                (repetition.count, repetition.last) = (repetition.count + 1, self.bytes);
+            }
+        }
+        self.bytes += entry.len();
+        if self.bytes >= LOOP_WINDOW_BYTES {
+            let is_loop = |it: &Repetition| {
+                it.count >= LOOP_ITERATIONS_MIN && it.last - it.first >= LOOP_WINDOW_BYTES / 2
+            };
+            let repeated = self.flows.drain().filter(|(_, it)| is_loop(it)).map(|((_, id), _)| id);
+            (self.bytes, self.repeated_flow) = (0, repeated.min());
+        }
+    }
+
+    /// A sequence flow of the loop that the last complete window has shown.
+    pub fn repeated_flow(&self) -> Option<&str> {
+        self.repeated_flow.as_deref()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_record::frame::encoded;
+    use tidemill_record::{Out, RecordHeader, RecordType, RejectionType, put_record};
+
+    use super::*;
+
+    /// Runs a window of 100 entries. `scope` returns the scope that takes a flow in each of them.
+    fn is_loop(scope: impl Fn(i64) -> i64) -> bool {
+        let mut window = LoopWindow::default();
+        for number in 0..100 {
+            let header = RecordHeader {
+                position: 1,
+                key: 1,
+                source_position: -1,
+                timestamp: 0,
+                operation_reference: -1,
+                value_type: ValueType::ProcessInstance,
+                intent: ProcessInstanceIntent::SequenceFlowTaken.into(),
+                record_type: RecordType::Event,
+                rejection_type: RejectionType::NullVal,
+                record_version: 1,
+                flags: 0,
+            };
+            let value = encoded(&ProcessInstanceValue {
+                flow_scope_key: scope(number),
+                element_id: "again",
+                ..Default::default()
+            });
+            let mut entry = Vec::new();
+            put_record(&mut entry, &header, "", |out| out.put(&value));
+            window.bytes += LOOP_WINDOW_BYTES / 100;
+            window.note(&entry);
+        }
+        assert_eq!(window.bytes, 0, "the window has ended");
+        window.repeated_flow() == Some("again")
+    }
+
+    #[test]
+    fn only_a_flow_that_repeats_throughout_the_window_is_a_loop() {
+        assert!(is_loop(|_| 7));
+        assert!(is_loop(|number| if number % 5 == 0 { 0 } else { number }), "a loop around other scopes");
+        assert!(!is_loop(|number| number), "the items of a multi-instance activity");
+        assert!(!is_loop(|number| number / 20), "items with a loop that ends");
+        assert!(!is_loop(|number| number % 20), "a few large iterations");
+    }
+}
