@@ -137,6 +137,7 @@ impl Partition {
     /// This replica does not process any more what waits: nothing of it is in the log, so that clients may try again.
     pub(crate) fn refuse_waiting(&mut self) {
         self.refuse_deferred();
+        self.refuse_paced();
         let committed = self.log.committed();
         for work in self.spill.waiting.take_all() {
             match work {

@@ -16,6 +16,7 @@ use crate::Partition;
 use crate::cold_work::Missing;
 use crate::consensus::steps_text;
 use crate::membership::{MemberStep, ReplicaState, changed};
+use crate::pacing::SATURATED_SINK_LAG;
 use crate::state_machine::lacks_room;
 
 /// Jobs yielded in one turn, before others go on.
@@ -38,6 +39,19 @@ impl Partition {
     /// Without room ([`Partition::has_room`]), or while it does not serve ([`Partition::unavailable`]).
     pub fn process(&mut self, command: &Command<'_>, now: Now, sent_ns: i64, scratch: &mut [u8]) {
         assert!(self.is_serving(), "only a leader that serves processes");
+        if !self.pace(command, now) {
+            self.process_admitted(command, now, sent_ns, scratch);
+        }
+    }
+
+    /// Processes a command, or queues it until its rows are in memory.
+    pub(crate) fn process_admitted(
+        &mut self,
+        command: &Command<'_>,
+        now: Now,
+        sent_ns: i64,
+        scratch: &mut [u8],
+    ) {
         if self.waits_behind(command) {
             return self.postpone(command, now, sent_ns, None);
         }
@@ -133,6 +147,8 @@ impl Partition {
                 engine.push_jobs(index, now_ms, out, effects)
             });
         }
+        self.update_pacing(now.monotonic_ns);
+        self.run_paced(now, scratch);
         if self.spill.waiting.has_own() {
             return is_behind;
         }
@@ -156,11 +172,17 @@ impl Partition {
     /// Processes a command that an earlier batch has left over.
     fn process_leftover(&mut self, now: Now, scratch: &mut [u8]) {
         let Some(leftover) = self.next_leftover(now).filter(|_| self.can_go_on()) else { return };
+        let bytes_before = self.state.entry_bytes;
         let written = self.append_own(now, scratch, |engine, index, now_ms, out, effects| {
             engine.process_pending(index, leftover, now_ms, out, effects)
         });
         if let Some(written) = written.filter(|_| leftover.is_throttled) {
-            self.state.throttle(written, now.monotonic_ns);
+            let is_sink_behind = self.log.journal().consumer_lag() > SATURATED_SINK_LAG;
+            self.state.throttle(
+                (written, self.state.entry_bytes - bytes_before),
+                is_sink_behind,
+                now.monotonic_ns,
+            );
         }
     }
 
@@ -169,6 +191,9 @@ impl Partition {
         if !self.state.is_sweep_due(now) || !self.can_go_on() {
             return;
         }
+        self.pacing.note_sweep(
+            self.state.engine.next_due_ms().map_or(0, |due_ms| now.wall.ms().saturating_sub(due_ms)),
+        );
         let holds_starts = lacks_room(&self.pressure(now));
         self.state.engine.postpone_starts(holds_starts);
         let written = self.append_own(now, scratch, |engine, index, now_ms, out, effects| {
@@ -210,6 +235,7 @@ impl Partition {
         if let Some(records) = &mut self.records {
             records.note(out.bytes());
         }
+        self.pacing.note_entry(index, out.bytes(), now.monotonic_ns);
         let length = out.bytes().len();
         let (records, spare) = scratch.split_at_mut(length);
         let is_compact = self.state.engine.agreed_level() >= Level::RELEASE_0_3;

@@ -25,6 +25,7 @@
 //! | `snapshots` | The snapshots that are stored, being taken, being sent or being received |
 //! | `spill` | The rows that are not in memory, and the work that is waiting for them |
 //! | `fairness` | The pause after expensive entries, and the commands that are waiting for it to end |
+//! | `pacing` | The limit on new instances under overload, and the creations that are waiting for it |
 //! | `consistency` | The table checksums that replicas compare |
 //!
 //! The components interact in `partition.rs`, `pump.rs`, `leader.rs` and `cold_work.rs`. This code runs on the shard's
@@ -50,6 +51,7 @@ mod fairness;
 mod leader;
 mod log;
 mod membership;
+mod pacing;
 mod partition;
 mod pump;
 mod record_metrics;

@@ -27,6 +27,7 @@ use crate::consistency_check::ConsistencyCheck;
 use crate::fairness::Fairness;
 use crate::log::{ReplicaLog, fatal};
 use crate::membership::{Membership, ReplicaState};
+use crate::pacing::Pacing;
 use crate::snapshot::{SnapshotDriver, SnapshotStatus, Snapshots};
 use crate::spill::Spill;
 use crate::state_machine::{EffectKind, MemoryRoom, Pressure, Refusal, StateMachine, refusal};
@@ -114,6 +115,7 @@ pub struct Partition {
     /// Boxed, because a partition has to be small.
     pub(crate) spill: Box<Spill>,
     pub(crate) fairness: Box<Fairness>,
+    pub(crate) pacing: Box<Pacing>,
     pub(crate) compiler: Box<Compiler>,
     pub(crate) compactor: tidemill_record::compact::Compactor,
     /// Counts what it writes; boxed, because a partition has to be small.
@@ -349,9 +351,9 @@ impl Partition {
         self.spill.set_hot_bytes_max(room.hot_rows);
     }
 
-    /// Frees memory that its tables have allocated and no longer use.
+    /// Frees memory that its tables and buffers have allocated and no longer use.
     pub fn release_unused_memory(&mut self) {
-        self.state.engine.release_unused_memory();
+        self.state.release_unused_memory();
     }
 
     /// Tells whether the disk of the data directory is nearly full.
@@ -698,7 +700,11 @@ impl Partition {
         let deferred = self.consensus.next_deferred_ns(self.state.oldest_uncommitted_ns());
         let (tick, pause) = (self.next_tick_ns(), self.fairness.next_deadline_ns());
         let recovery = Some(self.recovery_due_ns).filter(|due_ns| *due_ns > context.now.monotonic_ns);
-        [due, throttled, flush, snapshots, spill, tick, deferred, pause, recovery].into_iter().flatten().min()
+        let paced = self.pacing.next_deadline_ns(context.now.monotonic_ns);
+        [due, throttled, flush, snapshots, spill, tick, deferred, pause, recovery, paced]
+            .into_iter()
+            .flatten()
+            .min()
     }
 }
 

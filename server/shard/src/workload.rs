@@ -22,7 +22,7 @@ const COUNTED_IN_LOOK_MAX: usize = 5_000;
 /// Process definitions whose instances are added up in one look.
 const DEFINITIONS_IN_LOOK_MAX: usize = 5_000;
 
-const GAUGES: [(&str, &str); 18] = [
+const GAUGES: [(&str, &str); 19] = [
     ("atomix_role", "Role of this broker in the partition: 3 for leader, 1 for follower, 0 for inactive."),
     ("zeebe_health", "1 if this replica of the partition is healthy, 0 otherwise."),
     ("atomix_partition_raft_commit_index", "Index of the last committed log entry."),
@@ -45,6 +45,10 @@ const GAUGES: [(&str, &str); 18] = [
     ("tidemill_process_instances", "Running process instances, including those started by call activities."),
     ("tidemill_user_tasks", "Open user tasks."),
     ("tidemill_stuck_process_instances", "Process instances that nothing can wake, except for banned ones."),
+    (
+        "tidemill_start_rate_limit",
+        "Process instances that an overloaded leader starts per second at most; 0 without a limit.",
+    ),
 ];
 
 /// Gauges of all partitions of a shard.
@@ -199,6 +203,7 @@ impl Shown {
             self.instances.look(state),
             state.user_tasks.len() as i64,
             state.repairable_stuck_count() as i64,
+            partition.start_rate_limit().unwrap_or(0.0) as i64,
         ];
         let of_leader = of_leader.map(|value| if leads { value } else { 0 });
         for (gauge, value) in self.gauges.iter().zip(of_all.into_iter().chain(of_leader)) {

@@ -125,6 +125,7 @@ impl Partition {
             id,
             spill: Box::new(spill),
             fairness: Box::default(),
+            pacing: Box::default(),
             compiler: Box::default(),
             compactor: Default::default(),
             log: ReplicaLog::new(id, journal, committed, base, helper.clone()),

@@ -2,7 +2,7 @@
 //!
 //! Large tables slow all work down, because their indexes do not fit the processor's caches. So a partition does not take its
 //! whole share of the memory budget for rows that nobody reads. Each row that had to come back from the disk makes room for
-//! itself, and that room shrinks again with time.
+//! itself, and so does each row that changed after it was copied to the disk. That room shrinks again with time.
 
 /// So many bytes of rows stay in any case, if the share allows. It is more than those that get copies for checkpoints.
 const BASE_BYTES: usize = 96 << 20;
@@ -19,8 +19,10 @@ const PERIOD_COUNT_MAX: u64 = 2_048;
 pub(super) struct Allowance {
     /// The partition's share of the memory budget.
     share_bytes: usize,
-    /// Room for rows that came back.
+    /// Room for rows that came back or have changed.
     needed_bytes: usize,
+    /// The size of all copies that have been outdated so far.
+    outdated_bytes: u64,
     /// The period of the monotonic clock that the room is of.
     period: u64,
 }
@@ -31,7 +33,7 @@ fn with_overshoot(bytes: usize) -> usize {
 
 impl Allowance {
     pub(super) fn new(share_bytes: usize) -> Self {
-        Self { share_bytes, needed_bytes: 0, period: 0 }
+        Self { share_bytes, needed_bytes: 0, outdated_bytes: 0, period: 0 }
     }
 
     /// Rows beyond so many bytes leave memory.
@@ -56,6 +58,17 @@ impl Allowance {
     /// Work had to wait for so many bytes of rows.
     pub(super) fn note_needed(&mut self, bytes: usize) {
         self.needed_bytes = self.needed_bytes.saturating_add(bytes).min(self.share_bytes);
+    }
+
+    /// Takes the size of all copies that have been outdated so far. Writing them was a waste.
+    pub(super) fn note_outdated(&mut self, total_bytes: u64) {
+        let bytes = total_bytes.saturating_sub(std::mem::replace(&mut self.outdated_bytes, total_bytes));
+        self.note_needed(usize::try_from(bytes).unwrap_or(usize::MAX));
+    }
+
+    /// The size of rows above which they are copied for checkpoints, if that is `base_bytes` for rows that only wait.
+    pub(super) fn copied_above(&self, base_bytes: usize) -> usize {
+        base_bytes.saturating_add(self.bytes().saturating_sub(BASE_BYTES))
     }
 
     /// Lets the time until now pass.
@@ -90,6 +103,16 @@ mod tests {
         assert_eq!(allowance.bytes(), 1_000 * MIB);
         allowance.set_share(50 * MIB);
         assert_eq!(allowance.bytes(), 50 * MIB);
+    }
+
+    #[test]
+    fn rows_that_change_after_their_copy_are_neither_copied_nor_evicted_again() {
+        let mut allowance = Allowance::new(1_000 * MIB);
+        assert_eq!(allowance.copied_above(64 * MIB), 64 * MIB);
+        [30, 30, 100].into_iter().for_each(|mib| allowance.note_outdated(mib << 20));
+        assert_eq!([allowance.copied_above(64 * MIB), allowance.bytes()], [164 * MIB, 196 * MIB]);
+        allowance.set_share(80 * MIB);
+        assert_eq!(allowance.copied_above(64 * MIB), 64 * MIB);
     }
 
     #[test]

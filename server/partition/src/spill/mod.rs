@@ -243,10 +243,13 @@ impl Spill {
     /// What rows are to be written for, if there are too many in memory.
     fn wanted(&mut self, spilling: &Spilling<'_>) -> Option<SearchFor> {
         let now = row_use(spilling, self.hot_bytes);
+        self.allowance.note_outdated(now.outdated_bytes);
         if now.bytes > self.allowance.bytes() {
             return Some(SearchFor::Room);
         }
-        self.copies.are_wanted(now, self.settings.copied_above).then_some(SearchFor::Copies)
+        self.copies
+            .are_wanted(now, self.allowance.copied_above(self.settings.copied_above))
+            .then_some(SearchFor::Copies)
     }
 
     fn may_write(&self, now_ns: u64) -> bool {

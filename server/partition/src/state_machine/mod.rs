@@ -38,6 +38,10 @@ const LARGE_SWEEP_RECORD_COUNT: u32 = 200;
 /// Time that a throttled instance rests for each record that it has just written, ns. A record costs 1.5 us, so all
 /// such instances together take about an eighth of a core, and as little of the disk.
 const THROTTLED_REST_NS_PER_RECORD: u64 = 10_000;
+/// The pause is also at least this long for each byte of the records, ns: 20 MB per second.
+const THROTTLED_REST_NS_PER_BYTE: u64 = 50;
+/// The pause is this many times as long while a sink lags, so that other instances are not refused.
+const SINK_LAG_REST_FACTOR: u64 = 30;
 /// Entries between two looks at the tables' memory: each look adds up all tables.
 const MEMORY_LOOK_ENTRY_COUNT: u64 = 16;
 /// After an entry of this size the memory is measured at once, bytes.
@@ -137,6 +141,15 @@ impl StateMachine {
         self.memory_bytes_exhausted = self.memory_bytes.saturating_add(room.for_running);
         self.instance_bytes_max = room.for_instance;
         self.update_memory_limits();
+    }
+
+    /// Buffers keep the size of the largest entry until this is called.
+    pub(crate) fn release_unused_memory(&mut self) {
+        self.engine.release_unused_memory();
+        self.effects = Effects::default();
+        if self.pending.is_empty() {
+            self.pending = PendingEffects::default();
+        }
     }
 
     fn update_memory_limits(&mut self) {
@@ -291,9 +304,16 @@ impl StateMachine {
         next.filter(|_| !self.engine.is_undo_log_full())
     }
 
-    /// Makes throttled instances wait, because one of them has written this many records.
-    pub(crate) fn throttle(&mut self, record_count: u32, now_ns: u64) {
-        self.throttled_until_ns = now_ns + u64::from(record_count) * THROTTLED_REST_NS_PER_RECORD;
+    /// Makes throttled instances wait, because one of them has written this many records and bytes.
+    pub(crate) fn throttle(&mut self, (record_count, bytes): (u32, u64), is_sink_behind: bool, now_ns: u64) {
+        let rest_ns =
+            (u64::from(record_count) * THROTTLED_REST_NS_PER_RECORD).max(bytes * THROTTLED_REST_NS_PER_BYTE);
+        self.throttled_until_ns = now_ns + rest_ns * if is_sink_behind { SINK_LAG_REST_FACTOR } else { 1 };
+    }
+
+    /// The total time that commands have waited for the shard since the last call, ns.
+    pub(crate) fn take_queued_ns(&mut self) -> u64 {
+        std::mem::take(&mut self.stage_times.queued_ns)
     }
 
     /// When throttled instances may go on; `None` while there are none.

@@ -26,6 +26,8 @@ pub struct StageTimes {
     /// When something was committed last.
     committed_ns: u64,
     unanswered: VecDeque<Entry>,
+    /// The sum of the times that commands have waited for the shard.
+    pub queued_ns: u64,
 }
 
 impl StageTimes {
@@ -34,6 +36,7 @@ impl StageTimes {
         let (begun_ns, now_ns) = (turn_ns.max(self.processed_ns), stages.now_ns(turn_ns));
         self.processed_ns = now_ns;
         if let Ok(sent) = u64::try_from(sent_ns) {
+            self.queued_ns = self.queued_ns.saturating_add(begun_ns.saturating_sub(sent));
             stages.reached(Stage::Queued, sent, begun_ns);
             stages.reached(Stage::Appended, begun_ns, now_ns);
         }

@@ -96,7 +96,7 @@ fn submit_refused(world: &mut World, submit: impl FnOnce(&mut World) -> i64) {
     world.clients.open.remove(&request);
 }
 
-fn refusal_codes(world: &World) -> Vec<i32> {
+pub fn refusal_codes(world: &World) -> Vec<i32> {
     let refusals = world.clients.others.iter().filter(|(_, kind, _)| *kind == FrameKind::Refusal as u32);
     refusals.map(|(_, _, bytes)| RefusalFrame::take(bytes).expect("a refusal").code).collect()
 }

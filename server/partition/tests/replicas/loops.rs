@@ -11,6 +11,9 @@ use super::world::World;
 const TURNS: usize = 2_000;
 const TURN_NS: u64 = 100_000;
 
+pub const GATEWAY: &str =
+    r#"<exclusiveGateway id="second"><incoming>on</incoming><outgoing>back</outgoing></exclusiveGateway>"#;
+
 /// A process that runs between two elements for ever.
 fn looping(second: &str) -> String {
     format!(
@@ -31,7 +34,7 @@ fn looping(second: &str) -> String {
 }
 
 /// A replica on which an instance of such a process runs.
-fn world(second: &str) -> World {
+pub fn world(second: &str) -> World {
     let mut world = World::new(7, 1);
     world.heal();
     let process = looping(second);
@@ -64,7 +67,7 @@ fn create(world: &mut World) {
 }
 
 /// Records and entries written, and time that went by, ns, in many short turns.
-fn watch(world: &mut World) -> (u64, u64, u64) {
+pub fn watch(world: &mut World) -> (u64, u64, u64) {
     let look = |world: &World| {
         let partition = world.replicas[0].partition.as_ref().expect("it runs");
         (partition.engine().next_position() as u64, partition.applied_index(), world.now_ns)
@@ -80,9 +83,7 @@ fn watch(world: &mut World) -> (u64, u64, u64) {
 
 #[test]
 fn an_instance_that_never_waits_gets_a_share_and_others_are_answered() {
-    let gateway = r#"<exclusiveGateway id="second"><incoming>on</incoming><outgoing>back</outgoing>
-      </exclusiveGateway>"#;
-    let mut world = world(gateway);
+    let mut world = world(GATEWAY);
     for round in 0.. {
         assert!(round < 1_000, "it never counts as one that goes on without a wait");
         world.calm_round();

@@ -19,6 +19,7 @@ mod kept_formats;
 mod lagging;
 mod loops;
 mod members;
+mod pacing;
 mod questions;
 mod reserve;
 mod restored;
