@@ -14,6 +14,7 @@ mod gateway_call;
 mod instructions;
 mod journal;
 mod loads;
+mod production;
 mod replicated;
 mod ring;
 mod scratch;
@@ -56,6 +57,8 @@ enum BenchVerb {
     E2e(beside_bare::Arguments),
     /// Measure a realistic order process with 11 KB of variables, and verify its results and its history
     Order(beside_bare::Arguments),
+    /// Find the highest sustained rate of long-running orders, with a backlog, slow workers and searches
+    Production(production::Arguments),
     /// Measure gRPC calls that involve neither the engine nor the disk
     Gateway(beside_bare::Arguments),
     /// Measure the engine alone, in memory and on one core
@@ -91,6 +94,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     match &arguments.verb {
         BenchVerb::E2e(arguments) => arguments.run(&e2e::ONE_TASK),
         BenchVerb::Order(arguments) => arguments.run(&e2e::ORDER),
+        BenchVerb::Production(arguments) => arguments.run(),
         BenchVerb::OrderData => {
             e2e::print_orders();
             Ok(())

@@ -20,6 +20,7 @@ const LOOK_AGAIN: Duration = Duration::from_millis(20);
 /// Attempts to find ports that nobody else takes meanwhile.
 const ATTEMPT_COUNT: usize = 5;
 const BROKER_COUNT_MAX: usize = 7;
+const MEMORY: &str = "tidemill_memory_taken_bytes";
 /// The metric with the times of stages, and its label.
 const STAGES: &str = "tidemill_command_stage_seconds_sum{";
 const STAGE_LABEL: &str = "stage=\"";
@@ -101,6 +102,8 @@ pub struct Use {
     pub written_bytes: Option<u64>,
     /// Time in each stage of commands, seconds. Empty when it is not known.
     pub stages: BTreeMap<String, f64>,
+    /// The memory of all brokers at the moment, bytes.
+    pub memory_bytes: u64,
 }
 
 impl Target {
@@ -215,6 +218,24 @@ impl Measured {
         Ok(if is_full { self.http_addresses.clone() } else { Vec::new() })
     }
 
+    /// Waits until the history has caught up, so that one measurement does not burden the next.
+    ///
+    /// # Errors
+    /// A broker does not respond, or still lags after `timeout`.
+    pub fn await_history(&self, timeout: Duration) -> Result<(), CliError> {
+        let start = Instant::now();
+        for connection in self.connections() {
+            let lags = |sink: &serde_json::Value| sink["sink"] == "history" && sink["lagRecords"] != 0;
+            while connection.get_json("/sinks")?["sinks"].as_array().into_iter().flatten().any(lags) {
+                if start.elapsed() > timeout {
+                    return Err(CliError::Other("the history did not catch up with the log".to_owned()));
+                }
+                std::thread::sleep(LOOK_AGAIN);
+            }
+        }
+        Ok(())
+    }
+
     /// What it has used so far, as far as that can be known.
     ///
     /// # Errors
@@ -224,10 +245,13 @@ impl Measured {
         let mut used = Use {
             cpu_seconds: processes.map(|all| all.iter().map(Child::cpu_seconds).sum()),
             written_bytes: processes.and_then(|all| all.iter().map(Child::written_bytes).sum()),
-            stages: BTreeMap::new(),
+            ..Use::default()
         };
         for connection in self.connections() {
             connection.get_lines("/metrics", |line| {
+                let memory =
+                    line.strip_prefix(MEMORY).and_then(|rest| rest.rsplit(' ').next()?.parse::<u64>().ok());
+                used.memory_bytes += memory.unwrap_or(0);
                 if let Some((stage, seconds)) = stage_in(line) {
                     *used.stages.entry(stage.to_owned()).or_default() += seconds;
                 }
@@ -293,6 +317,7 @@ mod tests {
             cpu_seconds: Some(cpu),
             written_bytes: Some(bytes),
             stages: BTreeMap::from([("queued".to_owned(), stage)]),
+            memory_bytes: 0,
         };
         let each = used(3.0, 5_000, 0.5).since(&used(1.0, 1_000, 0.1), 4);
         assert_eq!((each.cpu_us, each.written_bytes), (Some(500_000.0), Some(1_000.0)));

@@ -6,7 +6,7 @@ use tidemill_tools::load::{self, LoadOptions, Mode, WorkerMode, Workload};
 
 use super::bare_server::Answer;
 use super::beside_bare::{Comparison, Outcome};
-use super::broker::Measured;
+use super::broker::{Each, Measured};
 use super::calls::IN_FLIGHT_MAX;
 use crate::{CliError, output};
 
@@ -22,7 +22,8 @@ const STAGES: [(&str, &str); 4] = [
 /// The rest of an instance's time.
 const OUTSIDE: &str = "gateway, network, client";
 
-fn options(broker: &Measured, load: Load, seconds: f64) -> LoadOptions {
+/// One-task instances at a load.
+pub fn options(broker: &Measured, load: Load, seconds: f64) -> LoadOptions {
     let (mode, rate, concurrency) = match load {
         Load::InFlight(count) => (Mode::Closed, 1.0, count),
         Load::PerSecond(rate) => (Mode::Open, rate, IN_FLIGHT_MAX),
@@ -39,11 +40,15 @@ fn options(broker: &Measured, load: Load, seconds: f64) -> LoadOptions {
         rate,
         concurrency,
         duration: seconds,
+        count: None,
         warmup: WARM_UP_MAX.min(seconds / 2.0),
         create_only: false,
         job_type: "bench".to_owned(),
         worker_mode: WorkerMode::Stream,
         workers: broker.addresses.len(),
+        work_ms: 0,
+        payment_ms: 0,
+        search: None,
         jobs_at_once: 128,
         job_timeout: 30.0,
         request_timeout: 15.0,
@@ -64,7 +69,8 @@ fn run_orders(broker: &Measured, load: Load, seconds: f64) -> Outcome {
     run_instances(name, broker, load, &options).map(|(row, _)| (row, None))
 }
 
-fn run_instances(name: &str, broker: &Measured, load: Load, options: &LoadOptions) -> Outcome {
+/// Runs a load. Returns its report, and the broker's resource use per instance without the verification of the history.
+pub fn run_load(broker: &Measured, options: &LoadOptions) -> Result<(load::Report, Each), CliError> {
     let (before, mut after) = (broker.used()?, None);
     let mut exclude_verification = |line: &str| {
         if line == load::VERIFYING {
@@ -74,13 +80,16 @@ fn run_instances(name: &str, broker: &Measured, load: Load, options: &LoadOption
     };
     let report = load::run(options, &broker.login, &mut exclude_verification, std::future::pending());
     let report = report.map_err(|error| CliError::Other(error.to_string()))?;
+    let used = after.unwrap_or_else(|| broker.used())?.since(&before, report.acknowledged_count());
+    Ok((report, used))
+}
+
+fn run_instances(name: &str, broker: &Measured, load: Load, options: &LoadOptions) -> Outcome {
+    let (report, used) = run_load(broker, options)?;
     if let Some(problem) = report.shortfall().or_else(|| report.history_fault.clone()) {
         return Err(CliError::Other(format!("{load}: {problem}")));
     }
     let json = report.to_json();
-    // Also those before the measured time.
-    let count = json["ledger"]["acknowledged"].as_u64().unwrap_or_default();
-    let used = after.unwrap_or_else(|| broker.used())?.since(&before, count);
     let row = Row {
         latency: Some(Latency::new(|share| report.latency.quantile_ms(share) * 1e3)),
         cpu_us: used.cpu_us,

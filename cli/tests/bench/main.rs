@@ -124,6 +124,22 @@ fn calls_and_instances_of_a_broker() {
     );
 }
 
+#[test]
+fn long_running_orders_with_a_backlog_and_searches() {
+    let flags = "bench production --json --waiting 50 --rates 2 --seconds 2 --payment-seconds 1 --settings=--partitions=2";
+    let done = Folder::new("bench-production").tidemill(&flags.split(' ').collect::<Vec<_>>());
+    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+    let report: Value = serde_json::from_slice(&done.stdout).expect("one JSON object");
+    for name in ["orders", "steps", "searches"] {
+        assert!(number(&rows_of(&report, name)[0]["latency_us"], "p50") > 0.0, "{name}: {report}");
+    }
+    assert!(
+        number(rows_of(&report, "orders")[0], "cpu_us") > 0.0
+            && number(&report["runs"][0], "memory_bytes") > 0.0,
+        "{report}"
+    );
+}
+
 /// The benchmark fails unless each order has the expected receipt and a complete history.
 #[test]
 fn orders_on_three_replicas() {

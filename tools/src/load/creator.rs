@@ -80,7 +80,7 @@ pub async fn closed(shared: Rc<Shared>, clients: Vec<Caller>, concurrency: usize
         let shared = shared.clone();
         let mut client = clients[number % clients.len()].clone();
         tasks.spawn_local(async move {
-            while Instant::now() < end && !shared.stop.is_asked() {
+            while Instant::now() < end && !shared.is_over() {
                 if !create_one(&shared, &mut client, Instant::now()).await {
                     tokio::time::sleep(REST_AFTER_ERROR).await;
                 }
@@ -99,7 +99,7 @@ pub async fn open(shared: Rc<Shared>, clients: Vec<Caller>, rate: f64, seconds: 
     let mut number = 0;
     while let Some(due) = due_times.recv().await {
         let place = room.clone().acquire_owned_local().await;
-        if shared.stop.is_asked() {
+        if shared.is_over() {
             break;
         }
         let shared = shared.clone();

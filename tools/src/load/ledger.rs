@@ -91,6 +91,11 @@ impl Ledger {
         self.unknown_outcomes += u64::from(what == "create" && !refused);
     }
 
+    /// Number of acknowledged instances.
+    pub fn acknowledged_count(&self) -> usize {
+        self.instances.len()
+    }
+
     /// Number of acknowledged instances that have not completed.
     pub fn incomplete(&self) -> usize {
         self.instances.values().filter(|completions| **completions == 0).count()

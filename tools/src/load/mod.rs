@@ -25,12 +25,15 @@ mod process_time;
 mod report;
 mod rest;
 mod run;
+mod searches;
+mod steps;
 mod stop;
 mod variables;
 mod verification;
 mod worker;
 
 pub use error::LoadError;
+pub use latency::Latency;
 pub use options::{Connector, LoadOptions, Mode, WorkerMode, Workload};
 pub use process_time::cpu_seconds;
 pub use report::Report;

@@ -90,6 +90,9 @@ pub struct LoadOptions {
     /// Duration of the measurement in seconds
     #[arg(long, default_value_t = 10.0, value_name = "SECONDS")]
     pub duration: f64,
+    /// Stop creating instances after this many have been acknowledged
+    #[arg(long, value_name = "COUNT")]
+    pub count: Option<u64>,
     /// Duration of the warm-up in seconds
     #[arg(long, default_value_t = 2.0, value_name = "SECONDS")]
     pub warmup: f64,
@@ -105,6 +108,15 @@ pub struct LoadOptions {
     /// Number of workers
     #[arg(long, default_value_t = 1)]
     pub workers: usize,
+    /// Time that a worker takes for each job, in milliseconds
+    #[arg(long, default_value_t = 0, value_name = "MS")]
+    pub work_ms: u32,
+    /// Time until the payment of an order arrives, in milliseconds
+    #[arg(long, default_value_t = 0, value_name = "MS")]
+    pub payment_ms: u32,
+    /// Send ten searches per second to this HTTP address during the measurement, and check that they see earlier writes
+    #[arg(long, value_name = "ADDRESS", value_parser = BrokerAddress::parse_http)]
+    pub search: Option<BrokerAddress>,
     /// Maximum number of jobs per poll
     #[arg(long, default_value_t = 128)]
     pub jobs_at_once: i32,

@@ -28,6 +28,10 @@ pub struct Report {
     pub latency: Latency,
     /// Latency of CompleteJob.
     pub job_latency: Latency,
+    /// Time from the completion of an order's job until its next job arrived.
+    pub step_latency: Latency,
+    /// Latency of searches.
+    pub search_latency: Latency,
     /// CPU time of this tool, seconds.
     pub cpu_seconds: f64,
     /// Whether the latency is only that of the create command.
@@ -54,6 +58,21 @@ impl Report {
         self.cpu_seconds * 1e6 / (self.completed.max(1) as f64)
     }
 
+    /// The first error of some kind, if any request has failed.
+    pub fn first_error(&self) -> Option<String> {
+        self.ledger.samples().next()
+    }
+
+    /// The number of acknowledged instances, including those of the warm-up.
+    pub fn acknowledged_count(&self) -> u64 {
+        self.ledger.acknowledged_count() as u64
+    }
+
+    /// Whether an instance was processed twice or had a wrong result.
+    pub fn is_wrong(&self) -> bool {
+        matches!(self.ledger.shortfall(), Some(Shortfall::Twice(_) | Shortfall::Wrong(_)))
+    }
+
     /// Why the run does not prove exactly-once processing, with the likely reason; `None` when it does.
     pub fn shortfall(&self) -> Option<String> {
         let shortfall = self.ledger.shortfall()?;
@@ -74,6 +93,7 @@ impl Report {
             "seconds": self.seconds, "completed": self.completed, "completed_per_s": self.per_second(),
             "latency_of": if self.create_only { "create" } else { "instance" },
             "latency_ms": self.latency.to_json(), "job_latency_ms": self.job_latency.to_json(),
+            "step_latency_ms": self.step_latency.to_json(), "search_latency_ms": self.search_latency.to_json(),
             "tool_cpu_s": self.cpu_seconds, "tool_cpu_us_per_instance": self.cpu_us_per_instance(),
             "ledger": self.ledger.to_json(), "history": self.history,
         })
@@ -93,6 +113,11 @@ impl Report {
             self.latency.to_text(),
             self.job_latency.to_text(),
         );
+        for (name, latency) in [("steps", &self.step_latency), ("searches", &self.search_latency)] {
+            if latency.count() > 0 {
+                text.push_str(&format!("{name:<9}  {}\n", latency.to_text()));
+            }
+        }
         for (kind, count) in ledger["errors"].as_object().into_iter().flatten() {
             text.push_str(&format!("error      {kind}: {count} ({})\n", ledger["error_samples"][kind]));
         }

@@ -17,10 +17,11 @@ use super::options::{Connector, LoadOptions, Mode, WorkerMode, Workload};
 use super::process_time::cpu_seconds;
 use super::report::{Report, VerifiedHistory};
 use super::rest::RestClient;
+use super::steps::Steps;
 use super::stop::Stop;
 use super::variables::Variables;
 use super::verification::{Expected, catch_up, verify};
-use super::{LoadError, creator, worker};
+use super::{LoadError, creator, searches, worker};
 use crate::linear::Action;
 
 /// The progress line between the load and the searches of `--verify-history`.
@@ -38,6 +39,8 @@ pub(super) struct Shared {
     pub create_only: bool,
     pub is_order: bool,
     pub request_timeout: Duration,
+    pub work_time: Duration,
+    pub payment_delay: Duration,
     pub stop: Stop,
     /// Where requests go instead of gRPC.
     pub rest: Option<RestClient>,
@@ -48,6 +51,12 @@ pub(super) struct Shared {
     completed: Cell<u64>,
     latency: RefCell<Latency>,
     job_latency: RefCell<Latency>,
+    step_latency: RefCell<Latency>,
+    search_latency: RefCell<Latency>,
+    pub steps: RefCell<Steps>,
+    last_completed_job: Cell<Option<i64>>,
+    /// The number of instances that may still be acknowledged before the run stops.
+    remaining_count: Cell<u64>,
     ledger: RefCell<Ledger>,
     history: RefCell<Option<History>>,
 }
@@ -90,6 +99,7 @@ impl Shared {
         if !self.create_only {
             ledger.completed(key);
         }
+        self.remaining_count.set(self.remaining_count.get().saturating_sub(1));
         // The orders that are still running at the end may be the slowest ones.
         if self.measuring.get() || (self.is_order && self.is_warm.get()) {
             self.latency.borrow_mut().record(due.elapsed());
@@ -98,14 +108,33 @@ impl Shared {
         true
     }
 
-    pub fn given(&self, job_key: i64) {
-        self.ledger.borrow_mut().given(job_key);
+    /// Whether creators have to stop.
+    pub fn is_over(&self) -> bool {
+        self.stop.is_asked() || self.remaining_count.get() == 0
     }
 
-    pub fn job_completed(&self, job_key: i64, instance_key: i64, begin: Instant) {
+    pub fn given(&self, job_key: i64, instance_key: i64) {
+        self.ledger.borrow_mut().given(job_key);
+        if let Some(latency) = self.steps.borrow_mut().end(instance_key).filter(|_| self.measuring.get()) {
+            self.step_latency.borrow_mut().record(latency);
+        }
+    }
+
+    /// The job whose completion was acknowledged last; `None` outside of the measurement.
+    pub fn last_completed_job(&self) -> Option<i64> {
+        self.last_completed_job.get().filter(|_| self.measuring.get())
+    }
+
+    pub fn searched(&self, due: Instant) {
+        self.search_latency.borrow_mut().record(due.elapsed());
+    }
+
+    /// `instance_key` is given if the job is the last one of its instance.
+    pub fn job_completed(&self, job_key: i64, instance_key: Option<i64>, begin: Instant) {
         let mut ledger = self.ledger.borrow_mut();
         ledger.job_completed(job_key);
-        if self.create_only {
+        self.last_completed_job.set(Some(job_key));
+        if let Some(instance_key) = instance_key.filter(|_| self.create_only) {
             ledger.completed(instance_key);
         }
         if self.measuring.get() {
@@ -119,13 +148,10 @@ impl Shared {
 }
 
 fn check(options: &LoadOptions) -> Result<(), LoadError> {
-    let is_customized = options.rest.is_some()
-        || options.variables.is_some()
-        || options.process_id.is_some()
-        || options.create_only;
+    let is_customized = options.rest.is_some() || options.variables.is_some() || options.process_id.is_some();
     if options.workload == Workload::Order && is_customized {
         return Err(LoadError::Option(
-            "--workload order cannot be used with --rest, --variables, --process-id or --create-only".into(),
+            "--workload order cannot be used with --rest, --variables or --process-id".into(),
         ));
     }
     let is_time = |seconds: &f64| *seconds > 0.0 && *seconds <= SECONDS_MAX;
@@ -185,6 +211,8 @@ async fn run_here(
         create_only: options.create_only,
         is_order: options.workload == Workload::Order,
         request_timeout: Duration::from_secs_f64(options.request_timeout),
+        work_time: Duration::from_millis(options.work_ms.into()),
+        payment_delay: Duration::from_millis(options.payment_ms.into()),
         stop: Stop::default(),
         rest: options.rest.as_ref().map(rest_client).transpose()?,
         variables,
@@ -194,6 +222,11 @@ async fn run_here(
         completed: Cell::new(0),
         latency: RefCell::default(),
         job_latency: RefCell::default(),
+        step_latency: RefCell::default(),
+        search_latency: RefCell::default(),
+        steps: RefCell::default(),
+        last_completed_job: Cell::new(None),
+        remaining_count: Cell::new(options.count.unwrap_or(u64::MAX)),
         ledger: RefCell::default(),
         history: RefCell::new(files.history.take()),
     });
@@ -204,9 +237,14 @@ async fn run_here(
     });
     let start = Instant::now();
     let creating = begin(&shared, options, connector)?;
+    if let Some(client) = options.search.as_ref().map(rest_client).transpose()? {
+        tokio::task::spawn_local(searches::run(shared.clone(), client));
+    }
     let (seconds, cpu_seconds) = measure(&shared, options, progress).await;
     drain(&shared, || creating.is_finished()).await;
-    drain(&shared, || shared.ledger.borrow().incomplete() == 0).await;
+    // Without workers, nothing reports the end of an instance that was only created.
+    let awaits_jobs = options.worker_mode != WorkerMode::None || !options.create_only;
+    drain(&shared, || !awaits_jobs || shared.ledger.borrow().incomplete() == 0).await;
     // Tasks that still run are ignored from now on.
     let ledger = shared.ledger.take();
     files.history = shared.history.take();
@@ -231,6 +269,8 @@ async fn run_here(
         completed: shared.completed.get(),
         latency: shared.latency.take(),
         job_latency: shared.job_latency.take(),
+        step_latency: shared.step_latency.take(),
+        search_latency: shared.search_latency.take(),
         cpu_seconds,
         create_only: options.create_only,
         unwritten,
@@ -314,7 +354,7 @@ async fn measure(shared: &Shared, options: &LoadOptions, progress: &mut dyn FnMu
     shared.is_warm.set(true);
     shared.measuring.set(true);
     let (from, cpu_from) = (Instant::now(), cpu_seconds("self"));
-    while from.elapsed().as_secs_f64() < options.duration && !shared.stop.is_asked() {
+    while from.elapsed().as_secs_f64() < options.duration && !shared.is_over() {
         let left = options.duration - from.elapsed().as_secs_f64();
         shared.stop.rest(Duration::from_secs_f64(left.clamp(0.0, 1.0))).await;
         if !options.quiet {
@@ -340,7 +380,7 @@ fn progress_line(shared: &Shared, from: Instant) -> String {
 /// Waits until `is_done` or a timeout, which is shorter after an interruption.
 async fn drain(shared: &Shared, is_done: impl Fn() -> bool) {
     let begin = Instant::now();
-    let time = || if shared.stop.is_asked() { DRAIN_INTERRUPTED } else { DRAIN };
+    let time = || if shared.stop.is_asked() { DRAIN_INTERRUPTED } else { DRAIN + shared.payment_delay };
     while !is_done() && begin.elapsed() < time() {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }

@@ -68,6 +68,12 @@ impl Variables {
         (found[order::RESULT_VARIABLE] != expected)
             .then(|| format!("expected the receipt {expected}, but got {result}"))
     }
+
+    /// Like [`Self::mismatch`], for the instance that the receipt itself names. Orders of other runs are ignored.
+    pub fn receipt_mismatch(&self, result: &str) -> Option<String> {
+        let (_, rest) = result.split_once(&self.id_prefix)?;
+        self.mismatch(rest.split('/').next()?.parse().ok()?, result)
+    }
 }
 
 /// Reads a file. `-` is stdin, and an `@` before a name is accepted as in other verbs.
@@ -93,7 +99,8 @@ mod tests {
     fn an_order_accepts_only_its_own_receipt() {
         let variables = Variables::of_orders(255);
         let result = format!(r#"{{"receipt":"ff-7{}"}}"#, order::orders()[7].receipt);
-        assert_eq!(variables.mismatch(7, &result), None);
+        assert_eq!((variables.mismatch(7, &result), variables.receipt_mismatch(&result)), (None, None));
+        assert!(variables.receipt_mismatch(&result.replace("ff-7", "ff-8")).is_some());
         for (number, result) in [(8, &*result), (1_007, &result), (7, "{}"), (7, "")] {
             assert!(variables.mismatch(number, result).is_some(), "{number} {result}");
         }

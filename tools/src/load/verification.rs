@@ -70,7 +70,8 @@ pub async fn catch_up(brokers: &[RestClient]) -> Result<(), String> {
     Ok(())
 }
 
-fn is_complete(page: &Value) -> bool {
+/// Whether a search has covered all partitions up to the end of their logs.
+pub fn is_complete(page: &Value) -> bool {
     page["incompletePartitions"].is_null() && page["missingPartitions"].is_null()
 }
 

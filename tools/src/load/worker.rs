@@ -105,7 +105,7 @@ async fn work_by_rest(shared: Rc<Shared>, rest: RestClient, wanted: ActivateJobs
         match rest.activate(&wanted.r#type, wanted.timeout, wanted.max_jobs_to_activate).await {
             Ok(jobs) => {
                 for job in jobs {
-                    shared.given(job.key);
+                    shared.given(job.key, job.process_instance_key);
                     tokio::task::spawn_local(complete_by_rest(shared.clone(), rest.clone(), job));
                 }
             }
@@ -118,19 +118,27 @@ async fn work_by_rest(shared: Rc<Shared>, rest: RestClient, wanted: ActivateJobs
 }
 
 async fn complete_by_rest(shared: Rc<Shared>, rest: RestClient, job: Job) {
+    pause(shared.work_time).await;
     let begin = Instant::now();
     let number = shared.begun(Action::Complete, job.key);
     let answer = rest.complete(job.key).await;
     shared.ended(number, &answer.clone().map(|()| None));
     match answer {
-        Ok(()) => shared.job_completed(job.key, job.process_instance_key, begin),
+        Ok(()) => shared.job_completed(job.key, Some(job.process_instance_key), begin),
         Err(status) => shared.failed("complete", &status),
+    }
+}
+
+/// A timer would delay the task until the next millisecond even if the time is zero.
+async fn pause(time: Duration) {
+    if !time.is_zero() {
+        Box::pin(tokio::time::sleep(time)).await;
     }
 }
 
 /// Completes a job in a separate task.
 fn complete(shared: &Rc<Shared>, client: &Caller, job: ActivatedJob) {
-    shared.given(job.key);
+    shared.given(job.key, job.process_instance_key);
     let (variables, payment) = match shared.is_order.then(|| order::perform(&job.element_id, &job.variables))
     {
         None => (String::new(), None),
@@ -139,20 +147,32 @@ fn complete(shared: &Rc<Shared>, client: &Caller, job: ActivatedJob) {
             return shared.wrong_result(job.process_instance_key, &format!("{}: {error}", job.element_id));
         }
     };
-    let shared = shared.clone();
-    let mut client = client.clone();
+    let is_last = !shared.is_order || job.element_id == order::LAST_TASK;
+    // Nobody else sees the receipt if the creation does not wait for the result.
+    if let Some(mismatch) =
+        (is_last && shared.create_only).then(|| shared.variables.receipt_mismatch(&variables)).flatten()
+    {
+        shared.wrong_result(job.process_instance_key, &mismatch);
+    }
+    let (shared, mut client) = (shared.clone(), client.clone());
+    let job = ActivatedJob { variables: String::new(), ..job };
     tokio::task::spawn_local(async move {
+        pause(shared.work_time).await;
+        if shared.is_order {
+            shared.steps.borrow_mut().start(job.process_instance_key, &job.element_id);
+        }
         let begin = Instant::now();
         let request = CompleteJobRequest { job_key: job.key, variables, ..Default::default() };
         let number = shared.begun(Action::Complete, job.key);
         let answer: Result<CompleteJobResponse, _> = client.ask(method::COMPLETE_JOB, request).await;
         shared.ended(number, &answer.as_ref().map(|_| None).map_err(Clone::clone));
         match answer {
-            Ok(_) => shared.job_completed(job.key, job.process_instance_key, begin),
+            Ok(_) => shared.job_completed(job.key, is_last.then_some(job.process_instance_key), begin),
             Err(status) => shared.failed("complete", &status),
         }
         // A completion that failed may still have been committed.
         if let Some(payment) = payment {
+            pause(shared.payment_delay).await;
             Box::pin(publish(&shared, &mut client, payment)).await;
         }
     });

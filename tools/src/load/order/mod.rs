@@ -15,6 +15,7 @@ pub(super) const RESOURCES: [(&str, &str); 2] =
 pub(super) const PROCESS_ID: &str = "load_order";
 pub(super) const JOB_TYPE: &str = "bench-order";
 pub(super) const MESSAGE_NAME: &str = "bench-payment";
+pub(super) const LAST_TASK: &str = "notify";
 pub(super) const RESULT_VARIABLE: &str = "receipt";
 
 const WAREHOUSES: [&str; 3] = ["north", "south", "west"];
