@@ -3,8 +3,8 @@
 //! The processor that writes such an event has its element instance at hand and applies it. Replicas and replays find the
 //! element instance by the value of the record.
 
-use tidemill_record::ProcessInstanceIntent as Element;
 use tidemill_record::value::ProcessInstanceValue;
+use tidemill_record::{ProcessInstanceIntent as Element, RecordHeader, ValueType};
 
 use super::{
     ApplierContext, element_activated, element_activating, element_completed, element_completing,
@@ -39,15 +39,28 @@ pub fn applier(intent: Element, record_version: u16) -> Option<ElementApplier> {
     })
 }
 
+/// The applier for a record, if it is such an event.
+pub fn applier_of(header: &RecordHeader) -> Option<ElementApplier> {
+    let is_element = header.value_type == ValueType::ProcessInstance;
+    applier(Element::from_intent(header.intent).filter(|_| is_element)?, header.record_version)
+}
+
 /// Applies the event of a record.
 pub fn apply_record(context: &mut ApplierContext<'_, '_>) {
-    let header = &context.record.header;
-    let apply = Element::from_intent(header.intent).and_then(|intent| applier(intent, header.record_version));
-    let apply = apply.expect("the caller has found it before");
-    let value: ProcessInstanceValue<'_> = context.value();
+    let apply = applier_of(&context.record.header).expect("the caller has found it before");
+    let value = context.value();
+    apply_value(context, apply, &value);
+}
+
+/// Applies the event of a record whose value the caller has decoded.
+pub fn apply_value(
+    context: &mut ApplierContext<'_, '_>,
+    apply: ElementApplier,
+    value: &ProcessInstanceValue<'_>,
+) {
     let definition = context.definitions.get(context.state, value.process_definition_key);
     let definition = definition.expect("the definition of an instance exists");
-    let index = definition.find(&value).expect("the process contains the element of the instance");
-    let instance = Instance::from_value(&definition, index, context.key(), &value);
+    let index = definition.find(value).expect("the process contains the element of the instance");
+    let instance = Instance::from_value(&definition, index, context.key(), value);
     apply(context.state, context.definitions, &instance);
 }

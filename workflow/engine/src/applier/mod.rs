@@ -23,7 +23,7 @@ mod element_activated;
 mod element_activating;
 mod element_completed;
 mod element_completing;
-mod element_event;
+pub mod element_event;
 mod element_terminated;
 mod element_terminating;
 mod form_created;
@@ -139,8 +139,8 @@ fn none(_applying: &mut ApplierContext<'_, '_>) {}
 fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
     let intent = record.header.intent;
     match (record.header.value_type, record.header.record_version) {
-        (ValueType::ProcessInstance, version) => {
-            element_event::applier(Element::from_intent(intent)?, version)?;
+        (ValueType::ProcessInstance, _) => {
+            element_event::applier_of(&record.header)?;
             Some(element_event::apply_record)
         }
         (ValueType::ProcessInstanceMigration, 1)

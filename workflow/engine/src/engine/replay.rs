@@ -3,11 +3,12 @@
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use tidemill_record::print::check_value;
+use tidemill_record::value::{ProcessInstanceValue, Value};
 use tidemill_record::{FLAG_PROCESSED, RecordType, RecordView, ValueType, compose_key, partition_of_key};
 
 use super::counters::Counters;
 use super::{ApplyError, Engine};
-use crate::applier;
+use crate::applier::{self, ApplierContext, element_event};
 use crate::definition::MissingModel;
 use crate::positions::is_recovery;
 use crate::state::ShownTime;
@@ -77,7 +78,16 @@ impl Engine {
     fn apply_event(&mut self, record: &RecordView<'_>) -> Result<(), ApplyError> {
         let (value_type, position) = (record.header.value_type, record.header.position);
         // Appliers expect valid values. Values from a disk or from another broker are checked here.
-        check_value(value_type, record.body).map_err(|error| ApplyError::Value { position, error })?;
+        let invalid = |error| ApplyError::Value { position, error };
+        // Most events are those of elements. Decoding the value checks it, so it is decoded only once.
+        if let Some(apply) = element_event::applier_of(&record.header) {
+            let value = ProcessInstanceValue::take(record.body).map_err(invalid)?;
+            let mut context =
+                ApplierContext { state: &mut self.state, definitions: &mut self.definitions, record };
+            element_event::apply_value(&mut context, apply, &value);
+            return Ok(());
+        }
+        check_value(value_type, record.body).map_err(invalid)?;
         if applier::apply(&mut self.state, &mut self.definitions, record) {
             return Ok(());
         }
