@@ -189,15 +189,19 @@ fn the_archive_is_restored_from_the_redo_log() {
     let (crashed, whole, log) = (Folder::new("power"), Folder::new("no-failure"), crate::crashes::log());
     log.feed(&mut history(&whole.0).open(1).unwrap());
     let (archive, synced, mut restored_count) = (crashed.0.join("1/ended"), crashed.0.join("synced"), 0);
-    loop {
+    // The archive keeps none, half or all of the commits.
+    for kept_count in [0, 10, 20].into_iter().cycle() {
         let mut store = history(&crashed.0).open(1).unwrap();
         if store.acknowledged().index == log.entries.len() as u64 {
             break;
         }
         copy_folder(&archive, &synced);
         let persisted = store.persisted();
-        for batch in log.batches(store.acknowledged(), 97).take(20) {
+        for (number, batch) in (1..=20).zip(log.batches(store.acknowledged(), 97)) {
             store.deliver(&batch).and_then(|()| store.publish()).unwrap();
+            if number == kept_count {
+                copy_folder(&archive, &synced);
+            }
         }
         assert!(store.persisted() == persisted && store.needs_flush(), "nothing was synced");
         drop(store);
@@ -216,12 +220,16 @@ struct Events {
 
 impl Events {
     fn element(&mut self, intent: &str) {
-        let value = json!({"processInstanceKey": self.key, "processDefinitionKey": 1, "bpmnElementType": "PROCESS", "elementId": "p"});
+        let value = json!({
+            "processInstanceKey": self.key, "processDefinitionKey": 1, "bpmnElementType": "PROCESS", "elementId": "p",
+        });
         self.log.append_event("PROCESS_INSTANCE", intent, self.key, value);
     }
 
     fn variable(&mut self, value_type: &str, intent: &str, index: usize, json: &str) {
-        let mut value = json!({"processInstanceKey": self.key, "processDefinitionKey": 1, "scopeKey": self.key, "name": "list", "value": json});
+        let mut value = json!({
+            "processInstanceKey": self.key, "processDefinitionKey": 1, "scopeKey": self.key, "name": "list", "value": json,
+        });
         if value_type == "VARIABLE_ITEM" {
             value["index"] = index.into();
         }
@@ -233,6 +241,26 @@ impl Events {
         self.variable("VARIABLE", "CREATED", 0, json);
         self.element("ELEMENT_ACTIVATING");
     }
+}
+
+#[test]
+fn ending_many_large_instances_does_not_fill_the_redo_log() {
+    let (folder, mut events) = (Folder::new("large-ends"), Events { log: Log::new(1), key: 0 });
+    let mut small = settings(&folder.0);
+    small.memory_bytes = 64 << 20;
+    let history = History::new(small, Clock::system());
+    let (mut store, text) = (history.open(1).unwrap(), json!("x".repeat(300_000)).to_string());
+    (1..=40).for_each(|number| events.start(number, &text));
+    events.log.feed(&mut store);
+    for number in 1..=40 {
+        events.key = compose_key(1, 10 * number);
+        events.element("ELEMENT_TERMINATED");
+    }
+    events.log.batches(store.acknowledged(), 100).for_each(|batch| store.deliver(&batch).unwrap());
+    store.publish().unwrap();
+    assert_eq!((store.persisted(), row_count(&folder, "redo_archive")), (store.acknowledged(), 0));
+    let ended = search(&history, "process-instances", json!({"filter": {"state": "TERMINATED"}}));
+    assert_eq!(ended["page"]["totalItems"], 40);
 }
 
 #[test]

@@ -66,7 +66,8 @@ impl Log {
     pub fn append_event(&mut self, value_type: &str, intent: &str, key: i64, value: Json) {
         let position = self.next_position;
         self.put(&serde_json::json!({
-            "valueType": value_type, "intent": intent, "recordType": "EVENT", "rejectionType": "NULL_VAL", "key": key, "value": value,
+            "valueType": value_type, "intent": intent, "recordType": "EVENT", "rejectionType": "NULL_VAL",
+            "key": key, "value": value,
         }));
         assert!(self.next_position > position, "the value is valid");
     }

@@ -421,7 +421,9 @@ impl SinkRunner {
     /// Flushes when it is time, and publishes the records that a reader is waiting for.
     fn flush_when_due(&self, feeding: &mut Feeding) -> Result<(), Failure> {
         let now_ns = self.clock.monotonic_ns();
-        if feeding.unflushed_since_ns.is_none() && !feeding.sink.needs_flush() {
+        // After damage was passed, the sink learns its place only with the next record.
+        let is_wanted = || feeding.sink.acknowledged() == feeding.place && feeding.sink.needs_flush();
+        if feeding.unflushed_since_ns.is_none() && !is_wanted() {
             return Ok(());
         }
         let waited_ns = now_ns.saturating_sub(*feeding.unflushed_since_ns.get_or_insert(now_ns));

@@ -179,6 +179,7 @@ fn threads_are_supervised_and_files_are_replaced_in_one_way() {
                 "server/recovery/src/restore.rs",
                 "server/exporters/src/pipeline.rs",
                 "server/partition/src/snapshot/part_reader.rs",
+                "server/sinks/src/runner.rs",
             ],
         ),
         ("thread::spawn", "use `background::spawn`", &[]),

@@ -93,6 +93,11 @@ impl Archive {
         &self.segments
     }
 
+    /// The position in the log at which the newest rows were archived.
+    pub fn last_position(&self) -> Option<i64> {
+        self.segments.iter().filter_map(|segment| segment.last_position()).max()
+    }
+
     /// The size of the files. Only the last one is measured each time.
     pub fn bytes(&self) -> u64 {
         let of = |segment: &Arc<Summary>| database::file_bytes(&self.files.segment(segment.number));
@@ -114,11 +119,7 @@ impl Archive {
         segment_bytes: u64,
     ) -> rusqlite::Result<()> {
         let day = time_ms.div_euclid(DAY_MS);
-        if self.tail.is_none()
-            && let Some(last) = self.segments.last()
-        {
-            self.tail = Some(Tail::open(&self.files, last, false, self.cache_bytes)?);
-        }
+        self.open_tail()?;
         if self.tail.as_ref().is_some_and(Tail::is_block_full) {
             self.write_block()?;
             self.tail.as_mut().expect("it was there").next_block()?;
@@ -133,6 +134,22 @@ impl Archive {
         let tail = self.tail.as_mut().expect("a segment is open");
         document.append_to(position, &mut tail.chunks);
         (tail.day, tail.is_changed) = (Some(day), true);
+        Ok(())
+    }
+
+    fn open_tail(&mut self) -> rusqlite::Result<()> {
+        if self.tail.is_none()
+            && let Some(last) = self.segments.last()
+        {
+            self.tail = Some(Tail::open(&self.files, last, false, self.cache_bytes)?);
+        }
+        Ok(())
+    }
+
+    /// Makes the next [`Self::sync`] include the commits of an earlier writer.
+    pub fn request_sync(&mut self) -> rusqlite::Result<()> {
+        self.open_tail()?;
+        self.tail.iter_mut().for_each(|tail| tail.needs_sync = true);
         Ok(())
     }
 

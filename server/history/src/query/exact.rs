@@ -40,7 +40,10 @@ impl ExactFilter {
                 Some((_, Some(other)))
                     if (TABLES[table].name, TABLES[other].name) == (Instance::TABLE, Element::TABLE) =>
                 {
-                    let Some((column, values, true)) = column_test((other, "e."), field, test) else {
+                    // After a migration, an element can belong to a process that the caller may not see.
+                    let found =
+                        column_test((other, "e."), field, test).filter(|_| view.visibility().is_none());
+                    let Some((column, values, true)) = found else {
                         return Ok(None);
                     };
                     element.get_or_insert((other, Vec::new())).1.push((column, values));

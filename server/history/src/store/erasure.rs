@@ -101,9 +101,9 @@ impl Store {
             self.running.execute("UPDATE main.deletion SET is_repeated = 1 WHERE is_repeated = 0", [])? > 0;
         // The redo log still has the rows of instances that have ended recently.
         let is_logged = !evaluations.is_empty()
-            || !resources.is_empty()
             || instances.iter().max().is_some_and(|key| self.recent_log.may_have(*key));
-        let update = if is_new && is_logged {
+        // More instances of a deleted resource may have ended since the first attempt.
+        let update = if (is_new && is_logged) || !resources.is_empty() {
             self.rewrite_recent(&with_decisions, &Arc::clone(&self.gate).recent())?
         } else {
             Update::default()

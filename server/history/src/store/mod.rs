@@ -169,8 +169,7 @@ impl Store {
         if is_current {
             self.recover_archive()?;
         } else {
-            let last = self.archive.segments().iter().filter_map(|segment| segment.last_position()).max();
-            self.marks.archive_from = last.map_or(0, |position| position + 1);
+            self.marks.archive_from = self.archive.last_position().map_or(0, |position| position + 1);
             self.migrate_archive()?;
         }
         self.running.execute_batch("BEGIN")?;
@@ -194,16 +193,25 @@ impl Store {
         self.erase()
     }
 
-    /// Removes the rows that `open.db` does not know yet, and restores those that were not synced.
+    /// Removes the rows that `open.db` does not know yet, and restores those that a power failure has lost. Searches may be
+    /// running, so acknowledged rows are never removed.
     fn recover_archive(&mut self) -> rusqlite::Result<()> {
         let unsynced = redo::read_archived(&self.running)?;
-        let end = self.durable.next_position.max(self.marks.archive_from);
-        self.archive.truncate(unsynced.keys().next().map_or(end, |first| end.min(*first)))?;
+        self.archive.truncate(self.durable.next_position.max(self.marks.archive_from))?;
         self.gate.connections.close();
-        for (position, document) in unsynced {
+        if !unsynced.is_empty() {
+            self.archive.request_sync()?;
+        }
+        let last = self.archive.last_position();
+        for (position, document) in unsynced.into_iter().filter(|(position, _)| Some(*position) > last) {
+            let segment_count = self.archive.segments().len();
             let evaluated_ms = document.decisions.first().map_or(0, |decision| decision.evaluated);
             let time_ms = document.instances.first().map_or(evaluated_ms, |instance| instance.ended);
             self.archive.append(&document, position, time_ms, self.segment_bytes())?;
+            // Segments must become durable in order, because the next recovery continues after the last row.
+            if self.archive.segments().len() > segment_count {
+                self.archive.commit()?;
+            }
         }
         Ok(())
     }
@@ -221,9 +229,9 @@ impl Store {
         }
         self.running.execute_batch("BEGIN")?;
         let has_deletions = erasure::note(&self.running, &draft)?;
-        let durability =
+        let mut durability =
             if has_deletions || !self.has_current_formats() { Durability::Synced } else { requested };
-        let update = self.write_rows(&mut draft, &Arc::clone(&self.gate).recent(), durability)?;
+        let update = self.write_rows(&mut draft, &Arc::clone(&self.gate).recent(), &mut durability)?;
         if let Some(time_ms) = self.recount_from_ms.take() {
             Counts::forget_from(&self.running, time_ms)?;
         }

@@ -43,12 +43,12 @@ fn take_document(key: i64, update: &mut Update, recent: &Recent) -> Document {
 
 impl Store {
     /// Writes the rows of a draft in the open transaction. Returns the changes to the recent instances, which must be
-    /// applied with the commit.
+    /// applied with the commit. A write that archives too much for the redo log becomes a synced one.
     pub(super) fn write_rows(
         &mut self,
         draft: &mut Draft,
         recent: &Recent,
-        durability: Durability,
+        durability: &mut Durability,
     ) -> rusqlite::Result<Update> {
         let key_max = self.marks.key_max;
         draft.write_items(
@@ -71,9 +71,10 @@ impl Store {
         draft: &mut Draft,
         update: &mut Update,
         recent: &Recent,
-        durability: Durability,
+        durability: &mut Durability,
     ) -> rusqlite::Result<()> {
         let (migrated, mut unsynced) = (self.migrated(&draft.ended)?, Chunk::of_all_tables());
+        let mut unsynced_bytes = 0;
         for ended in draft.ended.drain(..) {
             let mut document = take_document(ended.instance, update, recent);
             let is_archived = ended.position < self.marks.archive_from
@@ -92,8 +93,13 @@ impl Store {
             }
             if ended.level != Level::Counts && !is_archived {
                 self.archive.append(&document, ended.position, ended.time_ms, self.segment_bytes())?;
-                if durability == Durability::Deferred {
-                    document.append_to(ended.position, &mut unsynced);
+                if *durability == Durability::Deferred {
+                    unsynced_bytes += document.memory_bytes();
+                    if unsynced_bytes <= self.history.settings.buffer_bytes() {
+                        document.append_to(ended.position, &mut unsynced);
+                    } else {
+                        (*durability, unsynced) = (Durability::Synced, Chunk::of_all_tables());
+                    }
                 }
             }
         }
