@@ -39,6 +39,7 @@ impl Partition {
     /// Without room ([`Partition::has_room`]), or while it does not serve ([`Partition::unavailable`]).
     pub fn process(&mut self, command: &Command<'_>, now: Now, sent_ns: i64, scratch: &mut [u8]) {
         assert!(self.is_serving(), "only a leader that serves processes");
+        self.state.note_arrival(sent_ns, now.monotonic_ns);
         if !self.pace(command, now) {
             self.process_admitted(command, now, sent_ns, scratch);
         }
@@ -161,7 +162,9 @@ impl Partition {
     }
 
     fn next_leftover(&self, now: Now) -> Option<Pending> {
-        self.state.next_leftover(self.fairness.is_paused(), now.monotonic_ns)
+        let waits_for_sink = self.state.may_wait_for_sink(now.monotonic_ns)
+            && self.log.journal().consumer_lag() > SATURATED_SINK_LAG;
+        self.state.next_leftover(self.fairness.is_paused() || waits_for_sink, now.monotonic_ns)
     }
 
     /// Whether the partition may do its own work.
@@ -177,23 +180,20 @@ impl Partition {
             engine.process_pending(index, leftover, now_ms, out, effects)
         });
         if let Some(written) = written.filter(|_| leftover.is_throttled) {
-            let is_sink_behind = self.log.journal().consumer_lag() > SATURATED_SINK_LAG;
-            self.state.throttle(
-                (written, self.state.entry_bytes - bytes_before),
-                is_sink_behind,
-                now.monotonic_ns,
-            );
+            self.state.throttle(written, self.state.entry_bytes - bytes_before, now.monotonic_ns);
         }
     }
 
     /// Processes what has become due.
     fn sweep(&mut self, now: Now, scratch: &mut [u8]) {
-        if !self.state.is_sweep_due(now) || !self.can_go_on() {
+        let is_due = self.state.is_sweep_due(now);
+        if !is_due && !self.state.engine.has_unprocessed_due() {
+            self.pacing.note_caught_up(now.wall.ms());
+        }
+        if !is_due || !self.can_go_on() {
             return;
         }
-        self.pacing.note_sweep(
-            self.state.engine.next_due_ms().map_or(0, |due_ms| now.wall.ms().saturating_sub(due_ms)),
-        );
+        self.pacing.note_sweep(self.state.engine.next_due_ms().unwrap_or(0), now.wall.ms());
         let holds_starts = lacks_room(&self.pressure(now));
         self.state.engine.postpone_starts(holds_starts);
         let written = self.append_own(now, scratch, |engine, index, now_ms, out, effects| {

@@ -1,10 +1,10 @@
 //! Detects loops that never reach a wait state.
 //!
 //! The work of a throttled instance is divided into windows of [`LOOP_WINDOW_BYTES`] of records. An instance is in a loop if
-//! one scope has taken the same sequence flow throughout a window. A multi-instance activity is finite however large it is,
-//! and does not count, because each item has its own scope.
+//! one scope has taken the same sequence flow throughout a window, and takes it again afterwards. A multi-instance activity is
+//! finite however large it is, and does not count, because each item has its own scope.
 
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 use tidemill_record::value::{ProcessInstanceValue, Value};
 use tidemill_record::{ProcessInstanceIntent, ValueType, records};
 
@@ -27,6 +27,8 @@ pub struct LoopWindow {
     bytes: usize,
     /// By the scope's key and the ID of the sequence flow.
     flows: HashMap<(i64, Box<str>), Repetition>,
+    /// The flows that were repeated throughout the previous window.
+    suspects: HashSet<(i64, Box<str>)>,
     repeated_flow: Option<Box<str>>,
 }
 
@@ -40,7 +42,9 @@ impl LoopWindow {
         {
             let value = ProcessInstanceValue::take(record.body).expect("the engine wrote it");
             let flow = (value.flow_scope_key, value.element_id.into());
-            if self.flows.len() < TRACKED_FLOWS_MAX || self.flows.contains_key(&flow) {
+            if self.suspects.contains(&flow) {
+                self.repeated_flow.get_or_insert(flow.1);
+            } else if self.flows.len() < TRACKED_FLOWS_MAX || self.flows.contains_key(&flow) {
                 let repetition =
                     self.flows.entry(flow).or_insert(Repetition { count: 0, first: self.bytes, last: 0 });
                 (repetition.count, repetition.last) = (repetition.count + 1, self.bytes);
@@ -51,12 +55,12 @@ impl LoopWindow {
             let is_loop = |it: &Repetition| {
                 it.count >= LOOP_ITERATIONS_MIN && it.last - it.first >= LOOP_WINDOW_BYTES / 2
             };
-            let repeated = self.flows.drain().filter(|(_, it)| is_loop(it)).map(|((_, id), _)| id);
-            (self.bytes, self.repeated_flow) = (0, repeated.min());
+            self.suspects = self.flows.drain().filter(|(_, it)| is_loop(it)).map(|(flow, _)| flow).collect();
+            self.bytes = 0;
         }
     }
 
-    /// A sequence flow of the loop that the last complete window has shown.
+    /// A sequence flow of the loop that has run for a whole window and still continues.
     pub fn repeated_flow(&self) -> Option<&str> {
         self.repeated_flow.as_deref()
     }
@@ -69,10 +73,10 @@ mod tests {
 
     use super::*;
 
-    /// Runs a window of 100 entries. `scope` returns the scope that takes a flow in each of them.
+    /// Runs a window of 100 entries, and 20 more. `scope` returns the scope that takes a flow in each of them.
     fn is_loop(scope: impl Fn(i64) -> i64) -> bool {
         let mut window = LoopWindow::default();
-        for number in 0..100 {
+        for number in 0..120 {
             let header = RecordHeader {
                 position: 1,
                 key: 1,
@@ -96,7 +100,7 @@ mod tests {
             window.bytes += LOOP_WINDOW_BYTES / 100;
             window.note(&entry);
         }
-        assert_eq!(window.bytes, 0, "the window has ended");
+        assert!(window.bytes < LOOP_WINDOW_BYTES / 4, "the window has ended");
         window.repeated_flow() == Some("again")
     }
 
@@ -106,6 +110,7 @@ mod tests {
         assert!(is_loop(|number| if number % 5 == 0 { 0 } else { number }), "a loop around other scopes");
         assert!(!is_loop(|number| number), "the items of a multi-instance activity");
         assert!(!is_loop(|number| number / 20), "items with a loop that ends");
+        assert!(!is_loop(|number| if number < 90 { 0 } else { number }), "a loop that has ended");
         assert!(!is_loop(|number| number % 20), "a few large iterations");
     }
 }

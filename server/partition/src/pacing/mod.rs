@@ -81,6 +81,8 @@ pub(crate) struct Pacing {
     queue_bytes: usize,
     /// When the next creation may be processed, monotonic ns.
     next_permit_ns: u64,
+    /// When nothing was due for the last time, epoch ms.
+    caught_up_ms: i64,
 }
 
 /// The key of a job that an entry activates.
@@ -111,9 +113,18 @@ impl Pacing {
         }
     }
 
-    /// Accounts for a sweep that starts this long after its first item was due.
-    pub(crate) fn note_sweep(&mut self, delay_ms: i64) {
-        self.interval.timer_delay_s.add(delay_ms.max(0) as f64 / 1e3);
+    /// Notes that everything that was due has been processed.
+    pub(crate) fn note_caught_up(&mut self, now_ms: i64) {
+        self.caught_up_ms = now_ms;
+    }
+
+    /// Accounts for a sweep. Work without a deadline is due at 0, and a timer with a date in the past is late only since it
+    /// exists.
+    pub(crate) fn note_sweep(&mut self, due_ms: i64, now_ms: i64) {
+        if due_ms > 0 {
+            let delay_ms = now_ms.saturating_sub(due_ms.max(self.caught_up_ms));
+            self.interval.timer_delay_s.add(delay_ms.max(0) as f64 / 1e3);
+        }
     }
 
     fn take_permit(&mut self, now_ns: u64) -> bool {
@@ -219,5 +230,21 @@ impl Partition {
         for (waiting, _) in std::mem::take(&mut *self.pacing).queue {
             self.state.refuse_request(waiting.request_id, self.log.committed());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_time_that_the_partition_was_behind_counts_as_delay() {
+        let delay_s = |due_ms| {
+            let mut pacing = Pacing::default();
+            pacing.note_caught_up(90_000_000);
+            pacing.note_sweep(due_ms, 90_003_000);
+            pacing.interval.timer_delay_s.get()
+        };
+        assert_eq!([90_001_000, 5, 0].map(delay_s), [2.0, 3.0, 0.0]);
     }
 }

@@ -42,6 +42,8 @@ const THROTTLED_REST_NS_PER_RECORD: u64 = 10_000;
 const THROTTLED_REST_NS_PER_BYTE: u64 = 50;
 /// The pause is this many times as long while a sink lags, so that other instances are not refused.
 const SINK_LAG_REST_FACTOR: u64 = 30;
+/// The interval at which the lag is checked during such a pause, ns.
+const SINK_LAG_CHECK_NS: u64 = 20_000_000;
 /// Entries between two looks at the tables' memory: each look adds up all tables.
 const MEMORY_LOOK_ENTRY_COUNT: u64 = 16;
 /// After an entry of this size the memory is measured at once, bytes.
@@ -92,6 +94,8 @@ pub(crate) struct StateMachine {
     next_sweep_ns: u64,
     /// Throttled instances do not go on before this, monotonic ns.
     throttled_until_ns: u64,
+    /// Until then, they also wait while a sink lags.
+    sink_rest_until_ns: u64,
 }
 
 impl StateMachine {
@@ -121,6 +125,7 @@ impl StateMachine {
             entry_bytes: 0,
             next_sweep_ns: 0,
             throttled_until_ns: 0,
+            sink_rest_until_ns: 0,
         }
     }
 
@@ -305,10 +310,21 @@ impl StateMachine {
     }
 
     /// Makes throttled instances wait, because one of them has written this many records and bytes.
-    pub(crate) fn throttle(&mut self, (record_count, bytes): (u32, u64), is_sink_behind: bool, now_ns: u64) {
+    pub(crate) fn throttle(&mut self, record_count: u32, bytes: u64, now_ns: u64) {
         let rest_ns =
             (u64::from(record_count) * THROTTLED_REST_NS_PER_RECORD).max(bytes * THROTTLED_REST_NS_PER_BYTE);
-        self.throttled_until_ns = now_ns + rest_ns * if is_sink_behind { SINK_LAG_REST_FACTOR } else { 1 };
+        self.throttled_until_ns = now_ns + rest_ns;
+        self.sink_rest_until_ns = now_ns + rest_ns * SINK_LAG_REST_FACTOR;
+    }
+
+    /// Whether throttled instances have to wait if a sink lags. They do not while timers would wait behind them.
+    pub(crate) fn may_wait_for_sink(&self, now_ns: u64) -> bool {
+        now_ns < self.sink_rest_until_ns && !self.engine.has_unprocessed_due()
+    }
+
+    /// Accounts for the time that a client's command has waited for the shard.
+    pub(crate) fn note_arrival(&mut self, sent_ns: i64, turn_ns: u64) {
+        self.stage_times.arrived(sent_ns, turn_ns);
     }
 
     /// The total time that commands have waited for the shard since the last call, ns.
@@ -318,8 +334,12 @@ impl StateMachine {
 
     /// When throttled instances may go on; `None` while there are none.
     pub(crate) fn next_throttled_ns(&self, now_ns: u64) -> Option<u64> {
-        let rests = now_ns < self.throttled_until_ns && self.engine.has_pending();
-        rests.then_some(self.throttled_until_ns)
+        let next_ns = if now_ns < self.throttled_until_ns {
+            self.throttled_until_ns
+        } else {
+            self.sink_rest_until_ns.min(now_ns + SINK_LAG_CHECK_NS)
+        };
+        (now_ns < next_ns && self.engine.has_pending()).then_some(next_ns)
     }
 
     /// Whether something has become due and may be processed.

@@ -31,12 +31,19 @@ pub struct StageTimes {
 }
 
 impl StageTimes {
+    /// The shard has taken a command in the turn that began at `turn_ns`. Later waits, such as for the disk, do not count.
+    pub fn arrived(&mut self, sent_ns: i64, turn_ns: u64) {
+        if let Ok(sent) = u64::try_from(sent_ns) {
+            self.queued_ns =
+                self.queued_ns.saturating_add(turn_ns.max(self.processed_ns).saturating_sub(sent));
+        }
+    }
+
     /// An entry went into the write buffer; its shard's turn began at `turn_ns`.
     pub fn appended(&mut self, index: u64, sent_ns: i64, turn_ns: u64, stages: &StageHistograms) {
         let (begun_ns, now_ns) = (turn_ns.max(self.processed_ns), stages.now_ns(turn_ns));
         self.processed_ns = now_ns;
         if let Ok(sent) = u64::try_from(sent_ns) {
-            self.queued_ns = self.queued_ns.saturating_add(begun_ns.saturating_sub(sent));
             stages.reached(Stage::Queued, sent, begun_ns);
             stages.reached(Stage::Appended, begun_ns, now_ns);
         }

@@ -143,7 +143,8 @@ impl Engine {
             if has_failed { self.wall_clock_ms.saturating_add(RESEND_INTERVAL_MS) } else { 0 };
     }
 
-    fn has_unprocessed_due(&self) -> bool {
+    /// Whether a sweep has left commands. No timers, job timeouts or back-offs are due until they are processed.
+    pub fn has_unprocessed_due(&self) -> bool {
         let UnprocessedDue(first, last) = self.unprocessed_due;
         first <= last && self.state.pending.keys().range_from(first).next().is_some_and(|at| at <= last)
     }

@@ -125,11 +125,11 @@ impl Engine {
         }
         self.backlog.repeated_flow(root).map(|flow| {
             format!(
-                "The process instance is paused, because a loop through the sequence flow '{}' has written {} MiB of \
-                 records without reaching a wait state. Change the variables that end the loop and resolve this incident, \
+                "The process instance is paused, because it has written {} MiB of records while a loop through the sequence \
+                 flow '{}' has not reached a wait state. Change the variables that end the loop and resolve this incident, \
                  or cancel the instance.",
-                incidents::truncated(flow),
-                LOOP_WINDOW_BYTES >> 20
+                LOOP_WINDOW_BYTES >> 20,
+                incidents::truncated(flow)
             )
         })
     }
