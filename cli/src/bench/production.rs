@@ -133,6 +133,7 @@ impl Arguments {
             .iter()
             .map(|run| json!({"rate": run.rate, "memory_bytes": run.memory_bytes, "failure": run.failure}));
         let highest = runs.iter().filter(|run| run.failure.is_none()).map(|run| run.rate).reduce(f64::max);
+        let details = [("runs", results.collect()), ("sustained_per_second", json!(highest))];
         self.form.show(&Report {
             subject: "production",
             about: format!(
@@ -143,7 +144,7 @@ impl Arguments {
                 self.waiting
             ),
             notes: runs.iter().map(note).collect(),
-            details: [("runs".to_owned(), results.collect()), ("sustained_per_second".to_owned(), json!(highest))].into_iter().collect(),
+            details: details.into_iter().map(|(name, value)| (name.to_owned(), value)).collect(),
             groups: runs.into_iter().map(|run| run.group).collect(),
             ..Report::default()
         })

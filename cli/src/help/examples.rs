@@ -150,6 +150,7 @@ pub const EXAMPLES: &[Example] = &[
     ("Measure throughput and latency, and write an HTML report", "tidemill bench e2e --page e2e.html"),
     ("Measure latency at 50 instances per second", "tidemill bench e2e --in-flight 1 --rates 50"),
     ("Measure a realistic process on three replicas", "tidemill bench order --brokers 3"),
+    ("Find the highest sustained rate of long-running orders", "tidemill bench production"),
     ("Measure the overhead of a gRPC call", "tidemill bench gateway --in-flight 1,64"),
     ("Measure the engine", "tidemill bench engine --instances 10000"),
     ("Append 2 GiB to the journal", "tidemill bench journal --total 2G"),

@@ -208,7 +208,7 @@ fn bad_options_are_refused() {
     for (arguments, expected) in [
         (vec!["bench", "e2e", "--in-flight", "0"], "--in-flight"),
         (vec!["bench", "e2e", "--rates", "0"], "a rate per second"),
-        (vec!["load", "--workload", "order", "--create-only"], "--workload order"),
+        (vec!["bench", "production", "--rates", "0"], "--rates"),
         (vec!["bench", "gateway", "--seconds", "NaN"], "--seconds"),
         (vec!["bench", "ring", "--page", "not/there.html"], "--page"),
         (vec!["bench", "journal", "--total", "many"], "2G"),
