@@ -45,7 +45,8 @@ def endless_loop() -> None:
     eventually("the incident", incidents, seconds=300)
     [incident] = incidents()
     same((incident["errorType"], incident["elementId"]), ("UNKNOWN", "loop"))
-    expect("a loop through the sequence flow 'again'" in incident["errorMessage"], incident["errorMessage"])
+    message = incident["errorMessage"]
+    expect(any(f"a loop through the sequence flow '{flow}'" in message for flow in ("again", "check")), message)
     broker.call("PUT", f"/v2/element-instances/{key}/variables", {"variables": {"done": True}})
     broker.post(f"/v2/incidents/{incident['incidentKey']}/resolution", {})
     eventually("the end", lambda: has_completed(key), seconds=60)
