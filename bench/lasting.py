@@ -9,6 +9,7 @@ binaries take turns. The load generator is always that of `--tidemill`.
 from __future__ import annotations
 
 import argparse
+import importlib
 import json
 import pathlib
 import statistics
@@ -16,10 +17,11 @@ import subprocess
 import sys
 import tempfile
 import time
+from typing import Any
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 sys.path += [str(ROOT), str(ROOT / "bench")]
-from loaded_broker import LoadedBroker  # noqa: E402
+loaded_broker: Any = importlib.import_module("loaded_broker")
 
 TASK_COUNT, PAUSE_SECONDS, WINDOW_SECONDS = 5, 3, 10
 # The first instances complete during this time.
@@ -49,7 +51,7 @@ def write_workload(folder: pathlib.Path) -> list[object]:
     return [*files, "--create-only", "--mode", "open", "--concurrency", 512, "--warmup", WARMUP_SECONDS]
 
 
-def overload(system: LoadedBroker, options: argparse.Namespace, flags: list[object]) -> list[float]:
+def overload(system: Any, options: argparse.Namespace, flags: list[object]) -> list[float]:
     """The completed jobs per second in each window after the warm-up."""
 
     def sample() -> tuple[float, float]:
@@ -68,7 +70,7 @@ def overload(system: LoadedBroker, options: argparse.Namespace, flags: list[obje
 def measure(binary: pathlib.Path, options: argparse.Namespace) -> dict[str, float]:
     with tempfile.TemporaryDirectory(dir=options.directory) as name:
         folder, settings = pathlib.Path(name), options.settings.split()
-        flags, system = write_workload(folder), LoadedBroker("overload", binary, folder, settings)
+        flags, system = write_workload(folder), loaded_broker.LoadedBroker("overload", binary, folder, settings)
         try:
             windows = overload(system, options, flags)
         finally:
@@ -77,7 +79,7 @@ def measure(binary: pathlib.Path, options: argparse.Namespace) -> dict[str, floa
         rate = statistics.mean(windows) / TASK_COUNT
         result = {"instances per second": rate, "lowest window / highest": min(windows) / max(windows)}
         if options.search_seconds:
-            system = LoadedBroker("searches", binary, folder, settings)
+            system = loaded_broker.LoadedBroker("searches", binary, folder, settings)
             try:
                 load = ["--rate", SEARCH_LOAD * rate, "--duration", options.search_seconds, "--search", system.http]
                 report = system.under_load(options.tidemill, *flags, *load)
