@@ -16,11 +16,12 @@ use crate::Partition;
 use crate::cold_work::Missing;
 use crate::consensus::steps_text;
 use crate::membership::{MemberStep, ReplicaState, changed};
-use crate::pacing::SATURATED_SINK_LAG;
 use crate::state_machine::lacks_room;
 
 /// Jobs yielded in one turn, before others go on.
 const YIELDED_IN_TURN_MAX: usize = 64;
+/// Throttled instances wait longer while a sink has used this fraction of the lag at which new instances are refused.
+const SATURATED_SINK_LAG: f64 = 0.25;
 
 /// A command of the partition's own. No client waits for an answer.
 fn own_command<'a>(

@@ -20,10 +20,13 @@ const RECOVERY_GAIN: f64 = 0.01;
 const SMOOTHING_S: f64 = 1.0;
 /// The partition is the bottleneck if this many commands wait for its shard on average.
 const SATURATED_QUEUE_LENGTH: f64 = 4.0;
-/// A sink is the bottleneck when it has used this fraction of the lag at which new instances are refused.
-pub const SATURATED_SINK_LAG: f64 = 0.25;
-/// The delay that the whole permitted lag of a sink stands for, seconds.
-const SINK_LAG_S: f64 = 4.0;
+/// The lag of a sink counts as a delay above this fraction of the lag at which new instances are refused.
+const NORMAL_SINK_LAG: f64 = 0.1;
+/// The delay that the whole permitted lag of a sink stands for, seconds. A sink does not slow running work, so a stronger
+/// reaction would cause waves.
+const SINK_LAG_S: f64 = 2.0;
+/// The time constant with which the highest start rate is forgotten, seconds.
+const PEAK_DECAY_S: f64 = 30.0;
 /// New instances always get this fraction of the log entries, and at least [`RATE_MIN`].
 const ENTRY_SHARE_MIN: f64 = 0.03;
 /// The lowest limit, per second.
@@ -56,6 +59,8 @@ pub struct Controller {
     delay_s: f64,
     /// The time since the overload ended.
     calm_s: f64,
+    /// The highest recent average of the start rate.
+    peak_rate: f64,
 }
 
 impl Controller {
@@ -73,8 +78,9 @@ impl Controller {
         smooth(&mut average.queue_length, sample.queue_length);
         smooth(&mut average.delay_s, sample.delay_s.min(DELAY_MAX_S));
         smooth(&mut average.sink_lag, sample.sink_lag);
+        self.peak_rate = average.start_rate.max(self.peak_rate * (-sample.seconds / PEAK_DECAY_S).exp());
 
-        let sink_delay_s = ((average.sink_lag - SATURATED_SINK_LAG) * SINK_LAG_S).clamp(0.0, DELAY_MAX_S);
+        let sink_delay_s = ((average.sink_lag - NORMAL_SINK_LAG) * SINK_LAG_S).clamp(0.0, DELAY_MAX_S);
         let is_saturated = average.queue_length >= SATURATED_QUEUE_LENGTH;
         let delay_s = if is_saturated { average.delay_s.max(sink_delay_s) } else { sink_delay_s };
         let growth_s = average.delay_s.max(sink_delay_s) - self.delay_s;
@@ -91,8 +97,10 @@ impl Controller {
             RECOVERY_GAIN * self.calm_s * sample.seconds
         };
         let lowest = RATE_MIN.max(average.entry_rate * ENTRY_SHARE_MIN);
-        // A limit far above the demand would take long to have an effect again.
-        let highest = lowest.max(2.0 * average.start_rate);
+        // A limit far above the demand would take long to have an effect again. During overload, the start rate can be
+        // far below the demand, because admission control refuses all starts while a sink is at its limit.
+        let demand = if self.calm_s == 0.0 { self.peak_rate } else { 0.0 };
+        let highest = lowest.max(2.0 * average.start_rate).max(demand);
         let limit = limit * change.exp();
         self.limit = (limit <= highest || self.calm_s == 0.0).then(|| limit.clamp(lowest, highest));
     }
@@ -116,6 +124,9 @@ mod tests {
         pause: usize,
         /// The jobs per second that the workers can complete.
         worker_rate: f64,
+        /// The commands per second that a sink can take, and those that it has not taken yet.
+        sink_rate: f64,
+        sink_backlog: f64,
         controller: Controller,
         /// The number of jobs by the step of their creation and their number in the process.
         jobs: BTreeMap<(usize, usize), f64>,
@@ -124,18 +135,26 @@ mod tests {
 
     impl Model {
         fn new(job_count: usize, pause_s: usize) -> Self {
-            Self { job_count, pause: 4 * pause_s, worker_rate: f64::MAX, ..Self::default() }
+            Self {
+                job_count,
+                pause: 4 * pause_s,
+                worker_rate: f64::MAX,
+                sink_rate: CAPACITY,
+                ..Self::default()
+            }
         }
 
         fn sustainable_rate(&self) -> f64 {
-            CAPACITY / (self.job_count + 1) as f64
+            self.sink_rate / (self.job_count + 1) as f64
         }
 
         /// Runs for ten seconds, and returns the starts and the completed jobs per second.
         fn window(&mut self, offered: f64) -> (f64, f64) {
             let (mut started, mut completed) = (0.0, 0.0);
             for _ in 0..40 {
-                let start_rate = offered.min(self.controller.limit().unwrap_or(f64::MAX)).min(0.6 * CAPACITY);
+                let sink_lag = self.sink_backlog / (4.5 * self.sink_rate);
+                let admitted = if sink_lag < 1.0 { offered.min(0.6 * CAPACITY) } else { 0.0 };
+                let start_rate = admitted.min(self.controller.limit().unwrap_or(f64::MAX));
                 *self.jobs.entry((self.now, 0)).or_default() += start_rate * STEP_S;
                 let budget = (CAPACITY - start_rate).min(self.worker_rate) * STEP_S;
                 let (mut done, mut delay_s) = (0.0, 0.0);
@@ -151,6 +170,7 @@ mod tests {
                     }
                 }
                 let entry_rate = start_rate + done / STEP_S;
+                self.sink_backlog = (self.sink_backlog + (entry_rate - self.sink_rate) * STEP_S).max(0.0);
                 let queue_length = if entry_rate > 0.97 * CAPACITY { 50.0 } else { 1.0 };
                 self.controller.update(Sample {
                     seconds: STEP_S,
@@ -158,7 +178,7 @@ mod tests {
                     entry_rate,
                     queue_length,
                     delay_s,
-                    sink_lag: 0.0,
+                    sink_lag,
                 });
                 (started, completed, self.now) =
                     (started + start_rate * STEP_S, completed + done, self.now + 1);
@@ -178,6 +198,17 @@ mod tests {
             assert!(model.controller.delay_s < 1.0, "{job_count} jobs, {pause_s} s: {:?}", model.controller);
             (0..3).for_each(|_| _ = model.window(sustainable / 3.0));
             assert_eq!(model.controller.limit(), None, "{job_count} jobs, {pause_s} s");
+        }
+    }
+
+    #[test]
+    fn the_waves_end_if_a_sink_is_the_bottleneck() {
+        for (job_count, pause_s) in [(1, 0), (5, 3), (3, 10)] {
+            let mut model = Model { sink_rate: 0.6 * CAPACITY, ..Model::new(job_count, pause_s) };
+            let sustainable = model.sustainable_rate();
+            let windows: Vec<(f64, f64)> = (0..18).map(|_| model.window(3.0 * sustainable)).collect();
+            let is_steady = |(_, jobs): &(f64, f64)| *jobs > 0.85 * sustainable * job_count as f64;
+            assert!(windows[9..].iter().all(is_steady), "{job_count} jobs, {pause_s} s: {windows:?}");
         }
     }
 

@@ -16,7 +16,6 @@ use tidemill_record::{JobBatchIntent, RawRecord, ValueType};
 
 use crate::spill::WaitingCommand;
 use crate::{Partition, Refusal};
-pub(crate) use controller::SATURATED_SINK_LAG;
 use controller::{Controller, Sample};
 
 const SECOND_NS: f64 = 1e9;
