@@ -55,6 +55,11 @@ impl Ledger {
         *self.instances.entry(instance_key).or_default() += 1;
     }
 
+    /// Whether the completion of an instance was recorded.
+    pub fn has_completed(&self, instance_key: i64) -> bool {
+        self.instances.get(&instance_key).is_some_and(|count| *count > 0)
+    }
+
     /// The keys of the completed instances, in ascending order.
     pub fn completed_keys(&self) -> Vec<i64> {
         let mut keys: Vec<i64> =

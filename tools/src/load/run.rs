@@ -37,6 +37,8 @@ const SECONDS_MAX: f64 = 365.0 * 86_400.0;
 pub(super) struct Shared {
     pub process_definition_key: i64,
     pub create_only: bool,
+    /// Whether the process is the user's, whose last job is unknown.
+    is_custom: bool,
     pub is_order: bool,
     pub request_timeout: Duration,
     pub work_time: Duration,
@@ -129,12 +131,14 @@ impl Shared {
         self.search_latency.borrow_mut().record(due.elapsed());
     }
 
-    /// `instance_key` is given if the job is the last one of its instance.
+    /// `instance_key` is given if the job can be the last one of its instance.
     pub fn job_completed(&self, job_key: i64, instance_key: Option<i64>, begin: Instant) {
         let mut ledger = self.ledger.borrow_mut();
         ledger.job_completed(job_key);
         self.last_completed_job.set(Some(job_key));
-        if let Some(instance_key) = instance_key.filter(|_| self.create_only) {
+        if let Some(instance_key) = instance_key.filter(|_| self.create_only)
+            && !(self.is_custom && ledger.has_completed(instance_key))
+        {
             ledger.completed(instance_key);
         }
         if self.measuring.get() {
@@ -209,6 +213,7 @@ async fn run_here(
     let shared = Rc::new(Shared {
         process_definition_key: process.definition_key,
         create_only: options.create_only,
+        is_custom: options.bpmn.is_some(),
         is_order: options.workload == Workload::Order,
         request_timeout: Duration::from_secs_f64(options.request_timeout),
         work_time: Duration::from_millis(options.work_ms.into()),
