@@ -422,8 +422,8 @@ impl SinkRunner {
     fn flush_when_due(&self, feeding: &mut Feeding) -> Result<(), Failure> {
         let now_ns = self.clock.monotonic_ns();
         // After damage was passed, the sink learns its place only with the next record.
-        let is_wanted = || feeding.sink.acknowledged() == feeding.place && feeding.sink.needs_flush();
-        if feeding.unflushed_since_ns.is_none() && !is_wanted() {
+        let needs_flush = || feeding.sink.acknowledged() == feeding.place && feeding.sink.needs_flush();
+        if feeding.unflushed_since_ns.is_none() && !needs_flush() {
             return Ok(());
         }
         let waited_ns = now_ns.saturating_sub(*feeding.unflushed_since_ns.get_or_insert(now_ns));

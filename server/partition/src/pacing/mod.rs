@@ -2,7 +2,7 @@
 //!
 //! While the [`Controller`] sets a limit, creations wait in a queue and are processed at that rate. A client with a bounded
 //! number of requests in flight only sees a higher latency. A creation that would wait too long is refused. Only the leader
-//! paces, and replicas know nothing of it.
+//! paces, and the limit is not replicated.
 
 mod controller;
 
@@ -218,7 +218,7 @@ impl Partition {
                 Some(refusal) => {
                     self.state.refuse_overloaded(waiting.request_id, refusal, self.log.committed())
                 }
-                // The time in this queue must not count as a sign of overload.
+                // The stage histograms exclude the time in this queue.
                 None => self.process_admitted(&waiting.command(), now, now.monotonic_ns as i64, scratch),
             }
         }

@@ -1,5 +1,5 @@
-//! List variables whose items are written one by one. The row of the variable has the original list. Each changed item
-//! has a row of its own. Setting or appending an item of a long list thus costs only the size of the item.
+//! Incremental updates of list variables. The variable's row stores the original list, and each changed item is stored in a
+//! separate row. The cost of setting or appending an item is therefore independent of the length of the list.
 
 use std::borrow::Cow;
 
