@@ -164,9 +164,13 @@ impl Raft {
         if self.health.is_silent() || message.to != self.id || message.from == self.id {
             return;
         }
-        let has_term = message.body.has_term();
-        if !has_term || (self.accept_generation(message) && self.accept_term(message)) {
+        if !message.body.has_term() {
             self.dispatch(message, entries);
+        } else if self.accept_generation(message) {
+            self.note_repair_peer(message.from);
+            if self.accept_term(message) {
+                self.dispatch(message, entries);
+            }
         }
         self.settle();
     }

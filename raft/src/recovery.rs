@@ -69,6 +69,8 @@ pub(crate) struct Recovery {
     pub(crate) damages: Vec<Damage>,
     pub(crate) repair_ticks: u32,
     pub(crate) repair_peer: usize,
+    /// Replicas outside the known configuration that have sent a message since the damage was found.
+    pub(crate) unknown_peers: MemberSet,
     /// Requests for damaged entries since one of them came.
     pub(crate) repair_request_count: usize,
     /// A committed entry that is another one in the leader's log.
@@ -105,6 +107,7 @@ impl Recovery {
             damages: own,
             repair_ticks: 0,
             repair_peer: 0,
+            unknown_peers: MemberSet::EMPTY,
             repair_request_count: 0,
             diverged: None,
             unserved_request_count: 0,

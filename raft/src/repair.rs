@@ -2,6 +2,9 @@
 //! leader nor term is needed. A range is repaired from its end, because each entry knows the chain value of the one
 //! before it.
 //!
+//! A replica cannot apply the membership changes in or behind a damaged range, so its configuration may lack the replicas
+//! that have the entries. It therefore also asks every replica from which it receives a message, such as a vote request.
+//!
 //! Logs are compacted behind snapshots, so it can happen that no replica has an entry any more. After asking in vain,
 //! the damaged replica tells its leader that its log ends before that entry. The leader then sends it the log or a
 //! snapshot, as to any replica that lags. Its own log behind the snapshot stays, since a quorum may need it. Without a
@@ -88,8 +91,8 @@ impl Raft {
     }
 
     fn first_unanswered_repair(&self) -> Option<Index> {
-        let (members, damages) = (self.progress.len(), &self.recovery.damages);
-        let request_count_max = REQUESTS_OF_EACH_MAX * members * damages.len();
+        let damages = &self.recovery.damages;
+        let request_count_max = REQUESTS_OF_EACH_MAX * self.repair_peers().count() * damages.len();
         let in_vain = self.recovery.repair_request_count >= request_count_max;
         damages.iter().map(|damage| damage.first).min().filter(|_| in_vain)
     }
@@ -131,21 +134,36 @@ impl Raft {
         }
     }
 
+    /// The replicas that are asked for damaged entries, including this one.
+    fn repair_peers(&self) -> impl Iterator<Item = NodeId> + '_ {
+        let unknown = self.recovery.unknown_peers.iter().filter(|id| self.progress_index(*id).is_none());
+        self.progress.iter().map(|member| member.id).chain(unknown)
+    }
+
+    /// Remembers the sender of a message as a source of repairs.
+    pub(crate) fn note_repair_peer(&mut self, id: NodeId) {
+        let is_new = |id| self.progress_index(id).is_none() && !self.recovery.unknown_peers.contains(id);
+        if self.is_damaged() && id.is_some() && is_new(id) && self.recovery.unknown_peers.insert(id) {
+            self.recovery.repair_request_count = 0;
+        }
+    }
+
     pub(crate) fn tick_repairs(&mut self) {
         if !self.is_damaged() || self.is_installing() {
             return;
         }
         self.tick_incoming();
         self.recovery.repair_ticks += 1;
-        if self.recovery.repair_ticks < self.options.heartbeat_ticks || self.progress.is_empty() {
+        let peer_count = self.repair_peers().count();
+        if self.recovery.repair_ticks < self.options.heartbeat_ticks || peer_count == 0 {
             return;
         }
         self.recovery.repair_ticks = 0;
-        // For each range all members are asked in turn. Those that have the entry answer.
-        let which = self.recovery.repair_request_count / self.progress.len() % self.recovery.damages.len();
+        // For each range, all peers are asked in turn. Those that have the entry respond.
+        let which = self.recovery.repair_request_count / peer_count % self.recovery.damages.len();
         let damage = self.recovery.damages[which];
-        self.recovery.repair_peer = (self.recovery.repair_peer + 1) % self.progress.len();
-        let to = self.progress[self.recovery.repair_peer].id;
+        self.recovery.repair_peer = (self.recovery.repair_peer + 1) % peer_count;
+        let to = self.repair_peers().nth(self.recovery.repair_peer).expect("the index is below the count");
         self.recovery.repair_request_count = self.recovery.repair_request_count.saturating_add(1);
         if to != self.id {
             self.ask_for(to, damage);

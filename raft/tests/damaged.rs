@@ -388,3 +388,29 @@ fn learners_are_asked_when_only_another_log_shows_a_change() {
     hear(&mut raft, 2, 5, nack(11, Some(10)), &[]);
     assert_eq!(next_queried(&mut raft), [2, 3]);
 }
+
+/// Replica 2 became a voter through an entry that cannot be applied here. It has the damaged entries, but cannot win an
+/// election, because its log is shorter.
+#[test]
+fn a_candidate_outside_the_known_configuration_is_asked_for_damaged_entries() {
+    let alone = Configuration::of_voters(MemberSet::of(&[1]).unwrap());
+    let mut raft = replica_in(&alone, &[damage(4, 4)], None, 8, EntryKind::Normal);
+    let asked = |raft: &mut Raft| {
+        (0..1_000).for_each(|_| raft.tick());
+        let messages = raft.output().messages.drain(..);
+        let requests = messages.filter(|message| matches!(message.body, Body::RepairRequest { .. }));
+        requests.map(|message| message.to.get()).collect::<std::collections::BTreeSet<u64>>()
+    };
+    assert!(asked(&mut raft).is_empty());
+    let (last_index, last_term, commit) = (Index::new(8), Term::new(2), EntryId::default());
+    hear(&mut raft, 2, 6, Body::Vote { pre: true, transfer: false, last_index, last_term, commit }, &[]);
+    assert_eq!(asked(&mut raft), [2].into());
+    hear(
+        &mut raft,
+        2,
+        0,
+        Body::RepairReply { index: Index::new(4), chain: Chain::new(1004) },
+        &[entry(4, 2)],
+    );
+    assert_eq!(raft.damages(), []);
+}
