@@ -32,7 +32,8 @@ fn free_memory_bounds_the_models_of_a_deployment() {
     harness.engine.set_memory_limits(MemoryLimits { free_bytes: 10 << 20, ..MemoryLimits::NONE });
     assert_eq!(deploy(&mut harness, 19_000, "").0, RejectionType::NullVal);
     let bytes = harness.engine.compiled_bytes();
-    assert!((EVALUATION_BYTES_MAX / 2..EVALUATION_BYTES_MAX * 5 / 4).contains(&bytes), "{bytes}");
+    // Elements without expressions take less than they are charged.
+    assert!((EVALUATION_BYTES_MAX / 4..EVALUATION_BYTES_MAX / 2).contains(&bytes), "{bytes}");
     let (rejection, reason) = deploy(&mut harness, 21_000, "");
     assert!(
         rejection == RejectionType::InvalidArgument && reason.ends_with("raise --memory"),

@@ -23,6 +23,10 @@ pub use webhooks::WebhookIndex;
 
 /// The size of an element's template without the IDs, bytes.
 const TEMPLATE_BYTES: usize = size_of::<OnceLock<ElementTemplate>>() + 24;
+/// An estimate for an element's name and lists, bytes.
+const ELEMENT_NAME_BYTES: usize = 192;
+/// An estimate for the properties and headers of an element with expressions, bytes.
+const ELEMENT_DETAIL_BYTES: usize = 1024;
 
 /// A compiled process that has no key and version yet. Clones share its content.
 #[derive(Clone, Debug)]
@@ -31,7 +35,7 @@ pub struct CompiledProcess {
     pub process: Arc<Process>,
     has_conditions: bool,
     has_ad_hoc: bool,
-    programs: Arc<[ElementProgram]>,
+    programs: Arc<[Arc<ElementProgram>]>,
     types: Arc<[(BpmnElementType, BpmnEventType)]>,
     /// The memory use of its definition, bytes: of all expressions, and approximately of the rest.
     memory_bytes: usize,
@@ -40,13 +44,17 @@ pub struct CompiledProcess {
 impl CompiledProcess {
     /// Compiles the expressions of a process.
     pub fn new(process: Process) -> Self {
-        let programs: Arc<[_]> = process.elements.iter().map(ElementProgram::new).collect();
+        let empty = Arc::new(ElementProgram::default());
+        let shared =
+            |program: ElementProgram| if program.is_empty() { Arc::clone(&empty) } else { Arc::new(program) };
+        let programs: Arc<[_]> = process.elements.iter().map(ElementProgram::new).map(shared).collect();
         let elements = process.elements.iter().zip(&*programs).map(|(element, program)| {
             let ad_hoc = element.ad_hoc.as_ref().map_or(0, |model| model.elements_variable.len());
-            // The factor accounts for names and lists of the element.
-            let graph = 2 * size_of::<Element>() + element.id.len() + ad_hoc;
+            let graph = size_of::<Element>() + ELEMENT_NAME_BYTES + element.id.len() + ad_hoc;
             let template = TEMPLATE_BYTES + process.id.len() + element.id.len();
-            graph + template + size_of::<ElementProgram>() + program.memory_bytes()
+            let details =
+                if program.is_empty() { 0 } else { ELEMENT_DETAIL_BYTES + size_of::<ElementProgram>() };
+            graph + template + details + program.memory_bytes()
         });
         Self {
             memory_bytes: size_of::<Definition>() + size_of::<Process>() + elements.sum::<usize>(),
@@ -81,7 +89,7 @@ pub struct Definition {
     /// Whether the process has ad-hoc sub-processes.
     pub has_ad_hoc: bool,
     /// The compiled expressions of each element, by index.
-    programs: Arc<[ElementProgram]>,
+    programs: Arc<[Arc<ElementProgram>]>,
     types: Arc<[(BpmnElementType, BpmnEventType)]>,
     /// The encoded values of the records of each element, by index. Each is encoded at its first use.
     templates: Box<[OnceLock<ElementTemplate>]>,
@@ -128,7 +136,7 @@ impl Definition {
     /// Whether elements of the process can take a message or a signal of this name. The result of an expression can be any
     /// name.
     pub fn may_take(&self, is_signal: bool, name: &str) -> bool {
-        let takes = |(element, program): (&Element, &ElementProgram)| {
+        let takes = |(element, program): (&Element, &Arc<ElementProgram>)| {
             let property = match is_signal {
                 true => program.signal.as_ref(),
                 false => program.message.as_ref().map(|(name, _)| name),

@@ -12,7 +12,7 @@ const USER_TASK_JOB_TYPE: &str = "io.camunda.zeebe:userTask";
 const USER_TASK_RETRIES: &str = "1";
 
 /// The expressions of an element.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct ElementProgram {
     /// Input mappings.
     pub inputs: Option<MappingProgram>,
@@ -158,6 +158,15 @@ impl ElementProgram {
                 (Property::new(&message.name), message.correlation_key.as_ref().map(Property::new))
             }),
         }
+    }
+
+    /// Whether the element has no expressions, like most sequence flows and gateways.
+    pub fn is_empty(&self) -> bool {
+        let has_parts = self.user_task.is_some() || self.multi_instance.is_some() || self.ad_hoc.is_some();
+        let has_mappings = self.inputs.is_some() || self.outputs.is_some();
+        !has_parts
+            && !has_mappings
+            && self.properties().chain(&self.error).chain(&self.escalation).next().is_none()
     }
 
     /// Syntax errors. The code of an error event is not among them: it fails when the error is thrown.

@@ -69,19 +69,19 @@ pub struct Element {
     /// Output mappings in order.
     pub outputs: Box<[Mapping]>,
     /// Job definition.
-    pub task_definition: Option<TaskDefinition>,
+    pub task_definition: Option<Box<TaskDefinition>>,
     /// Task headers.
     pub task_headers: TaskHeaders,
     /// Timer.
-    pub timer: Option<Timer>,
+    pub timer: Option<Box<Timer>>,
     /// Message.
-    pub message: Option<Message>,
+    pub message: Option<Box<Message>>,
     /// Signal.
-    pub signal: Option<Signal>,
+    pub signal: Option<Box<Signal>>,
     /// Error.
-    pub error: Option<ErrorEvent>,
+    pub error: Option<Box<ErrorEvent>>,
     /// Escalation.
-    pub escalation: Option<Escalation>,
+    pub escalation: Option<Box<Escalation>>,
     /// Link name.
     pub link: Option<Arc<str>>,
     /// For a link throw event: its catch event.
@@ -89,7 +89,7 @@ pub struct Element {
     /// Compensation.
     pub compensation: Option<Compensation>,
     /// Condition of a conditional event.
-    pub conditional: Option<Conditional>,
+    pub conditional: Option<Box<Conditional>>,
     /// For a multi-instance body: its characteristics.
     pub multi_instance: Option<Box<MultiInstance>>,
     /// Call activity.

@@ -33,24 +33,24 @@ impl Builder<'_> {
         let element = &mut self.elements[index.index()];
         element.event_type = event_type;
         match event_type {
-            EventType::Timer => element.timer = timer,
-            EventType::Message => element.message = message,
+            EventType::Timer => element.timer = timer.map(Box::new),
+            EventType::Message => element.message = message.map(Box::new),
             EventType::Signal => {
-                element.signal = signal().map(|name| Signal { name: PropertyText::new(name) })
+                element.signal = signal().map(|name| Box::new(Signal { name: PropertyText::new(name) }))
             }
             EventType::Error => {
-                element.error = Some(ErrorEvent { code: code("errorRef", "error", "errorCode") })
+                element.error = Some(Box::new(ErrorEvent { code: code("errorRef", "error", "errorCode") }))
             }
             EventType::Escalation => {
                 let code = code("escalationRef", "escalation", "escalationCode");
-                element.escalation = Some(Escalation { code });
+                element.escalation = Some(Box::new(Escalation { code }));
             }
             EventType::Link => element.link = model.attribute(definition, "name").map(Into::into),
             EventType::Compensation => {
                 let activity = model.filled(definition, "activityRef").map(Into::into);
                 element.compensation = Some(Compensation { activity });
             }
-            EventType::Conditional => element.conditional = conditional,
+            EventType::Conditional => element.conditional = conditional.map(Box::new),
             EventType::None | EventType::Terminate | EventType::Unspecified => {}
         }
     }

@@ -90,7 +90,7 @@ impl Builder<'_> {
         let model = self.model;
         let kind = self.elements[index.index()].element_type;
         if kind == ElementType::ReceiveTask {
-            self.elements[index.index()].message = self.message(node);
+            self.elements[index.index()].message = self.message(node).map(Box::new);
             return;
         }
         let is_event = matches!(

@@ -58,7 +58,7 @@ impl Builder<'_> {
         element.inputs = inputs;
         element.outputs = outputs;
         element.task_headers = task_headers;
-        element.task_definition = task_definition;
+        element.task_definition = task_definition.map(Box::new);
         element.called_element = called_element.map(Box::new);
         element.called_decision = called_decision.map(Box::new);
         element.script = script.map(Box::new);
