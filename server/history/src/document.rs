@@ -129,13 +129,6 @@ macro_rules! changeable {
                 &document.$rows
             }
         })+
-
-        impl Document {
-            /// The keys of the [`Changeable`] rows.
-            pub fn changeable_keys(&self) -> impl Iterator<Item = i64> {
-                std::iter::empty()$(.chain(self.$rows.iter().map(Row::key)))+
-            }
-        }
     };
 }
 changeable!(

@@ -60,14 +60,14 @@ pub struct Stored<'c> {
 }
 
 impl<T: Changeable> Rows<T> {
-    /// The row of this key, wherever it is.
-    pub fn get(&mut self, key: i64, stored: &Stored<'_>) -> rusqlite::Result<Option<&mut T>> {
+    /// A row of an instance, wherever it is.
+    pub fn get(&mut self, key: i64, instance: i64, stored: &Stored<'_>) -> rusqlite::Result<Option<&mut T>> {
         let vacant = match self.0.entry(key) {
             Entry::Occupied(row) => return Ok(Some(row.into_mut())),
             Entry::Vacant(_) if !(1..=stored.key_max).contains(&key) => return Ok(None),
             Entry::Vacant(vacant) => vacant,
         };
-        if let Some(row) = stored.recent.row::<T>(key) {
+        if let Some(row) = stored.recent.row::<T>(key, instance) {
             return Ok(Some(vacant.insert(row.clone())));
         }
         let sql = format!("SELECT * FROM main.{} WHERE {} = ?", T::TABLE, T::COLUMNS[0].0);
@@ -190,7 +190,7 @@ with_instance_rows!(draft);
 impl Draft {
     /// An instance that is known and has not ended.
     pub fn running(&mut self, instance: i64, stored: &Stored<'_>) -> rusqlite::Result<Option<&mut Instance>> {
-        Ok(self.instances.get(instance, stored)?.filter(|instance| instance.is_running()))
+        Ok(self.instances.get(instance, instance, stored)?.filter(|instance| instance.is_running()))
     }
 
     fn write_stuck(&self, connection: &Connection) -> rusqlite::Result<()> {

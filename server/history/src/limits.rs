@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-/// The maximum number of buffered rows.
-pub const HISTORY_ROWS_PENDING_MAX: usize = 100_000;
+/// The maximum number of buffered rows. A search may have to wait until they are written.
+pub const HISTORY_ROWS_PENDING_MAX: usize = 6_000;
 /// The maximum size of the records whose rows are buffered.
 pub const HISTORY_BYTES_PENDING_MAX: usize = 16 << 20;
 /// The lower bound to which a small memory budget reduces that size.

@@ -125,7 +125,7 @@ impl Draft {
                 for (index, json) in changes {
                     insertion.execute(params![key, index as i64, instance, RawValue::get(json)])?;
                 }
-            } else if let Some(variable) = self.variables.get(key, stored)? {
+            } else if let Some(variable) = self.variables.get(key, instance, stored)? {
                 variable.value = with_items(&variable.value, changes).into();
             }
         }

@@ -14,7 +14,7 @@ use crate::archive::Bounds;
 use crate::document::{Changeable, Document, Documents};
 use crate::draft::KeyMap;
 use crate::row::Row;
-use crate::tables::TABLES;
+use crate::tables::{TABLES, state};
 
 /// A page takes new instances until it has this many.
 const PAGE_INSTANCES: usize = 64;
@@ -81,8 +81,8 @@ pub struct Recent {
     /// By a key that is at most the lowest one of the page, and above all keys of the previous page. No page is empty.
     pages: BTreeMap<i64, Arc<Page>>,
     residences: KeyMap<Residence>,
-    /// The instance of each changeable row.
-    owners: KeyMap<i64>,
+    /// The instance of each active element instance.
+    scopes: KeyMap<i64>,
     bytes: usize,
 }
 
@@ -118,9 +118,14 @@ impl Recent {
         page.position(instance).ok().map(|at| &*page.documents[at].1)
     }
 
-    /// A row by its key.
-    pub fn row<T: Changeable>(&self, key: i64) -> Option<&T> {
-        let rows = T::of(self.document(*self.owners.get(&key)?)?);
+    /// The instance of an active element instance.
+    pub fn instance_of_scope(&self, scope: i64) -> Option<i64> {
+        self.scopes.get(&scope).copied()
+    }
+
+    /// A row of an instance.
+    pub fn row<T: Changeable>(&self, key: i64, instance: i64) -> Option<&T> {
+        let rows = T::of(self.document(instance)?);
         rows.binary_search_by_key(&key, Row::key).ok().map(|at| &rows[at])
     }
 
@@ -133,7 +138,12 @@ impl Recent {
         let mut changed: Vec<(i64, Box<Document>)> = update.changed.into_iter().collect();
         changed.sort_unstable_by_key(|(key, _)| *key);
         for (key, rows) in changed {
-            self.owners.extend(rows.changeable_keys().map(|row| (row, key)));
+            for element in &rows.elements {
+                match element.state {
+                    state::ACTIVE => self.scopes.insert(element.key, key),
+                    _ => self.scopes.remove(&element.key),
+                };
+            }
             let added_bytes = rows.memory_bytes();
             let replaced_bytes = self.document_mut(key).merge(*rows);
             let residence = self.residences.entry(key).or_insert_with(|| {
@@ -149,8 +159,10 @@ impl Recent {
             residence.bytes = residence.bytes + added_bytes - replaced_bytes;
             self.bytes = self.bytes + added_bytes - replaced_bytes;
         }
-        if self.owners.len() < self.owners.capacity() / 8 {
-            self.owners.shrink_to(2 * self.owners.len());
+        if self.residences.len() + self.scopes.len()
+            < (self.residences.capacity() + self.scopes.capacity()) / 8
+        {
+            self.scopes.shrink_to(2 * self.scopes.len());
             self.residences.shrink_to(2 * self.residences.len());
         }
         assert_eq!(self.pages.is_empty(), self.bytes == 0, "only instances take memory");
@@ -185,7 +197,9 @@ impl Recent {
         let (first, page) = (*first, Arc::make_mut(page));
         let (_, document) = page.documents.remove(page.position(key).expect("an instance is in its page"));
         page.bounds = Default::default();
-        document.changeable_keys().for_each(|row| _ = self.owners.remove(&row));
+        for element in document.elements.iter().filter(|element| element.state == state::ACTIVE) {
+            self.scopes.remove(&element.key);
+        }
         // A search pays for each page, so sparse ones are merged.
         if let Some((_, previous)) = pages.next()
             && previous.documents.len() + page.documents.len() <= PAGE_INSTANCES / 2

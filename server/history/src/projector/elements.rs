@@ -49,7 +49,7 @@ impl Projector {
             return Ok(());
         }
         // After a gap in the log, the end of an element can be its first event.
-        if elements.get(key, stored)?.is_none() {
+        if elements.get(key, instance, stored)?.is_none() {
             let (element_type, scope) = (value.bpmn_element_type as i64, some(value.flow_scope_key));
             let element_id = element_id.into();
             let element =

@@ -16,7 +16,9 @@ impl Projector {
             Some(Intent::Created) => self.incident_begins(header, &value, stored),
             Some(Intent::Resolved) => self.incident_ends(header, &value, stored),
             Some(Intent::Migrated) => {
-                if let Some(incident) = self.draft.incidents.get(header.key, stored)? {
+                if let Some(incident) =
+                    self.draft.incidents.get(header.key, value.process_instance_key, stored)?
+                {
                     incident.definition = value.process_definition_key;
                     incident.element_id = value.element_id.into();
                 }
@@ -37,7 +39,9 @@ impl Projector {
         owner.is_remarkable = 1;
         // A job whose error nobody catches names no element.
         let mut element_id = value.element_id.into();
-        if let Some(element) = self.draft.elements.get(value.element_instance_key, stored)? {
+        if let Some(element) =
+            self.draft.elements.get(value.element_instance_key, value.process_instance_key, stored)?
+        {
             element.incident = header.key;
             element_id = element.element_id.clone();
         }
@@ -72,9 +76,12 @@ impl Projector {
         value: &IncidentValue<'_>,
         stored: &Stored<'_>,
     ) -> Projected {
-        let Some(incident) = self.draft.incidents.get(header.key, stored)? else { return Ok(()) };
+        let Some(incident) = self.draft.incidents.get(header.key, value.process_instance_key, stored)? else {
+            return Ok(());
+        };
         (incident.state, incident.resolved) = (incident_state::RESOLVED, header.timestamp);
-        if let Some(element) = self.draft.elements.get(value.element_instance_key, stored)?
+        if let Some(element) =
+            self.draft.elements.get(value.element_instance_key, value.process_instance_key, stored)?
             && element.incident == header.key
         {
             element.incident = 0;
@@ -99,9 +106,11 @@ impl Projector {
     ) -> rusqlite::Result<()> {
         let Draft { instances, elements, counts, .. } = &mut self.draft;
         while change != 0
-            && let Some(owner) = instances.get(instance, stored)?.filter(|it| it.is_running())
+            && let Some(owner) = instances.get(instance, instance, stored)?.filter(|it| it.is_running())
         {
-            if let Some(element) = elements.get(element, stored)?.filter(|it| it.state == state::ACTIVE) {
+            if let Some(element) =
+                elements.get(element, instance, stored)?.filter(|it| it.state == state::ACTIVE)
+            {
                 counts.add_running(element, -1, time_ms);
                 element.incidents = (element.incidents + change).max(0);
                 counts.add_running(element, 1, time_ms);

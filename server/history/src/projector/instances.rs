@@ -25,7 +25,7 @@ impl Projector {
         definition: i64,
         stored: &Stored<'_>,
     ) -> rusqlite::Result<&mut Instance> {
-        if self.draft.instances.get(key, stored)?.is_none() {
+        if self.draft.instances.get(key, key, stored)?.is_none() {
             self.draft.instances.put(Instance { key, definition, root: key, ..Instance::default() });
             self.draft.counts.of_instances(definition).running += 1;
             self.key_max = self.key_max.max(key);
@@ -46,7 +46,7 @@ impl Projector {
         let root = if parent == 0 {
             key
         } else {
-            self.draft.instances.get(parent, stored)?.map_or(parent, |it| it.root)
+            self.draft.instances.get(parent, parent, stored)?.map_or(parent, |it| it.root)
         };
         let instance = self.ensure_instance(key, definition, stored)?;
         if instance.started == 0 {

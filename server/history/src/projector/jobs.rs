@@ -27,12 +27,12 @@ impl Projector {
             Intent::TimeoutUpdated | Intent::Updated => None,
             other => Some(other),
         };
-        let element_id = match self.draft.elements.get(value.element_instance_key, stored)? {
+        let element_id = match self.draft.elements.get(value.element_instance_key, instance, stored)? {
             // A job whose error nobody catches names no element.
             Some(element) => element.element_id.clone(),
             None => value.element_id.into(),
         };
-        let before = self.draft.jobs.get(header.key, stored)?;
+        let before = self.draft.jobs.get(header.key, instance, stored)?;
         let (created, before_state) = before.map_or((header.timestamp, 0), |job| (job.created, job.state));
         // A job that waits after a failure stays visible as such.
         let has_failed = [Intent::Failed as i64, Intent::ErrorThrown as i64].contains(&before_state);
@@ -69,7 +69,7 @@ impl Projector {
     pub(super) fn job_batch(&mut self, record: &RecordView<'_>, stored: &Stored<'_>) -> Projected {
         let batch = JobBatchValue::take(record.body)?;
         for (key, value) in batch.job_keys.iter().zip(batch.jobs.iter()) {
-            if let Some(job) = self.draft.jobs.get(key, stored)? {
+            if let Some(job) = self.draft.jobs.get(key, value.process_instance_key, stored)? {
                 (job.worker, job.deadline, job.updated) =
                     (batch.worker.into(), some(value.deadline), record.header.timestamp);
             }

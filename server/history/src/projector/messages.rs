@@ -46,7 +46,7 @@ impl Projector {
         }
         let is_repeating = state == subscription_state::CORRELATED && !value.interrupting;
         let kind = if is_repeating { subscription_kind::REPEATING } else { subscription_kind::IN_INSTANCE };
-        if let Some(subscription) = self.draft.subscriptions.get(header.key, stored)? {
+        if let Some(subscription) = self.draft.subscriptions.get(header.key, instance, stored)? {
             subscription.kind = kind;
             // A subscription that has received a message keeps that state when it is closed.
             if subscription.state != subscription_state::CORRELATED || state != subscription_state::DELETED {

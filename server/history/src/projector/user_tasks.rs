@@ -32,7 +32,7 @@ impl Projector {
         owner.is_remarkable = 1;
         // These events have version 2 if they belong to a transition that waits for task listeners.
         if header.record_version > 1
-            && let Some(task) = self.draft.user_tasks.get(header.key, stored)?
+            && let Some(task) = self.draft.user_tasks.get(header.key, instance, stored)?
         {
             if intent == Some(Intent::Migrated) {
                 state = task.state;

@@ -16,7 +16,7 @@ impl Projector {
         let (key, instance, definition) =
             (record.header.key, value.process_instance_key, value.process_definition_key);
         if record.header.intent == VariableIntent::Migrated.into() {
-            if let Some(variable) = self.draft.variables.get(key, stored)? {
+            if let Some(variable) = self.draft.variables.get(key, instance, stored)? {
                 variable.definition = definition;
                 self.pending_bytes += variable.value.len();
             }
@@ -69,7 +69,9 @@ impl Projector {
     /// A client has set variables.
     pub(super) fn variable_document(&mut self, record: &RecordView<'_>, stored: &Stored<'_>) -> Projected {
         let scope = VariableDocumentValue::take(record.body)?.scope_key;
-        let owner = self.draft.elements.get(scope, stored)?.map_or(scope, |element| element.instance);
+        let recent_owner = stored.recent.instance_of_scope(scope).unwrap_or(0);
+        let owner =
+            self.draft.elements.get(scope, recent_owner, stored)?.map_or(scope, |element| element.instance);
         if let Some(instance) = self.draft.running(owner, stored)? {
             instance.is_remarkable = 1;
         }
