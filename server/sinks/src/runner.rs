@@ -103,6 +103,11 @@ impl SinkRunner {
         self.control.lock().acknowledged
     }
 
+    /// Makes the sink publish everything that is committed now, as for a waiting reader.
+    pub fn want_committed(&self) {
+        self.control.want(self.journal.readable_index(), self.clock.monotonic_ns());
+    }
+
     /// Why it does not go on; empty when it does.
     pub fn failure(&self) -> String {
         self.control.lock().failure.clone()

@@ -28,6 +28,8 @@ use crate::world::World;
 const HISTORY_BYTES: u64 = 10 << 30;
 /// Maximum time until all sinks have the whole log, ns.
 const CATCH_UP_NS_MAX: u64 = 120 * SECOND_NS;
+/// Of a thousand turns: those before which a search starts to wait for the history.
+const SEARCH_PERMILLE: u32 = 100;
 
 /// How sinks follow the log.
 #[derive(Clone, Debug)]
@@ -147,6 +149,10 @@ impl Sink for NotedSink {
         self.sink.flush()
     }
 
+    fn publish(&mut self) -> Result<(), Failure> {
+        self.sink.publish()
+    }
+
     fn persisted(&self) -> Place {
         self.sink.persisted()
     }
@@ -244,6 +250,9 @@ impl World {
         let place = &mut self.hosts[host];
         let (Some(process), Some(pace)) = (&mut place.process, &self.swarm.sinks) else { return Ok(()) };
         let SinkRun { partition, follower, next_ns } = &mut process.sinks[number];
+        if self.rng.permille(SEARCH_PERMILLE) {
+            follower.want_committed();
+        }
         let rest = place.disk.inspect(|| follower.turn()).expect("nobody stops it");
         let stall_ns = match self.rng.permille(pace.stall_permille) && !self.common.draining {
             true => self.rng.between(MS_NS, 3 * SECOND_NS),
