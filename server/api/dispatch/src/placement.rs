@@ -5,6 +5,9 @@ use tidemill_record::message_pack::Reader;
 
 use crate::route::correlation_hash;
 
+/// A partition loses its turn while it has this many more open requests than another one.
+const OPEN_EXCESS_MAX: u64 = 128;
+
 /// Round-robin state, per topic and gateway thread.
 #[derive(Debug)]
 pub struct Placement {
@@ -22,6 +25,17 @@ impl Placement {
         assert!(partition_count > 0, "nowhere to place anything");
         self.turn = self.turn.wrapping_add(1);
         self.turn % partition_count
+    }
+
+    /// Like [`Self::next`], but skips a partition that is far behind. Its queue would otherwise take all requests that a client
+    /// has in flight, and leave the other partitions idle.
+    pub fn next_responsive(&mut self, partitions: &[u32], open_count: impl Fn(u32) -> u64) -> usize {
+        let (count, index) = (partitions.len(), self.next(partitions.len()));
+        let Some(highest) = open_count(partitions[index]).checked_sub(OPEN_EXCESS_MAX) else { return index };
+        (1..count)
+            .map(|step| (index + step) % count)
+            .find(|other| open_count(partitions[*other]) < highest)
+            .unwrap_or(index)
     }
 
     /// Returns the index of the least loaded partition. Ties are broken round-robin.
@@ -56,6 +70,17 @@ mod tests {
         let mut placement = Placement::starting_at(1);
         let places: Vec<usize> = (0..4).map(|_| placement.next(3)).collect();
         assert_eq!(places, [2, 0, 1, 2]);
+    }
+
+    #[test]
+    fn a_partition_with_many_more_open_requests_loses_its_turn() {
+        let turns = |open: [u64; 3]| {
+            let mut placement = Placement::starting_at(2);
+            [(); 3].map(|()| placement.next_responsive(&[0, 1, 2], |partition| open[partition as usize]))
+        };
+        assert_eq!(turns([128, 0, 0]), [0, 1, 2]);
+        assert_eq!(turns([900, 900, 900]), [0, 1, 2]);
+        assert_eq!(turns([300, 290, 10]), [2, 2, 2]);
     }
 
     #[test]

@@ -380,6 +380,10 @@ impl PendingRequests {
         }
         // If uniqueness is turned on later, the partition of the id already knows the instance, unless the topic grew.
         let of_id = business_id_hash.map(|hash| known.index_of_hash(hash));
-        (of_id.unwrap_or_else(|| known.placement.next(count)), false)
+        let open_count = |partition| u64::from(self.open.count_at(partition));
+        (
+            of_id.unwrap_or_else(|| known.placement.next_responsive(&known.partitions[..count], open_count)),
+            false,
+        )
     }
 }
