@@ -5,15 +5,12 @@
 //! feedback queue; preempted follow-up commands wait as throttled leftovers. Only the order of entries changes, so
 //! replicas know nothing of this.
 
-use std::collections::VecDeque;
-
-use tidemill_core::limits::LARGE_REQUESTS_BYTES_MAX;
 use tidemill_core::time::Now;
 use tidemill_engine::Command;
 use tidemill_engine::limits::{NS_PER_STEP, RECORD_BYTES_PER_STEP, STEPS_IN_BATCH_SOFT};
 use tidemill_record::ValueType;
 
-use crate::spill::WaitingCommand;
+use crate::command_queue::{CommandQueue, Queued, has_room};
 use crate::{Partition, Refusal};
 
 /// The cost above which a batch is expensive, in evaluation steps: about 1 ms.
@@ -26,19 +23,13 @@ const FIRST_LEVEL_SHARE: usize = 8;
 const PAUSE_NS_MAX: u64 = 1_000_000_000;
 /// The time by which a pause is extended while eviction is behind, ns.
 const EVICTION_WAIT_NS: u64 = 2_000_000;
-/// The bounds of the queue. Further commands are refused.
+/// The length of the queue. Further commands are refused.
 const DEFERRED_COUNT_MAX: usize = 1_024;
-const DEFERRED_BYTES_MAX: usize = LARGE_REQUESTS_BYTES_MAX;
-/// A command that has waited this long is refused, so that it is not processed after its client has timed out, ns.
+/// A command that has waited this long is refused, ns.
 const DEFERRED_NS_MAX: u64 = 10_000_000_000;
 
 pub(crate) const OVERLOADED: Refusal =
     Refusal { message: "too many expensive commands are waiting; slow down and try again", transient: true };
-
-struct Deferred {
-    command: WaitingCommand,
-    expires_ns: u64,
-}
 
 /// A pause of expensive work that one partition has started. The other partitions of its shard have to join it.
 #[derive(Clone, Copy, Debug)]
@@ -62,10 +53,9 @@ pub(crate) struct Fairness {
     started: Option<Pause>,
     /// Whether throttled leftovers go before deferred commands. It changes with each pause.
     pub(crate) prefers_leftovers: bool,
-    levels: [VecDeque<Deferred>; LEVELS.len()],
+    levels: [CommandQueue; LEVELS.len()],
     /// The commands that were taken from the first level since the last one of the second.
     first_level_count: usize,
-    byte_count: usize,
 }
 
 impl Fairness {
@@ -122,18 +112,12 @@ impl Fairness {
         !self.is_paused() && self.levels.iter().any(|level| !level.is_empty())
     }
 
-    fn push(&mut self, level: usize, deferred: Deferred) {
-        self.byte_count += deferred.command.command().value.len();
-        self.levels[level].push_back(deferred);
-    }
-
     /// Takes the next command and its level. The first level has priority, but does not starve the second.
-    fn pop(&mut self) -> Option<(usize, Deferred)> {
+    fn pop(&mut self) -> Option<(usize, Queued)> {
         let is_seconds_turn = self.first_level_count >= FIRST_LEVEL_SHARE && !self.levels[1].is_empty();
         let level = usize::from(is_seconds_turn || self.levels[0].is_empty());
-        let deferred = self.levels[level].pop_front()?;
+        let deferred = self.levels[level].pop()?;
         self.first_level_count = if level == 0 { self.first_level_count + 1 } else { 0 };
-        self.byte_count -= deferred.command.command().value.len();
         Some((level, deferred))
     }
 }
@@ -160,42 +144,35 @@ impl Partition {
 
     /// Queues a preempted command, or refuses it if the queue is full.
     pub(crate) fn defer(&mut self, command: &Command<'_>, now: Now, sent_ns: i64) {
-        let fairness = &mut self.fairness;
-        let count: usize = fairness.levels.iter().map(VecDeque::len).sum();
-        if count >= DEFERRED_COUNT_MAX || fairness.byte_count + command.value.len() > DEFERRED_BYTES_MAX {
+        if !has_room(&self.fairness.levels, command, DEFERRED_COUNT_MAX) {
             return self.state.refuse_overloaded(command.request_id, OVERLOADED, self.log.committed());
         }
-        let command = WaitingCommand::new(command, now, sent_ns);
-        fairness.push(0, Deferred { command, expires_ns: now.monotonic_ns + DEFERRED_NS_MAX });
+        self.fairness.levels[0].push(Queued::new(command, now, sent_ns, DEFERRED_NS_MAX));
     }
 
     /// Processes deferred commands until the next pause.
     pub(crate) fn run_deferred(&mut self, now: Now, scratch: &mut [u8]) {
         while self.fairness.has_ready()
-            && self.has_room()
-            && self.unavailable().is_none()
+            && self.can_dequeue()
             && let Some((level, deferred)) = self.fairness.pop()
         {
             let (command, sent_ns) = (deferred.command.command(), deferred.command.sent_ns);
-            // Admission control has seen the command before it waited.
-            let expired = (now.monotonic_ns >= deferred.expires_ns).then_some(OVERLOADED);
-            if let Some(refusal) = expired.or_else(|| self.refusal(&command, now)) {
-                self.state.refuse_overloaded(command.request_id, refusal, self.log.committed());
-            } else if let Err(missing) = self.process_within(LEVELS[level], &command, now, sent_ns, scratch) {
+            if !self.readmit(&deferred, OVERLOADED, now) {
+                continue;
+            }
+            if let Err(missing) = self.process_within(LEVELS[level], &command, now, sent_ns, scratch) {
                 self.postpone(&command, now, sent_ns, Some(missing));
             } else if self.state.engine.take_preempted() {
                 // The attempt counts in full, even if its size has ended it before its steps.
                 self.fairness.charge(STEPS_IN_BATCH_SOFT, 0, now.monotonic_ns);
-                self.fairness.push(level + 1, deferred);
+                self.fairness.levels[level + 1].push(deferred);
             }
         }
     }
 
     /// Refuses all deferred commands, because this replica stops processing. Clients can send them again.
     pub(crate) fn refuse_deferred(&mut self) {
-        while let Some((_, deferred)) = self.fairness.pop() {
-            self.state.refuse_request(deferred.command.request_id, self.log.committed());
-        }
+        std::mem::take(&mut self.fairness.levels).into_iter().for_each(|level| self.refuse_queue(level));
     }
 }
 

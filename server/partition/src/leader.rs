@@ -20,8 +20,6 @@ use crate::state_machine::lacks_room;
 
 /// Jobs yielded in one turn, before others go on.
 const YIELDED_IN_TURN_MAX: usize = 64;
-/// Throttled instances wait longer while a sink has used this fraction of the lag at which new instances are refused.
-const SATURATED_SINK_LAG: f64 = 0.25;
 
 /// A command of the partition's own. No client waits for an answer.
 fn own_command<'a>(
@@ -104,6 +102,7 @@ impl Partition {
         process: impl FnOnce(&mut Engine, u64, i64, &mut SliceOut<'_>, &mut Effects) -> Processed,
     ) -> Option<u32> {
         self.state.engine.set_preemption(self.fairness.steps_max());
+        self.state.engine.set_congested(self.is_congested());
         let round_count = self.spill.waiting.own_round_count();
         let written = self.after_rounds(round_count, |partition| partition.append(now, -1, scratch, process));
         if written == 0
@@ -143,28 +142,31 @@ impl Partition {
         }
         self.process_leftover(now, scratch);
         self.run_deferred(now, scratch);
-        self.sweep(now, scratch);
-        if self.state.engine.has_jobs_to_push() && self.can_go_on() {
-            self.append_own(now, scratch, |engine, index, now_ms, out, effects| {
-                engine.push_jobs(index, now_ms, out, effects)
-            });
-        }
         self.update_pacing(now.monotonic_ns);
-        self.run_paced(now, scratch);
+        // Work that has waited for rows must continue before they are evicted again.
+        let is_resumed = self.spill.waiting.own_round_count() > 0;
+        if is_resumed || now.monotonic_ns >= self.pacing.sink_throttle.jobs_open_ns() {
+            self.push_jobs(now, scratch);
+            self.run_activations(now, scratch);
+        }
+        if self.pacing.sink_throttle.admit_timers(now.monotonic_ns) || is_resumed {
+            self.sweep(now, scratch);
+        }
+        self.run_creations(now, scratch);
         if self.spill.waiting.has_own() {
             return is_behind;
         }
         // All that there was to do has had its turn.
         self.spill.waiting.note_own_progress();
-        let has_more = self.state.is_sweep_due(now)
-            || !self.state.undelivered.is_empty()
-            || self.state.engine.has_jobs_to_push();
+        let throttle = &self.pacing.sink_throttle;
+        let has_more = self.state.is_sweep_due(now) && now.monotonic_ns >= throttle.timers_open_ns()
+            || self.state.engine.has_jobs_to_push() && now.monotonic_ns >= throttle.jobs_open_ns()
+            || !self.state.undelivered.is_empty();
         is_behind || self.can_append() && (has_more || self.next_leftover(now).is_some())
     }
 
     fn next_leftover(&self, now: Now) -> Option<Pending> {
-        let waits_for_sink = self.state.may_wait_for_sink(now.monotonic_ns)
-            && self.log.journal().consumer_lag() > SATURATED_SINK_LAG;
+        let waits_for_sink = self.state.may_wait_for_sink(now.monotonic_ns) && self.is_congested();
         self.state.next_leftover(self.fairness.is_paused() || waits_for_sink, now.monotonic_ns)
     }
 
@@ -205,6 +207,15 @@ impl Partition {
         }
     }
 
+    /// Pushes waiting jobs to streams that have credit.
+    fn push_jobs(&mut self, now: Now, scratch: &mut [u8]) {
+        if self.state.engine.has_jobs_to_push() && self.can_go_on() {
+            self.append_own(now, scratch, |engine, index, now_ms, out, effects| {
+                engine.push_jobs(index, now_ms, out, effects)
+            });
+        }
+    }
+
     /// Yields jobs whose activation may not have reached its client.
     fn yield_undelivered(&mut self, now: Now, scratch: &mut [u8]) {
         for _ in 0..YIELDED_IN_TURN_MAX {
@@ -228,6 +239,7 @@ impl Partition {
     ) -> u32 {
         let index = self.log.last_index() + 1;
         let mut out = SliceOut::new(scratch);
+        self.state.engine.defer_pushes(now.monotonic_ns < self.pacing.sink_throttle.jobs_open_ns());
         let processed = self.state.process(index, now.wall.ms(), &mut out, process);
         self.fairness.charge(self.state.engine.entry_steps(), out.bytes().len(), now.monotonic_ns);
         let Some(processed) = processed else { return 0 };
@@ -236,7 +248,7 @@ impl Partition {
         if let Some(records) = &mut self.records {
             records.note(out.bytes());
         }
-        self.pacing.note_entry(index, out.bytes(), now.monotonic_ns);
+        self.pacing.note_entry(out.bytes(), record_count, now.monotonic_ns);
         let length = out.bytes().len();
         let (records, spare) = scratch.split_at_mut(length);
         let is_compact = self.state.engine.agreed_level() >= Level::RELEASE_0_3;

@@ -44,6 +44,7 @@
 //! - The response to a query is sent only after all of the state that it reflects is committed.
 
 mod cold_work;
+mod command_queue;
 mod compiler;
 mod consensus;
 mod consistency_check;

@@ -685,7 +685,8 @@ impl Partition {
 
     /// When something becomes due that `work` processes, monotonic ns.
     pub fn next_due_ns(&self, clock: &Clock) -> Option<u64> {
-        self.state.next_sweep_ns(clock).filter(|_| self.is_serving())
+        let due_ns = self.state.next_sweep_ns(clock).filter(|_| self.is_serving())?;
+        Some(due_ns.max(self.pacing.sink_throttle.timers_open_ns()))
     }
 
     /// When there is something to do without a command or a completion, monotonic ns.

@@ -15,7 +15,7 @@ use tidemill_record::value::{ProcessInstanceBatchValue, ProcessInstanceValue, Va
 use tidemill_record::{Intent, ProcessInstanceBatchIntent, ProcessInstanceIntent, RecordView, ValueType};
 
 use crate::engine::Pending;
-use crate::limits::LONG_QUEUE_COMMANDS;
+use crate::limits::{CONGESTED_RECORDS_MAX, LONG_QUEUE_COMMANDS};
 use crate::loops::LoopWindow;
 use crate::processor;
 use crate::state::State;
@@ -127,6 +127,8 @@ struct Queue {
     turn: Option<Turn>,
     /// The net growth of the tables by its commands since the queue was last empty, bytes.
     growth: isize,
+    /// The records that they have written in that time.
+    record_count: u32,
     /// `None` until one of its commands is throttled.
     loop_window: Option<Box<LoopWindow>>,
 }
@@ -159,6 +161,8 @@ pub struct Backlog {
     excess_count: usize,
     /// The number of commands for each subject that has any.
     subjects: HashMap<Subject, usize>,
+    /// Whether queues are throttled after [`CONGESTED_RECORDS_MAX`] records.
+    pub is_congested: bool,
 }
 
 impl Backlog {
@@ -281,7 +285,13 @@ impl Backlog {
     }
 
     /// Removes the command that had the turn. It has changed the size of the tables by `growth` bytes.
-    pub fn remove(&mut self, root: i64, position: i64, subject: Option<Subject>, growth: isize) {
+    pub fn remove(
+        &mut self,
+        root: i64,
+        position: i64,
+        subject: Option<Subject>,
+        (growth, record_count): (isize, u32),
+    ) {
         if let Some(subject) = subject {
             let count = self.subjects.get_mut(&subject).expect("the command was counted");
             *count -= 1;
@@ -295,6 +305,7 @@ impl Backlog {
         let removed = queue.urgent.pop_front_if(is_next).or_else(|| queue.commands.pop_front_if(is_next));
         assert!(removed.is_some(), "commands are processed in their order");
         queue.growth = queue.growth.saturating_add(growth);
+        queue.record_count = queue.record_count.saturating_add(record_count);
         let turn = queue.turn.take().expect("a paused queue has no turn");
         self.turns.remove(&turn);
         if queue.len() == 0 {
@@ -320,7 +331,8 @@ impl Backlog {
         let Some(queue) = self.queues.get_mut(&root).filter(|queue| queue.turn.is_none()) else { return };
         let head = queue.head().expect("no queue is empty");
         let position = if queue.is_long() { self.last_position } else { head.position };
-        let turn = Turn { is_throttled: head.is_throttled, position, root };
+        let is_large = root >= 0 && queue.record_count >= CONGESTED_RECORDS_MAX && queue.urgent.is_empty();
+        let turn = Turn { is_throttled: head.is_throttled || self.is_congested && is_large, position, root };
         queue.turn = Some(turn);
         self.turns.insert(turn);
         self.waiting_for_memory.remove(&root);

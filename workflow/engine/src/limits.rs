@@ -53,6 +53,14 @@ pub const LEFTOVERS_INDEXED_MAX: usize = 1_024;
 pub const FOLLOW_UP_BYTES_WITHOUT_MEMORY: usize = 32 << 10;
 /// The number of consecutive commands without a wait state after which an instance is throttled.
 pub const THROTTLED_CHAIN_COMMANDS: u32 = 6_400;
+/// While the leader is congested, an instance is throttled once its leftover commands have written this many records.
+pub const CONGESTED_RECORDS_MAX: u32 = 1_500;
+/// An instance is also throttled while more than this many of its timers fire within [`TIMER_SHARE_MS`].
+pub const TIMERS_PER_INSTANCE_MAX: u32 = 256;
+/// The same number while the leader is congested. A loop through one timer stays below it.
+pub const CONGESTED_TIMERS_PER_INSTANCE_MAX: u32 = 16;
+/// The period for which the timers of an instance are counted, ms.
+pub const TIMER_SHARE_MS: i64 = 1_000;
 /// A batch counts at least one command for this many bytes of its records, so a chain is throttled after 16 MiB.
 pub const BYTES_PER_CHAIN_COMMAND: usize = (16 << 20) / THROTTLED_CHAIN_COMMANDS as usize;
 /// A loop without a wait state gets an incident when it has written this many bytes of records ...

@@ -49,6 +49,8 @@ struct StreamsOfType {
     is_stuck: bool,
     /// Where the search for jobs goes on, after jobs that no stream with credit may have.
     next_job_key: Option<i64>,
+    /// The number of the last turn in which its waiting jobs were pushed.
+    last_turn: u64,
 }
 
 impl StreamsOfType {
@@ -70,6 +72,9 @@ pub struct JobStreams {
     spent_before: usize,
     /// The number of types with waiting jobs.
     types_with_waiting_jobs: usize,
+    turn_count: u64,
+    /// Whether new jobs wait for a later entry even if a stream has credit.
+    pub(crate) defers_pushes: bool,
 }
 
 impl JobStreams {
@@ -170,6 +175,16 @@ impl JobStreams {
         Some(stream)
     }
 
+    /// Makes a new job of this type wait, if pushes are deferred. It does not wait behind jobs that no stream may have.
+    pub(crate) fn defer(&mut self, job_type: &str) -> bool {
+        let is_in_order = |of_type: &StreamsOfType| !of_type.is_stuck && of_type.next_job_key.is_none();
+        let is_deferred = self.defers_pushes && self.by_type.get(job_type).is_some_and(is_in_order);
+        if is_deferred {
+            self.job_returned(job_type);
+        }
+        is_deferred
+    }
+
     /// Refunds the credit of the last selected stream, because it does not get the job.
     pub(crate) fn refund_last(&mut self) {
         let stream_id = self.spent.pop().expect("a stream was selected");
@@ -184,7 +199,7 @@ impl JobStreams {
         of_type.has_waiting_jobs = true;
     }
 
-    /// A job type with waiting jobs whose streams have credit again.
+    /// A job type with waiting jobs whose streams have credit again. Types take turns.
     pub(crate) fn type_to_push(&self) -> Option<&str> {
         if self.types_with_waiting_jobs == 0 {
             return None;
@@ -194,8 +209,16 @@ impl JobStreams {
                 && !of_type.is_stuck
                 && of_type.streams.iter().any(|stream| stream.credit > 0)
         };
-        let found = self.by_type.iter().find(|(_, of_type)| may_push(of_type));
-        found.map(|(job_type, _)| job_type.as_str())
+        let candidates = self.by_type.iter().filter(|(_, of_type)| may_push(of_type));
+        candidates.min_by_key(|(_, of_type)| of_type.last_turn).map(|(job_type, _)| job_type.as_str())
+    }
+
+    /// Records that waiting jobs of this type were pushed.
+    pub(crate) fn end_turn(&mut self, job_type: &str) {
+        self.turn_count += 1;
+        if let Some(of_type) = self.by_type.get_mut(job_type) {
+            of_type.last_turn = self.turn_count;
+        }
     }
 
     /// Whether a stream for jobs of the type has credit, though perhaps not for those of any process.
@@ -313,6 +336,24 @@ mod tests {
         assert_eq!(streams.type_to_push(), Some("t"));
         streams.no_jobs_left("t");
         assert_eq!(streams.type_to_push(), None);
+    }
+
+    #[test]
+    fn types_with_deferred_jobs_take_turns() {
+        let mut streams = JobStreams { defers_pushes: true, ..JobStreams::default() };
+        for (stream_id, job_type) in [(1, "a"), (2, "z")] {
+            assert!(
+                streams.open(&StreamOpenFrame { stream_id, job_type, credit: 9, ..Default::default() }, true)
+            );
+            assert!(streams.defer(job_type));
+        }
+        assert!(!streams.defer("unattended"));
+        let turns = [(); 3].map(|()| {
+            let job_type = streams.type_to_push().unwrap().to_owned();
+            streams.end_turn(&job_type);
+            job_type
+        });
+        assert_eq!(turns, ["a", "z", "a"]);
     }
 
     #[test]

@@ -7,24 +7,33 @@
 //! The rate falls only while the broker itself is the bottleneck. Jobs that wait for slow or absent workers do not limit it.
 
 /// The delay of running work that the controller maintains, seconds.
-const TARGET_DELAY_S: f64 = 0.5;
+const TARGET_DELAY_S: f64 = 1.0;
+/// A limit is set at this delay, seconds.
+const OVERLOAD_DELAY_S: f64 = 0.25;
+/// Below this delay, the overload has ended, seconds.
+const CALM_DELAY_S: f64 = 0.1;
 /// A longer delay counts as this much, seconds.
 const DELAY_MAX_S: f64 = 10.0;
-/// The rate falls by this fraction when the delay grows by a second ...
-const PROPORTIONAL_GAIN: f64 = 0.5;
+/// The reaction to a change is halved at this delay, seconds. A long delay comes from instances that have already started,
+/// so a deeper cut would only cause the next wave.
+const DAMPING_DELAY_S: f64 = 1.8;
+/// The rate falls by this fraction when a short delay grows by a second ...
+const PROPORTIONAL_GAIN: f64 = 1.0;
 /// ... and by this fraction per second for each second of delay above the target.
 const INTEGRAL_GAIN: f64 = 0.01;
 /// Without overload, the rate grows by this fraction per second, for each second since the overload ended.
-const RECOVERY_GAIN: f64 = 0.01;
+const RECOVERY_GAIN: f64 = 0.005;
 /// The time constant with which measurements are smoothed, seconds.
-const SMOOTHING_S: f64 = 1.0;
+const SMOOTHING_S: f64 = 0.75;
 /// The partition is the bottleneck if this many commands wait for its shard on average.
 const SATURATED_QUEUE_LENGTH: f64 = 4.0;
-/// The lag of a sink counts as a delay above this fraction of the lag at which new instances are refused.
-const NORMAL_SINK_LAG: f64 = 0.1;
-/// The delay that the whole permitted lag of a sink stands for, seconds. A sink does not slow running work, so a stronger
-/// reaction would cause waves.
-const SINK_LAG_S: f64 = 2.0;
+/// It is also the bottleneck if timers and jobs wait for a sink for this fraction of the time.
+const SATURATED_THROTTLED_FRACTION: f64 = 0.5;
+/// The lag of a sink counts as a delay above this fraction of the lag at which new instances are refused. Below it, the
+/// throttle turns the lag into a delay of timers and jobs.
+const NORMAL_SINK_LAG: f64 = 0.4;
+/// The delay that the whole permitted lag of a sink stands for, seconds.
+const SINK_LAG_S: f64 = 4.0;
 /// The time constant with which the highest start rate is forgotten, seconds.
 const PEAK_DECAY_S: f64 = 30.0;
 /// New instances always get this fraction of the log entries, and at least [`RATE_MIN`].
@@ -43,10 +52,22 @@ pub struct Sample {
     pub entry_rate: f64,
     /// The average number of commands that were waiting for the shard.
     pub queue_length: f64,
-    /// How late timers fired, or how long activated jobs had waited, seconds.
+    /// How late timers fired, plus how long activated jobs had waited, seconds.
     pub delay_s: f64,
     /// The lag of the slowest strict sink, as a fraction of its limit.
     pub sink_lag: f64,
+    /// The fraction of the time that the records of timers and jobs took in the sink's throttle.
+    pub throttled_fraction: f64,
+}
+
+impl Sample {
+    fn is_saturated(&self) -> bool {
+        self.queue_length >= SATURATED_QUEUE_LENGTH || self.throttled_fraction >= SATURATED_THROTTLED_FRACTION
+    }
+}
+
+fn damped(delay_s: f64) -> f64 {
+    DAMPING_DELAY_S * (delay_s / DAMPING_DELAY_S).ln_1p()
 }
 
 /// The controller.
@@ -69,6 +90,11 @@ impl Controller {
         self.limit
     }
 
+    /// Whether timers or jobs are late because the broker is the bottleneck.
+    pub fn is_behind(&self) -> bool {
+        self.average.is_saturated() && self.average.delay_s > CALM_DELAY_S
+    }
+
     /// Adjusts the limit after an interval.
     pub fn update(&mut self, sample: Sample) {
         let (average, weight) = (&mut self.average, (sample.seconds / SMOOTHING_S).min(1.0));
@@ -78,20 +104,21 @@ impl Controller {
         smooth(&mut average.queue_length, sample.queue_length);
         smooth(&mut average.delay_s, sample.delay_s.min(DELAY_MAX_S));
         smooth(&mut average.sink_lag, sample.sink_lag);
+        smooth(&mut average.throttled_fraction, sample.throttled_fraction);
         self.peak_rate = average.start_rate.max(self.peak_rate * (-sample.seconds / PEAK_DECAY_S).exp());
 
         let sink_delay_s = ((average.sink_lag - NORMAL_SINK_LAG) * SINK_LAG_S).clamp(0.0, DELAY_MAX_S);
-        let is_saturated = average.queue_length >= SATURATED_QUEUE_LENGTH;
-        let delay_s = if is_saturated { average.delay_s.max(sink_delay_s) } else { sink_delay_s };
-        let growth_s = average.delay_s.max(sink_delay_s) - self.delay_s;
-        self.delay_s += growth_s;
+        let delay_s = if average.is_saturated() { average.delay_s.max(sink_delay_s) } else { sink_delay_s };
+        let previous_s = std::mem::replace(&mut self.delay_s, average.delay_s.max(sink_delay_s));
+        let growth_s = damped(self.delay_s) - damped(previous_s);
 
-        let Some(limit) = self.limit.or((delay_s > TARGET_DELAY_S).then_some(average.start_rate)) else {
+        let Some(limit) = self.limit.or((delay_s > OVERLOAD_DELAY_S).then_some(average.start_rate)) else {
             return;
         };
-        let change = if delay_s > TARGET_DELAY_S / 2.0 {
+        let change = if delay_s > CALM_DELAY_S {
             self.calm_s = 0.0;
-            -PROPORTIONAL_GAIN * growth_s - INTEGRAL_GAIN * (delay_s - TARGET_DELAY_S) * sample.seconds
+            -PROPORTIONAL_GAIN * growth_s
+                - INTEGRAL_GAIN * (damped(delay_s) - damped(TARGET_DELAY_S)) * sample.seconds
         } else {
             self.calm_s += sample.seconds;
             RECOVERY_GAIN * self.calm_s * sample.seconds
@@ -110,11 +137,13 @@ impl Controller {
 mod tests {
     use std::collections::BTreeMap;
 
+    use super::super::sink_throttle::record_ns;
     use super::*;
 
     const STEP_S: f64 = 0.25;
     /// Commands per second.
     const CAPACITY: f64 = 10_000.0;
+    const RECORDS_PER_JOB: f64 = 16.0;
 
     /// A fluid model of a partition: an instance costs one command to start and one for each job, and jobs are served in order.
     #[derive(Default)]
@@ -156,7 +185,8 @@ mod tests {
                 let admitted = if sink_lag < 1.0 { offered.min(0.6 * CAPACITY) } else { 0.0 };
                 let start_rate = admitted.min(self.controller.limit().unwrap_or(f64::MAX));
                 *self.jobs.entry((self.now, 0)).or_default() += start_rate * STEP_S;
-                let budget = (CAPACITY - start_rate).min(self.worker_rate) * STEP_S;
+                let job_s = RECORDS_PER_JOB * record_ns(sink_lag) as f64 / 1e9;
+                let budget = (CAPACITY - start_rate).min(self.worker_rate).min(1.0 / job_s) * STEP_S;
                 let (mut done, mut delay_s) = (0.0, 0.0);
                 while let Some(job) =
                     self.jobs.first_entry().filter(|job| job.key().0 <= self.now && done < budget - 1e-6)
@@ -179,6 +209,7 @@ mod tests {
                     queue_length,
                     delay_s,
                     sink_lag,
+                    throttled_fraction: done * job_s / STEP_S,
                 });
                 (started, completed, self.now) =
                     (started + start_rate * STEP_S, completed + done, self.now + 1);
@@ -195,20 +226,20 @@ mod tests {
             let windows: Vec<(f64, f64)> = (0..18).map(|_| model.window(3.0 * sustainable)).collect();
             let is_steady = |(_, jobs): &(f64, f64)| *jobs > 0.9 * sustainable * job_count as f64;
             assert!(windows[2..].iter().all(is_steady), "{job_count} jobs, {pause_s} s: {windows:?}");
-            assert!(model.controller.delay_s < 1.0, "{job_count} jobs, {pause_s} s: {:?}", model.controller);
+            assert!(model.controller.delay_s < 2.0, "{job_count} jobs, {pause_s} s: {:?}", model.controller);
             (0..3).for_each(|_| _ = model.window(sustainable / 3.0));
             assert_eq!(model.controller.limit(), None, "{job_count} jobs, {pause_s} s");
         }
     }
 
     #[test]
-    fn the_waves_end_if_a_sink_is_the_bottleneck() {
+    fn the_throughput_is_steady_if_a_sink_is_the_bottleneck() {
         for (job_count, pause_s) in [(1, 0), (5, 3), (3, 10)] {
             let mut model = Model { sink_rate: 0.6 * CAPACITY, ..Model::new(job_count, pause_s) };
             let sustainable = model.sustainable_rate();
             let windows: Vec<(f64, f64)> = (0..18).map(|_| model.window(3.0 * sustainable)).collect();
             let is_steady = |(_, jobs): &(f64, f64)| *jobs > 0.85 * sustainable * job_count as f64;
-            assert!(windows[9..].iter().all(is_steady), "{job_count} jobs, {pause_s} s: {windows:?}");
+            assert!(windows[2..].iter().all(is_steady), "{job_count} jobs, {pause_s} s: {windows:?}");
         }
     }
 

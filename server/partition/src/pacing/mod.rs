@@ -3,38 +3,41 @@
 //! While the [`Controller`] sets a limit, creations wait in a queue and are processed at that rate. A client with a bounded
 //! number of requests in flight only sees a higher latency. A creation that would wait too long is refused. Only the leader
 //! paces, and the limit is not replicated.
+//!
+//! While a sink lags, the [`SinkThrottle`] also limits the rate of timers and job activations.
 
 mod controller;
+mod sink_throttle;
 
 use std::collections::VecDeque;
 
-use tidemill_core::limits::LARGE_REQUESTS_BYTES_MAX;
 use tidemill_core::time::Now;
 use tidemill_engine::Command;
 use tidemill_record::value::{JobBatchValue, Value};
 use tidemill_record::{JobBatchIntent, RawRecord, ValueType};
 
-use crate::spill::WaitingCommand;
+use crate::command_queue::{CommandQueue, Queued};
 use crate::{Partition, Refusal};
 use controller::{Controller, Sample};
+use sink_throttle::SinkThrottle;
 
 const SECOND_NS: f64 = 1e9;
 /// The interval between two updates of the limit, ns.
 const INTERVAL_NS: u64 = 250_000_000;
 /// The number of intervals for which the age of a key is known.
 const KEY_SAMPLES_MAX: usize = 48;
-/// The age of an activated job is measured in one of this many entries.
-const ENTRIES_PER_JOB_SAMPLE: u64 = 8;
 /// A creation is refused if the queue would take longer than this to reach it, seconds.
 const WAIT_S_MAX: f64 = 2.0;
 /// A creation that has waited this long is refused, because the limit has fallen since it arrived, ns.
 const WAITED_NS_MAX: u64 = 5_000_000_000;
-/// The maximum number of creations in the queue.
+/// The maximum number of commands in a queue.
 const QUEUE_LENGTH_MAX: usize = 4_096;
 /// Creations are released in groups at this interval, ns.
 const RELEASE_INTERVAL_NS: u64 = 2_000_000;
 /// Unused permits accumulate for this long, ns.
 const BURST_NS: u64 = 100_000_000;
+/// Long instances are throttled earlier and wait longer while a sink has used this fraction of its permitted lag.
+const CONGESTED_SINK_LAG: f64 = 0.15;
 
 const OVERLOADED: Refusal = Refusal {
     message: "the partition is overloaded and continues its running instances first; slow down and try again",
@@ -64,6 +67,8 @@ struct Interval {
     since_ns: u64,
     start_count: u32,
     entry_count: u32,
+    throttled_ns: u64,
+    has_expensive_work: bool,
     job_delay_s: Mean,
     timer_delay_s: Mean,
 }
@@ -75,40 +80,44 @@ pub(crate) struct Pacing {
     interval: Interval,
     /// The start of recent intervals, each with a key above all earlier ones.
     keys: VecDeque<(u64, i64)>,
-    /// Creations with the time of their arrival.
-    queue: VecDeque<(WaitingCommand, u64)>,
-    queue_bytes: usize,
+    creations: CommandQueue,
+    pub(crate) sink_throttle: SinkThrottle,
+    /// Job activations that wait for the throttle.
+    activations: CommandQueue,
     /// When the next creation may be processed, monotonic ns.
     next_permit_ns: u64,
     /// When nothing was due for the last time, epoch ms.
     caught_up_ms: i64,
 }
 
-/// The key of a job that an entry activates.
-fn activated_job(mut entry: &[u8]) -> Option<i64> {
-    loop {
-        let (record, rest) = RawRecord::split_first(entry)?;
-        if record.value_type() == Some(ValueType::JobBatch)
-            && record.intent() == JobBatchIntent::Activated.into()
-        {
-            return JobBatchValue::take(record.body()).ok()?.job_keys.iter().next();
-        }
-        entry = rest;
-    }
+/// The key of the first job that an activation or a push of waiting jobs has activated.
+fn activated_job(entry: &[u8]) -> Option<i64> {
+    // An activation starts with its command.
+    let records =
+        std::iter::successors(RawRecord::split_first(entry), |(_, rest)| RawRecord::split_first(rest));
+    let mut batches = records
+        .map(|(record, _)| record)
+        .take_while(|record| record.value_type() == Some(ValueType::JobBatch));
+    let event = batches.find(|record| record.intent() == JobBatchIntent::Activated.into())?;
+    JobBatchValue::take(event.body()).ok()?.job_keys.iter().next()
 }
 
 impl Pacing {
     /// Accounts for an entry that the leader has written.
-    pub(crate) fn note_entry(&mut self, index: u64, records: &[u8], now_ns: u64) {
+    pub(crate) fn note_entry(&mut self, records: &[u8], record_count: u32, now_ns: u64) {
         self.interval.entry_count += 1;
-        if index.is_multiple_of(ENTRIES_PER_JOB_SAMPLE)
+        let value_type = RawRecord::split_first(records).and_then(|(record, _)| record.value_type());
+        // Other commands do not count for the throttle, so that they cannot starve running instances.
+        if matches!(value_type, Some(ValueType::Timer | ValueType::Job | ValueType::JobBatch)) {
+            self.interval.throttled_ns += self.sink_throttle.charge(record_count, now_ns);
+        }
+        if value_type == Some(ValueType::JobBatch)
             && let Some(job) = activated_job(records)
         {
             // The job was created before the first interval that started with a higher key.
             let later = self.keys.get(self.keys.partition_point(|(_, key)| *key <= job));
-            self.interval
-                .job_delay_s
-                .add(later.map_or(0, |(since_ns, _)| now_ns.saturating_sub(*since_ns)) as f64 / SECOND_NS);
+            let age_ns = later.map_or(0, |(since_ns, _)| now_ns.saturating_sub(*since_ns));
+            self.interval.job_delay_s.add(age_ns as f64 / SECOND_NS);
         }
     }
 
@@ -138,21 +147,13 @@ impl Pacing {
         true
     }
 
-    fn has_room(&self, bytes: usize) -> bool {
-        let length_max = self.controller.limit().map_or(usize::MAX, |limit| (limit * WAIT_S_MAX) as usize);
-        self.queue.len() < length_max.min(QUEUE_LENGTH_MAX)
-            && self.queue_bytes + bytes <= LARGE_REQUESTS_BYTES_MAX
-    }
-
-    fn pop(&mut self) -> Option<WaitingCommand> {
-        let (command, _) = self.queue.pop_front()?;
-        self.queue_bytes -= command.command().value.len();
-        Some(command)
-    }
-
-    /// When queued creations have to be released, monotonic ns.
+    /// When queued commands or throttled work have to be released, monotonic ns.
     pub(crate) fn next_deadline_ns(&self, now_ns: u64) -> Option<u64> {
-        (!self.queue.is_empty()).then(|| self.next_permit_ns.max(now_ns + RELEASE_INTERVAL_NS))
+        let earliest_ns = now_ns + RELEASE_INTERVAL_NS;
+        let creations = (!self.creations.is_empty()).then(|| self.next_permit_ns.max(earliest_ns));
+        let throttled = Some(self.sink_throttle.jobs_open_ns()).filter(|open_ns| *open_ns > now_ns);
+        let activations = (!self.activations.is_empty()).then_some(earliest_ns);
+        creations.into_iter().chain(throttled.or(activations)).min()
     }
 }
 
@@ -162,16 +163,32 @@ impl Partition {
         self.pacing.controller.limit()
     }
 
-    /// Queues or refuses a creation that exceeds the limit. Returns `false` if the command can be processed now.
+    /// Whether a sink lags so much that long instances have to give way.
+    pub(crate) fn is_congested(&self) -> bool {
+        self.log.journal().consumer_lag() > CONGESTED_SINK_LAG
+    }
+
+    /// Queues or refuses a command that exceeds its rate. Returns `false` if it can be processed now.
     pub(crate) fn pace(&mut self, command: &Command<'_>, now: Now) -> bool {
-        let pacing = &mut self.pacing;
-        let is_creation = command.value_type == ValueType::ProcessInstanceCreation && command.request_id >= 0;
-        if !is_creation || (pacing.queue.is_empty() && pacing.take_permit(now.monotonic_ns)) {
-            return false;
-        }
-        if pacing.has_room(command.value.len()) {
-            pacing.queue_bytes += command.value.len();
-            pacing.queue.push_back((WaitingCommand::new(command, now, -1), now.monotonic_ns));
+        let (pacing, now_ns) = (&mut self.pacing, now.monotonic_ns);
+        let (queue, length_max) = match command.value_type {
+            _ if command.request_id < 0 => return false,
+            ValueType::ProcessInstanceCreation
+                if !pacing.creations.is_empty() || !pacing.take_permit(now_ns) =>
+            {
+                let length_max =
+                    pacing.controller.limit().map_or(usize::MAX, |limit| (limit * WAIT_S_MAX) as usize);
+                (&mut pacing.creations, length_max.min(QUEUE_LENGTH_MAX))
+            }
+            ValueType::JobBatch
+                if !pacing.activations.is_empty() || now_ns < pacing.sink_throttle.jobs_open_ns() =>
+            {
+                (&mut pacing.activations, QUEUE_LENGTH_MAX)
+            }
+            _ => return false,
+        };
+        if queue.has_room(command, length_max) {
+            queue.push(Queued::new(command, now, -1, WAITED_NS_MAX));
         } else {
             self.state.refuse_overloaded(command.request_id, OVERLOADED, self.log.committed());
         }
@@ -180,6 +197,7 @@ impl Partition {
 
     /// Updates the limit if that is due.
     pub(crate) fn update_pacing(&mut self, now_ns: u64) {
+        self.pacing.interval.has_expensive_work |= self.fairness.is_paused();
         let elapsed_ns = now_ns.saturating_sub(self.pacing.interval.since_ns);
         if elapsed_ns < INTERVAL_NS {
             return;
@@ -187,14 +205,24 @@ impl Partition {
         let (pacing, seconds) = (&mut self.pacing, elapsed_ns as f64 / SECOND_NS);
         let interval =
             std::mem::replace(&mut pacing.interval, Interval { since_ns: now_ns, ..Interval::default() });
+        let sink_lag = self.log.journal().consumer_lag();
+        pacing.sink_throttle.update(sink_lag, seconds);
+        // Expensive work has its own queue (`fairness.rs`). Limiting all new instances because of it would punish the others.
+        let queued_ns =
+            Some(self.state.take_queued_ns()).filter(|_| !interval.has_expensive_work).unwrap_or(0);
         pacing.controller.update(Sample {
             seconds,
             start_rate: f64::from(interval.start_count) / seconds,
             entry_rate: f64::from(interval.entry_count) / seconds,
-            queue_length: self.state.take_queued_ns() as f64 / elapsed_ns as f64,
-            delay_s: interval.job_delay_s.get().max(interval.timer_delay_s.get()),
-            sink_lag: self.log.journal().consumer_lag(),
+            queue_length: queued_ns as f64 / elapsed_ns as f64,
+            delay_s: interval.job_delay_s.get() + interval.timer_delay_s.get(),
+            sink_lag,
+            throttled_fraction: interval.throttled_ns as f64 / elapsed_ns as f64,
         });
+        if pacing.controller.is_behind() {
+            // Evicting instances whose timers or jobs are overdue would only slow the partition down further.
+            self.spill.keep_hot_rows();
+        }
         if pacing.keys.len() == KEY_SAMPLES_MAX {
             pacing.keys.pop_front();
         }
@@ -202,33 +230,36 @@ impl Partition {
     }
 
     /// Processes the queued creations that the limit permits.
-    pub(crate) fn run_paced(&mut self, now: Now, scratch: &mut [u8]) {
-        while let Some((_, arrived_ns)) = self.pacing.queue.front()
-            && self.has_room()
-            && self.unavailable().is_none()
+    pub(crate) fn run_creations(&mut self, now: Now, scratch: &mut [u8]) {
+        while let Some(is_expired) = self.pacing.creations.front().map(|queued| queued.is_expired(now))
+            && self.can_dequeue()
+            && (is_expired || self.pacing.take_permit(now.monotonic_ns))
         {
-            let expired =
-                (now.monotonic_ns.saturating_sub(*arrived_ns) >= WAITED_NS_MAX).then_some(OVERLOADED);
-            if expired.is_none() && !self.pacing.take_permit(now.monotonic_ns) {
-                return;
-            }
-            let waiting = self.pacing.pop().expect("the queue is not empty");
-            // Admission control has seen the command before it waited.
-            match expired.or_else(|| self.refusal(&waiting.command(), now)) {
-                Some(refusal) => {
-                    self.state.refuse_overloaded(waiting.request_id, refusal, self.log.committed())
-                }
-                // The stage histograms exclude the time in this queue.
-                None => self.process_admitted(&waiting.command(), now, now.monotonic_ns as i64, scratch),
-            }
+            let queued = self.pacing.creations.pop().expect("the queue is not empty");
+            self.run_paced(&queued, now, scratch);
         }
     }
 
-    /// Refuses the queued creations and removes the limit, because this replica stops processing.
-    pub(crate) fn refuse_paced(&mut self) {
-        for (waiting, _) in std::mem::take(&mut *self.pacing).queue {
-            self.state.refuse_request(waiting.request_id, self.log.committed());
+    /// Processes the queued job activations.
+    pub(crate) fn run_activations(&mut self, now: Now, scratch: &mut [u8]) {
+        while !self.pacing.activations.is_empty() && self.can_dequeue() {
+            let queued = self.pacing.activations.pop().expect("the queue is not empty");
+            self.run_paced(&queued, now, scratch);
         }
+    }
+
+    fn run_paced(&mut self, queued: &Queued, now: Now, scratch: &mut [u8]) {
+        if self.readmit(queued, OVERLOADED, now) {
+            // The stage histograms exclude the time in the queue.
+            self.process_admitted(&queued.command.command(), now, now.monotonic_ns as i64, scratch);
+        }
+    }
+
+    /// Refuses the queued commands and removes the limits, because this replica stops processing.
+    pub(crate) fn refuse_paced(&mut self) {
+        let Pacing { creations, activations, .. } = std::mem::take(&mut *self.pacing);
+        self.refuse_queue(creations);
+        self.refuse_queue(activations);
     }
 }
 

@@ -2,7 +2,8 @@
 //!
 //! Large tables slow all work down, because their indexes do not fit the processor's caches. So a partition does not take its
 //! whole share of the memory budget for rows that nobody reads. Each row that had to come back from the disk makes room for
-//! itself, and so does each row that changed after it was copied to the disk. That room shrinks again with time.
+//! itself, and so does each row that changed after it was copied to the disk. While the partition is behind
+//! with its timers and jobs, all rows in memory count as needed. That room shrinks again with time.
 
 /// So many bytes of rows stay in any case, if the share allows. It is more than those that get copies for checkpoints.
 const BASE_BYTES: usize = 96 << 20;
@@ -58,6 +59,11 @@ impl Allowance {
     /// Work had to wait for so many bytes of rows.
     pub(super) fn note_needed(&mut self, bytes: usize) {
         self.needed_bytes = self.needed_bytes.saturating_add(bytes).min(self.share_bytes);
+    }
+
+    /// Makes room for at least this many bytes of rows, because they will be needed soon.
+    pub(super) fn reserve(&mut self, bytes: usize) {
+        self.needed_bytes = self.needed_bytes.max(bytes).min(self.share_bytes);
     }
 
     /// Takes the size of all copies that have been outdated so far. Writing them was a waste.

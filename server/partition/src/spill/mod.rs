@@ -150,6 +150,11 @@ impl Spill {
         self.allowance.set_share(bytes);
     }
 
+    /// Keeps the rows that are in memory there, as far as the memory budget allows.
+    pub(crate) fn keep_hot_rows(&mut self) {
+        self.allowance.reserve(self.hot_bytes);
+    }
+
     pub(crate) fn set_disk_full(&mut self, full: bool) {
         self.is_disk_full = full;
     }

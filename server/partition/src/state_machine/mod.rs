@@ -40,6 +40,8 @@ const LARGE_SWEEP_RECORD_COUNT: u32 = 200;
 const THROTTLED_REST_NS_PER_RECORD: u64 = 10_000;
 /// The pause is also at least this long for each byte of the records, ns: 20 MB per second.
 const THROTTLED_REST_NS_PER_BYTE: u64 = 50;
+/// Shorter pauses add up first, so that small entries share their writes, ns.
+const THROTTLED_REST_NS_MIN: u64 = 5_000_000;
 /// The pause is this many times as long while a sink lags, so that other instances are not refused.
 const SINK_LAG_REST_FACTOR: u64 = 30;
 /// The interval at which the lag is checked during such a pause, ns.
@@ -94,7 +96,9 @@ pub(crate) struct StateMachine {
     next_sweep_ns: u64,
     /// Throttled instances do not go on before this, monotonic ns.
     throttled_until_ns: u64,
-    /// Until then, they also wait while a sink lags.
+    /// The pause that they have not taken yet, ns.
+    owed_rest_ns: u64,
+    /// Until this time, they also wait while a sink lags.
     sink_rest_until_ns: u64,
 }
 
@@ -125,6 +129,7 @@ impl StateMachine {
             entry_bytes: 0,
             next_sweep_ns: 0,
             throttled_until_ns: 0,
+            owed_rest_ns: 0,
             sink_rest_until_ns: 0,
         }
     }
@@ -311,8 +316,12 @@ impl StateMachine {
 
     /// Makes throttled instances wait, because one of them has written this many records and bytes.
     pub(crate) fn throttle(&mut self, record_count: u32, bytes: u64, now_ns: u64) {
-        let rest_ns =
+        self.owed_rest_ns +=
             (u64::from(record_count) * THROTTLED_REST_NS_PER_RECORD).max(bytes * THROTTLED_REST_NS_PER_BYTE);
+        if self.owed_rest_ns < THROTTLED_REST_NS_MIN {
+            return;
+        }
+        let rest_ns = std::mem::take(&mut self.owed_rest_ns);
         self.throttled_until_ns = now_ns + rest_ns;
         self.sink_rest_until_ns = now_ns + rest_ns * SINK_LAG_REST_FACTOR;
     }

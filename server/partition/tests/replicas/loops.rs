@@ -49,7 +49,7 @@ pub fn world(second: &str) -> World {
 }
 
 /// One more instance, and its answer.
-fn create(world: &mut World) {
+pub fn create(world: &mut World) {
     let value = encoded(&ProcessInstanceCreationValue { bpmn_process_id: "p", ..Default::default() });
     let request = world.next_request();
     let intent = ProcessInstanceCreationIntent::Create.into();

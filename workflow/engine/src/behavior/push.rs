@@ -16,7 +16,7 @@ pub fn publish(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'
         // The command will be undone, and the job does not exist.
         return;
     }
-    if context.streams.is_empty() || !push(context, job_key, job) {
+    if context.streams.is_empty() || context.streams.defer(job.job_type) || !push(context, job_key, job) {
         let partition_id = context.config.partition_id as i32;
         let notice = JobsAvailableFrame { job_type: job.job_type, partition_id };
         context.effects.frame(FrameKind::JobsAvailable, &notice);

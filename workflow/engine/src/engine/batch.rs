@@ -9,7 +9,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use tidemill_core::level::UPGRADE_UNFINISHED;
 use tidemill_feel::budget::{self, Preempted};
 use tidemill_record::value::ErrorValue;
-use tidemill_record::{ErrorIntent, RecordView, RejectionType, ValueType};
+use tidemill_record::{ErrorIntent, ProcessInstanceIntent, RawRecord, RecordView, RejectionType, ValueType};
 
 use super::Engine;
 use super::preemption::CommandLimit;
@@ -46,6 +46,13 @@ enum CommandResult {
     Panicked(String),
 }
 
+fn is_activation(command: &[u8]) -> bool {
+    RawRecord::split_first(command).is_some_and(|(record, _)| {
+        record.value_type() == Some(ValueType::ProcessInstance)
+            && record.intent() == ProcessInstanceIntent::ActivateElement.into()
+    })
+}
+
 impl Engine {
     /// Processes the command in `self.current` and its follow-ups until the batch reaches a limit.
     pub(super) fn run_batch(&mut self, log: &mut Log<'_, '_>, effects: &mut Effects, request_id: i64) {
@@ -53,15 +60,16 @@ impl Engine {
         let first_record = log.record_count;
         self.target = None;
         self.run_first_command(log, effects, request_id);
-        self.run_follow_ups(log, effects, first_record);
+        self.run_follow_ups(log, effects, first_record, false);
     }
 
     /// Processes a due command that is already written, and its follow-ups. Returns false if the records of the command
-    /// do not fit into the entry.
+    /// do not fit into the entry. With `is_throttled`, the elements that it activates are left for later.
     pub(super) fn run_due_command(
         &mut self,
         written: WrittenRecord,
         position: i64,
+        is_throttled: bool,
         log: &mut Log<'_, '_>,
         effects: &mut Effects,
     ) -> bool {
@@ -81,11 +89,17 @@ impl Engine {
             CommandResult::Panicked(message) => self.ban_instance(log, effects, -1, &message),
         }
         log.mark_processed(written);
-        self.run_follow_ups(log, effects, first_record);
+        self.run_follow_ups(log, effects, first_record, is_throttled);
         true
     }
 
-    fn run_follow_ups(&mut self, log: &mut Log<'_, '_>, effects: &mut Effects, first_record: u32) {
+    fn run_follow_ups(
+        &mut self,
+        log: &mut Log<'_, '_>,
+        effects: &mut Effects,
+        first_record: u32,
+        is_throttled: bool,
+    ) {
         let mut command_count = 1;
         let end_max =
             if self.is_memory_exhausted() { log.end() + FOLLOW_UP_BYTES_WITHOUT_MEMORY } else { usize::MAX };
@@ -95,8 +109,13 @@ impl Engine {
             if is_full || self.is_out_of_steps() || command_count >= self.config.max_commands_in_batch {
                 break;
             }
-            self.queue.pop_front();
             let written = follow_up.written;
+            // Earlier commands end the element that has waited. Leaving them would let other commands overtake the event.
+            if is_throttled && is_activation(log.bytes(written)) {
+                command_count += THROTTLED_CHAIN_COMMANDS as usize;
+                break;
+            }
+            self.queue.pop_front();
             self.target = follow_up.target;
             self.current.clear();
             self.current.extend_from_slice(log.bytes(written));

@@ -259,7 +259,7 @@ impl Engine {
             let position = log.next_position;
             log.source_position = -1;
             let written = log.raw_command(*target, *value_type, *intent, value);
-            if log.overflowed() || !self.run_due_command(written, position, log, effects) {
+            if log.overflowed() || !self.run_due_command(written, position, false, log, effects) {
                 log.roll_back_to(log_savepoint);
                 effects.roll_back_to(effects_savepoint);
                 self.state.return_to(state_savepoint);

@@ -8,10 +8,11 @@
 
 use tidemill_record::value::{JobValue, MessageBatchValue, TimerValue, Value};
 use tidemill_record::{
-    Document, GrowthIntent, JobIntent, MessageBatchIntent, SliceOut, TimerIntent, ValueType,
+    Document, GrowthIntent, JobIntent, MessageBatchIntent, RawRecord, SliceOut, TimerIntent, ValueType,
 };
 
 use super::Engine;
+use crate::backlog::root_of;
 use crate::command::{Command, Processed};
 use crate::effects::Effects;
 use crate::growth;
@@ -101,6 +102,7 @@ impl Engine {
     ) -> Processed {
         let mut log = self.begin_entry(entry_index, now_ms, out);
         let now_ms = log.timestamp;
+        self.timer_shares.begin(self.wall_clock_ms);
         self.resend(self.wall_clock_ms, effects);
         if self.next_growth_ms().is_some_and(|at_ms| at_ms <= self.wall_clock_ms) {
             self.continue_growth(&mut log, effects);
@@ -124,6 +126,7 @@ impl Engine {
         let processed = self.end_entry(&log);
         self.dead_end_checks.postponed.drain(..postponed_count);
         self.dead_end_scan = scan;
+        self.timer_shares.end();
         processed
     }
 
@@ -158,11 +161,24 @@ impl Engine {
             let written = log.written_at(at);
             at = written.end;
             let is_full = log.record_count as usize > RECORDS_IN_BATCH_SOFT;
-            if is_full || self.is_out_of_steps() || !self.run_due_command(written, position, log, effects) {
+            let is_throttled = matches!(due, Due::Timers) && self.exceeds_timer_share(log.bytes(written));
+            if is_full
+                || self.is_out_of_steps()
+                || !self.run_due_command(written, position, is_throttled, log, effects)
+            {
                 self.leave_due_commands(written, position..end, log);
                 return;
             }
         }
+    }
+
+    /// Counts the timer of this command for its instance. A cycle has no share, because it would fire again whether or not its
+    /// leftovers are processed.
+    fn exceeds_timer_share(&mut self, command: &[u8]) -> bool {
+        let (record, _) = RawRecord::split_first(command).expect("the log contains complete records");
+        let timer = TimerValue::take(record.body()).expect("the sweep has written a timer");
+        let instance = timer.process_instance_key;
+        instance >= 0 && timer.repetitions == 1 && self.timer_shares.count(root_of(&self.state, instance))
     }
 
     fn write_due_commands(&self, due: Due, now_ms: i64, log: &mut Log<'_, '_>) {

@@ -64,6 +64,12 @@ impl ChainLengths {
 }
 
 impl Engine {
+    /// Throttles instances after fewer records or timers than usual.
+    pub fn set_congested(&mut self, is_congested: bool) {
+        self.backlog.is_congested = is_congested;
+        self.timer_shares.is_congested = is_congested;
+    }
+
     /// Whether there are leftover commands.
     pub fn has_pending(&self) -> bool {
         !self.state.pending.is_empty()

@@ -20,6 +20,7 @@ mod replay;
 mod resend;
 mod snapshot;
 mod spilling;
+mod timer_shares;
 mod wanted_rows;
 
 pub use leftovers::Pending;
@@ -117,6 +118,7 @@ pub struct Engine {
     queue: VecDeque<FollowUp>,
     backlog: Backlog,
     chain_lengths: leftovers::ChainLengths,
+    timer_shares: timer_shares::TimerShares,
     dead_end_checks: dead_ends::DeadEndChecks,
     /// `None` unless a scan was started and is incomplete.
     dead_end_scan: Option<dead_end_scan::DeadEndScan>,
@@ -197,6 +199,7 @@ impl Engine {
             queue: VecDeque::new(),
             backlog: Backlog::default(),
             chain_lengths: leftovers::ChainLengths::default(),
+            timer_shares: timer_shares::TimerShares::default(),
             dead_end_checks: dead_ends::DeadEndChecks::default(),
             dead_end_scan: None,
             memory_limits: MemoryLimits::NONE,
@@ -403,6 +406,7 @@ impl Engine {
         let (record, _) = RecordView::read(&self.current).expect("pending commands are complete records");
         (log.source_position, log.operation_reference) = (position, record.header.operation_reference);
         let (subject, deferral_count) = (Subject::of(&record), self.state.deferrals.len());
+        let pending_count = self.state.pending.len();
         self.run_batch(&mut log, effects, -1);
         if log.record_count == 0 {
             // A replay removes the pending command when it reads a record that the command has caused.
@@ -415,10 +419,16 @@ impl Engine {
         }
         self.mark_dead_ends(&mut log, effects, subject);
         let processed = self.end_entry(&log);
-        if pending.is_throttled {
+        // A batch without leftovers has reached a wait state.
+        if pending.is_throttled && self.state.pending.len() > pending_count {
             self.backlog.note_throttled_entry(root, out.bytes());
         }
-        self.backlog.remove(root, position, subject, self.table_bytes() - bytes_before);
+        self.backlog.remove(
+            root,
+            position,
+            subject,
+            (self.table_bytes() - bytes_before, processed.record_count),
+        );
         processed
     }
 

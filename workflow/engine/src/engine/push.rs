@@ -16,6 +16,11 @@ impl Engine {
         self.streams.type_to_push().is_some()
     }
 
+    /// Leaves all pushes to [`Self::push_jobs`], so that the caller controls their rate.
+    pub fn defer_pushes(&mut self, defers: bool) {
+        self.streams.defers_pushes = defers;
+    }
+
     /// Pushes activatable jobs of one type in one entry. If the result has no records, nothing has to be appended.
     pub fn push_jobs(
         &mut self,
@@ -54,7 +59,9 @@ impl Engine {
         };
         let mut context = self.context_for(&mut log, effects, header);
         push_waiting(&mut context, &job_type);
-        self.end_entry(&log)
+        let processed = self.end_entry(&log);
+        self.streams.end_turn(&job_type);
+        processed
     }
 }
 
