@@ -20,6 +20,8 @@ from tests.harness import free_address, is_listening
 
 # For a Java program to start, and for an answer beyond the time of its measurement.
 JAVA_SECONDS_MAX = 600
+# For creating a backlog.
+BACKLOG_SECONDS_MAX = 4 * 3600
 POSTGRES_SETTINGS = [
     "fsync=on", "synchronous_commit=on", "shared_buffers=512MB", "max_wal_size=4GB",
     "jit=off", "default_toast_compression=lz4", "random_page_cost=1.1",
@@ -156,7 +158,7 @@ class JavaLoad:
             self.process.stdin.write(f"{mode} {amount} {warmup} {seconds}\n")
         except OSError:
             raise self.exited() from None
-        return json.loads(self.answer("{", warmup + seconds + JAVA_SECONDS_MAX))
+        return json.loads(self.answer("{", warmup + seconds + (BACKLOG_SECONDS_MAX if mode == "backlog" else JAVA_SECONDS_MAX)))
 
 
 class OnPostgres(Single):
@@ -197,7 +199,9 @@ class Operaton(OnPostgres):
 
     def start(self) -> None:
         url = f"jdbc:postgresql://{self.start_postgres()}/postgres?user=postgres"
-        orders = [self.order_data(), ROOT / "tools/src/load/order/discount.dmn"] if self.options.is_order else []
+        orders = []
+        if self.options.is_order:
+            orders = [self.order_data(), ROOT / "tools/src/load/order/discount.dmn", self.options.work_ms, self.options.payment_ms]
         heap = ["-Xms1g", "-Xmx1g", "-XX:+UseParallelGC"]
         self.load_program = JavaLoad(self, self.java("OperatonLoad", url, self.options.history_level, *orders, options=heap))
         self.servers.append(self.load_program.process)
@@ -272,8 +276,11 @@ class Temporal(OnPostgres):
 
     def load(self, mode: str, amount: int, warmup: float, seconds: float) -> Result:
         command = [self.program("load"), self.name, "-addresses", self.address, "-mode", mode, "-amount", amount,
-                   "-warmup", warmup, "-seconds", seconds, *(["-orders", self.order_data()] if self.options.is_order else [])]
-        return self.accounted(lambda: measured(command, attempts=3)[-1])
+                   "-warmup", warmup, "-seconds", seconds]
+        if self.options.is_order:
+            command += ["-orders", self.order_data(), "-work", f"{self.options.work_ms}ms", "-payment", f"{self.options.payment_ms}ms"]
+        timeout = warmup + seconds + (BACKLOG_SECONDS_MAX if mode == "backlog" else JAVA_SECONDS_MAX)
+        return self.accounted(lambda: measured(command, timeout, attempts=3)[-1])
 
 
 class Kafka(Single):

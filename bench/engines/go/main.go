@@ -13,6 +13,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -21,6 +22,9 @@ type operation func(ctx context.Context, number int64) error
 
 // What each subject does once for a measurement, and its end.
 type subject func(addresses []string, bytes int) (operation, func(), error)
+
+// The times of a job and of the payment of an order. If the payment takes time, a client also searches.
+var workTime, paymentTime time.Duration
 
 var subjects = map[string]subject{"etcd": putInEtcd, "nats": publishToNats, "temporal": runInTemporal(nil)}
 
@@ -37,12 +41,14 @@ func run(arguments []string) error {
 	}
 	flags := flag.NewFlagSet(arguments[0], flag.ExitOnError)
 	addresses := flags.String("addresses", "", "of the system, comma-separated")
-	mode := flags.String("mode", "closed", "closed: a fixed number in flight; open: a fixed rate")
+	mode := flags.String("mode", "closed", "closed: a fixed number in flight; open: a fixed rate; backlog: start workflows that wait")
 	amounts := flags.String("amount", "64", "in flight, or a second; several are measured one after the other")
 	bytes := flags.Int("bytes", 256, "size of a record")
 	seconds := flags.Float64("seconds", 8, "of a measurement")
 	warmup := flags.Float64("warmup", 2, "seconds of the same load before it")
 	orders := flags.String("orders", "", "for temporal: run the orders in this output of `tidemill bench order-data`")
+	flags.DurationVar(&workTime, "work", 0, "for orders: the time of each activity")
+	flags.DurationVar(&paymentTime, "payment", 0, "for orders: the time until the payment arrives")
 	if err := flags.Parse(arguments[1:]); err != nil {
 		return err
 	}
@@ -56,6 +62,9 @@ func run(arguments []string) error {
 	}
 	for _, text := range strings.Split(*amounts, ",") {
 		amount, err := strconv.Atoi(text)
+		if err == nil && *mode == "backlog" {
+			return createBacklog(*addresses, amount)
+		}
 		if err != nil || amount <= 0 || *seconds <= 0 || *warmup < 0 || (*mode != "open" && *mode != "closed") {
 			return fmt.Errorf("-mode %s -amount %s -seconds %g -warmup %g: not a load", *mode, text, *seconds, *warmup)
 		}
@@ -65,7 +74,12 @@ func run(arguments []string) error {
 		}
 		measured := newMeasurement(span(*warmup), span(*seconds), *orders != "")
 		if *mode == "open" {
+			var searches sync.WaitGroup
+			if paymentTime > 0 {
+				searches.Go(func() { searchInTemporal(*addresses, measured) })
+			}
 			measured.open(operate, amount)
+			searches.Wait()
 		} else {
 			measured.closed(operate, amount)
 		}

@@ -29,6 +29,9 @@ type measurement struct {
 	microseconds *hdrhistogram.Histogram
 
 	number, errors atomic.Int64
+
+	// Nil unless a client has searched.
+	searches *measurement
 }
 
 func newMeasurement(warmup, duration time.Duration, isOrder bool) *measurement {
@@ -87,10 +90,17 @@ func (m *measurement) open(operate operation, perSecond int) {
 
 func (m *measurement) report(amount int) map[string]any {
 	count, seconds := m.microseconds.TotalCount(), max(m.to.Sub(m.from), m.lastEnd.Sub(m.from)).Seconds()
-	at := func(percentile float64) float64 { return float64(m.microseconds.ValueAtPercentile(percentile)) / 1e3 }
-	return map[string]any{
+	report := map[string]any{
 		"amount": amount, "started": m.number.Load(), "errors": m.errors.Load(),
-		"completed": count, "completed_per_s": float64(count) / seconds,
-		"latency_ms": map[string]float64{"p50": at(50), "p99": at(99)},
+		"completed": count, "completed_per_s": float64(count) / seconds, "latency_ms": m.percentiles(),
 	}
+	if m.searches != nil {
+		report["errors"], report["search_latency_ms"] = m.errors.Load()+m.searches.errors.Load(), m.searches.percentiles()
+	}
+	return report
+}
+
+func (m *measurement) percentiles() map[string]float64 {
+	at := func(percentile float64) float64 { return float64(m.microseconds.ValueAtPercentile(percentile)) / 1e3 }
+	return map[string]float64{"p50": at(50), "p99": at(99)}
 }

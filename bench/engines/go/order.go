@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log"
 	"maps"
 	"os"
 	"time"
@@ -77,6 +78,7 @@ func perform(ctx context.Context, task string, in state) (out results, err error
 		Warehouse              string
 		Quantity, Cents, Grams int64
 	}
+	time.Sleep(workTime)
 	switch task {
 	case "validate":
 		err = errors.Join(json.Unmarshal(in.Customer, &customer), json.Unmarshal(in.Items, &items))
@@ -89,7 +91,7 @@ func perform(ctx context.Context, task string, in state) (out results, err error
 		out.Numbers["risk"] = customer.Risk
 	case "charge":
 		out.Numbers["amount"] = in.Numbers["total"] * (100 - in.Numbers["discount"]) / 100
-		err = activity.GetClient(ctx).SignalWorkflow(ctx, in.ID, "", paymentSignal, out.Numbers["amount"])
+		err = pay(ctx, in.ID, out.Numbers["amount"])
 	case "pack":
 		err = json.Unmarshal(in.Items, &items)
 		for _, item := range items {
@@ -109,6 +111,20 @@ func perform(ctx context.Context, task string, in state) (out results, err error
 		err = fmt.Errorf("unknown task %s", task)
 	}
 	return out, err
+}
+
+// An order whose delayed payment fails never ends, and so counts as an error.
+func pay(ctx context.Context, id string, amount int64) error {
+	link := activity.GetClient(ctx)
+	if paymentTime == 0 {
+		return link.SignalWorkflow(ctx, id, "", paymentSignal, amount)
+	}
+	time.AfterFunc(paymentTime, func() {
+		if err := link.SignalWorkflow(context.Background(), id, "", paymentSignal, amount); err != nil {
+			log.Print(err)
+		}
+	})
+	return nil
 }
 
 // The rules of discount.dmn.

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.temporal.io/api/serviceerror"
@@ -25,6 +27,14 @@ type variables struct {
 
 // Pollers of the worker for each kind of task; the default of two is few for many workflows in flight.
 const pollers = 8
+
+const (
+	backlogInFlight   = 16
+	searchesPerSecond = 10
+)
+
+// The ID of the newest order.
+var lastStarted atomic.Pointer[string]
 
 func task(context.Context, variables) error { return nil }
 
@@ -56,6 +66,7 @@ func runOrder(ctx context.Context, link client.Client, options client.StartWorkf
 	if err != nil {
 		return err
 	}
+	lastStarted.Store(&options.ID)
 	var receipt string
 	if err := started.Get(ctx, &receipt); err != nil {
 		return err
@@ -66,11 +77,58 @@ func runOrder(ctx context.Context, link client.Client, options client.StartWorkf
 	return nil
 }
 
-func startWorker(address string, samples []sample) (operation, func(), error) {
+func dial(address string) (client.Client, error) {
 	logger := log.NewStructuredLogger(slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{
 		Level: slog.LevelError,
 	})))
-	link, err := client.Dial(client.Options{HostPort: address, Logger: logger})
+	return client.Dial(client.Options{HostPort: address, Logger: logger})
+}
+
+// Starts workflows in a task queue that has no worker.
+func createBacklog(address string, count int) error {
+	link, err := dial(address)
+	if err != nil {
+		return err
+	}
+	defer link.Close()
+	var clients sync.WaitGroup
+	failures := make([]error, backlogInFlight)
+	for first := range backlogInFlight {
+		clients.Go(func() {
+			for number := first; number < count && failures[first] == nil; number += backlogInFlight {
+				options := client.StartWorkflowOptions{ID: fmt.Sprintf("waiting-%d", number), TaskQueue: "unattended"}
+				_, failures[first] = link.ExecuteWorkflow(context.Background(), options, "oneTask", variables{options.ID})
+			}
+		})
+	}
+	clients.Wait()
+	if err := errors.Join(failures...); err != nil {
+		return err
+	}
+	return json.NewEncoder(os.Stdout).Encode(map[string]int{"started": count, "errors": 0})
+}
+
+// Alternates between the newest running workflows and the last order that was started, until the measurement is over.
+func searchInTemporal(address string, measured *measurement) {
+	link, err := dial(address)
+	if err != nil {
+		measured.errors.Add(1)
+		return
+	}
+	defer link.Close()
+	measured.searches = newMeasurement(0, time.Until(measured.to), true)
+	measured.searches.open(func(ctx context.Context, number int64) error {
+		if id := lastStarted.Load(); id != nil && number%2 == 1 {
+			_, err := link.DescribeWorkflowExecution(ctx, *id, "")
+			return err
+		}
+		_, err := link.ListWorkflow(ctx, &workflowservice.ListWorkflowExecutionsRequest{PageSize: 20, Query: "ExecutionStatus='Running'"})
+		return err
+	}, searchesPerSecond)
+}
+
+func startWorker(address string, samples []sample) (operation, func(), error) {
+	link, err := dial(address)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -10,7 +10,7 @@ import org.HdrHistogram.ConcurrentHistogram;
 final class Measurement {
     /** Begins the measurement when it is prepared, and puts load on a system until it is over. */
     interface Load {
-        /** {@code mode} is "closed", with so many in flight, or "open", with so many a second. */
+        /** {@code mode} is "closed" or "open", and {@code amount} the number in flight or per second. A load can have more modes. */
         void run(Measurement measurement, String mode, int amount) throws Exception;
     }
 
@@ -23,6 +23,7 @@ final class Measurement {
     private volatile long to;
     private volatile boolean isDraining;
     private final ConcurrentHistogram microseconds = new ConcurrentHistogram(LATENCY_US_MAX, 3);
+    private final ConcurrentHistogram searchMicroseconds = new ConcurrentHistogram(LATENCY_US_MAX, 3);
     private final AtomicInteger started = new AtomicInteger();
     private final AtomicInteger errors = new AtomicInteger();
 
@@ -79,6 +80,10 @@ final class Measurement {
         }
     }
 
+    void searched(long began) {
+        searchMicroseconds.recordValue(Math.min((System.nanoTime() - began) / 1000, LATENCY_US_MAX));
+    }
+
     void failed(Exception error) {
         if (errors.incrementAndGet() <= ERRORS_SHOWN) {
             error.printStackTrace();
@@ -88,8 +93,13 @@ final class Measurement {
     private String json() {
         long count = completed();
         return String.format(Locale.ROOT,
-                "{\"started\":%d,\"errors\":%d,\"completed\":%d,\"completed_per_s\":%.3f,\"latency_ms\":{\"p50\":%.3f,\"p99\":%.3f}}",
+                "{\"started\":%d,\"errors\":%d,\"completed\":%d,\"completed_per_s\":%.3f,\"latency_ms\":%s,\"search_latency_ms\":%s}",
                 started.get(), errors.get(), count, count / (((isDraining ? System.nanoTime() : to) - from) / 1e9),
-                microseconds.getValueAtPercentile(50) / 1e3, microseconds.getValueAtPercentile(99) / 1e3);
+                percentiles(microseconds), percentiles(searchMicroseconds));
+    }
+
+    private static String percentiles(ConcurrentHistogram histogram) {
+        return String.format(Locale.ROOT, "{\"p50\":%.3f,\"p99\":%.3f}",
+                histogram.getValueAtPercentile(50) / 1e3, histogram.getValueAtPercentile(99) / 1e3);
     }
 }

@@ -9,14 +9,18 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Executor;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.locks.LockSupport;
+import java.util.function.BiConsumer;
 import java.util.stream.Collectors;
+import java.util.stream.IntStream;
 import org.operaton.bpm.engine.ExternalTaskService;
+import org.operaton.bpm.engine.HistoryService;
 import org.operaton.bpm.engine.OptimisticLockingException;
 import org.operaton.bpm.engine.ProcessEngine;
 import org.operaton.bpm.engine.RuntimeService;
@@ -26,7 +30,8 @@ import org.operaton.bpm.engine.impl.persistence.StrongUuidGenerator;
 
 /**
  * Operaton as a part of this program, with clients that await the end of their instances and a worker that completes
- * external tasks. Arguments: JDBC URL, history level, and for the order workload the orders and the DMN file.
+ * external tasks. Arguments: JDBC URL, history level, and for the order workload the orders, the DMN file, and the
+ * times of a job and of the payment in milliseconds. If the payment takes time, a client also searches.
  */
 final class OperatonLoad implements Measurement.Load {
     private static final String PROCESS = """
@@ -49,6 +54,7 @@ final class OperatonLoad implements Measurement.Load {
     private static final long LOCK_MS = 300_000;
     private static final long INSTANCE_SECONDS_MAX = 300;
     private static final int ATTEMPTS_MAX = 10;
+    private static final int SEARCHES_PER_SECOND = 10;
 
     /** Empty for the one-task workload. */
     private final List<Orders.Order> orders;
@@ -58,24 +64,35 @@ final class OperatonLoad implements Measurement.Load {
     private final Map<String, CompletableFuture<Object>> awaited = new ConcurrentHashMap<>();
     private final Semaphore newTasks = new Semaphore(0);
     private final AtomicLong numbers = new AtomicLong();
+    private final HistoryService history;
+    private final Executor afterWork;
+    private final long paymentMs;
+    private volatile String lastCompletedTask;
 
-    private OperatonLoad(ProcessEngine engine, List<Orders.Order> orders) {
+    private OperatonLoad(ProcessEngine engine, List<Orders.Order> orders, long workMs, long paymentMs) {
         this.orders = orders;
+        this.paymentMs = paymentMs;
         runtime = engine.getRuntimeService();
         tasks = engine.getExternalTaskService();
+        history = engine.getHistoryService();
+        afterWork = delayed(workMs);
+    }
+
+    private Executor delayed(long ms) {
+        return ms == 0 ? completers : CompletableFuture.delayedExecutor(ms, TimeUnit.MILLISECONDS, completers);
     }
 
     public static void main(String[] arguments) throws Exception {
         boolean isOrder = arguments.length > 2;
         ProcessEngine engine = engine(pool(arguments[0]), arguments[1], isOrder);
-        var deployment = engine.getRepositoryService().createDeployment();
+        var deployment = engine.getRepositoryService().createDeployment().addString("one_task.bpmn", PROCESS);
         if (isOrder) {
             deployment.addClasspathResource("order.bpmn").addString("discount.dmn", Files.readString(Path.of(arguments[3])));
-        } else {
-            deployment.addString("one_task.bpmn", PROCESS);
         }
         deployment.deploy();
-        OperatonLoad load = new OperatonLoad(engine, isOrder ? Orders.read(Path.of(arguments[2])) : List.of());
+        OperatonLoad load = isOrder
+                ? new OperatonLoad(engine, Orders.read(Path.of(arguments[2])), Long.parseLong(arguments[4]), Long.parseLong(arguments[5]))
+                : new OperatonLoad(engine, List.of(), 0, 0);
         Thread worker = new Thread(load::work);
         worker.setDaemon(true);
         worker.start();
@@ -127,7 +144,7 @@ final class OperatonLoad implements Measurement.Load {
                     // The parallel tasks of an instance would conflict if they were completed concurrently.
                     var byInstance = fetched.stream().collect(Collectors.groupingBy(
                             LockedExternalTask::getProcessInstanceId, LinkedHashMap::new, Collectors.toList()));
-                    byInstance.values().forEach(group -> completers.execute(() -> group.forEach(this::handle)));
+                    byInstance.values().forEach(group -> afterWork.execute(() -> group.forEach(this::handle)));
                 } while (fetched.size() == TASKS_AT_ONCE);
             } catch (RuntimeException error) {
                 // The next new task tries again.
@@ -142,9 +159,11 @@ final class OperatonLoad implements Measurement.Load {
         try {
             Map<String, Object> output = orders.isEmpty() ? Map.of() : Orders.perform(task.getActivityId(), task.getVariables());
             complete(task, output);
+            lastCompletedTask = task.getId();
             if (output.containsKey("amount")) {
-                runtime.createMessageCorrelation("bench-payment").processInstanceId(task.getProcessInstanceId())
-                        .setVariable("paid", output.get("amount")).correlate();
+                Executor payer = paymentMs == 0 ? Runnable::run : delayed(paymentMs);
+                payer.execute(() -> pay(task.getProcessInstanceId(), output.get("amount"), end));
+                return;
             }
             if (orders.isEmpty() || output.containsKey("receipt")) {
                 end.complete(output.get("receipt"));
@@ -153,6 +172,42 @@ final class OperatonLoad implements Measurement.Load {
             }
         } catch (IOException | RuntimeException error) {
             end.completeExceptionally(error);
+        }
+    }
+
+    private void pay(String instance, Object amount, CompletableFuture<Object> end) {
+        try {
+            runtime.createMessageCorrelation("bench-payment").processInstanceId(instance).setVariable("paid", amount).correlate();
+            newTasks.release();
+        } catch (RuntimeException error) {
+            end.completeExceptionally(error);
+        }
+    }
+
+    /** Alternates between the newest running instances and a task that was completed before the search. */
+    private void search(Measurement measurement, long number, long began) {
+        String task = lastCompletedTask;
+        try {
+            if (number % 2 == 0 || task == null) {
+                history.createHistoricProcessInstanceQuery().unfinished().orderByProcessInstanceStartTime().desc().listPage(0, 20);
+            } else if (history.createHistoricExternalTaskLogQuery().externalTaskId(task).successLog().list().isEmpty()) {
+                throw new IllegalStateException("the history lacks the task " + task);
+            }
+            measurement.searched(began);
+        } catch (RuntimeException error) {
+            measurement.failed(error);
+        }
+    }
+
+    /** Calls {@code start} with the number and the intended time of each operation, until the measurement is over. */
+    private static void schedule(Measurement measurement, int perSecond, BiConsumer<Long, Long> start) {
+        long first = System.nanoTime();
+        for (long number = 0; !measurement.isOver(); number++) {
+            long due = first + TimeUnit.SECONDS.toNanos(number) / perSecond;
+            for (long left = due - System.nanoTime(); left > 0; left = due - System.nanoTime()) {
+                LockSupport.parkNanos(left);
+            }
+            start.accept(number, due);
         }
     }
 
@@ -199,14 +254,19 @@ final class OperatonLoad implements Measurement.Load {
             measurement.includeLateOperations();
         }
         measurement.begin();
-        if (mode.equals("open")) {
-            for (long due = System.nanoTime(); !measurement.isOver(); due += TimeUnit.SECONDS.toNanos(1) / amount) {
-                for (long left = due - System.nanoTime(); left > 0; left = due - System.nanoTime()) {
-                    LockSupport.parkNanos(left);
-                }
-                long began = due;
-                clients.execute(() -> instance(measurement, began));
+        if (mode.equals("backlog")) {
+            // Next to orders, no worker fetches their tasks.
+            IntStream.range(0, amount).mapToObj(number -> CompletableFuture.runAsync(
+                    () -> runtime.startProcessInstanceByKey("one_task", Map.of(ID, "waiting-" + number)), completers))
+                    .toList().forEach(CompletableFuture::join);
+        } else if (mode.equals("open")) {
+            Thread searches = new Thread(() -> schedule(measurement, SEARCHES_PER_SECOND,
+                    (number, due) -> clients.execute(() -> search(measurement, number, due))));
+            if (paymentMs > 0) {
+                searches.start();
             }
+            schedule(measurement, amount, (number, due) -> clients.execute(() -> instance(measurement, due)));
+            searches.join();
         } else {
             for (int client = 0; client < amount; client++) {
                 clients.execute(() -> {
