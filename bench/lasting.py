@@ -98,7 +98,7 @@ def main() -> None:
     parser.add_argument("--settings", default="", help="options for `tidemill start`")
     parser.add_argument("--offered", type=float, default=9000, help="instances per second during the overload")
     parser.add_argument("--windows", type=int, default=4, help=f"duration of the overload, in windows of {WINDOW_SECONDS} s")
-    parser.add_argument("--search-seconds", type=float, default=10, help="duration of the searches; 0 skips them")
+    parser.add_argument("--search-seconds", type=float, default=20, help="duration of the searches; 0 skips them")
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--directory", type=pathlib.Path, help="directory for temporary data")
     options = parser.parse_args()

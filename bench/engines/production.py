@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import argparse
 import importlib
+import json
 import math
 import pathlib
 import signal
@@ -39,7 +40,11 @@ Result = dict[str, Any]
 
 def create_backlog(system: Any, count: int) -> None:
     if isinstance(system, systems.TidemillOrders):
-        system.under_load(system.binary, "--create-only", "--worker-mode", "none", "--count", count, "--warmup", 0, "--duration", 600)
+        flags = ["--create-only", "--worker-mode", "none", "--count", count, "--warmup", 0, "--duration", 600]
+        # The command fails because no instance completes.
+        report = json.loads(system.brokers[0].run("load", "--json", "--quiet", *flags, check=False).stdout)
+        if report["ledger"]["acknowledged"] < count:
+            raise SystemExit(f"the backlog is incomplete: {report['ledger']}")
     else:
         system.load("backlog", count, 0, 1)
 
