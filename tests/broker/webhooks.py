@@ -492,6 +492,8 @@ def cluster():
     for member, own in zip(three.brokers, addresses):
         member.flags += ["--webhook-addr", own]
     with three:
+        # A new leader refuses requests until it has committed an entry.
+        three.wait_until_healthy()
         for version in range(6):
             for host in addresses:
                 deliver(404, f"c{version}", host=host)
