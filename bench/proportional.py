@@ -80,7 +80,7 @@ def definitions(broker: Broker, count: int) -> None:
     await_items(api, "process-instances", count)
 
 
-# Each workload with its smaller size. Less work fits into the preallocated log and the history's memory, and writes almost nothing.
+# Each workload with its smaller size. Below it, the preallocated log and the history's memory hide most writes.
 WORKLOADS: dict[str, tuple[Callable[[Broker, int], None], int]] = {
     "items": (items, 10_000),
     "tasks": (tasks, 10_000),

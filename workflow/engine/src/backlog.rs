@@ -127,7 +127,7 @@ struct Queue {
     turn: Option<Turn>,
     /// The net growth of the tables by its commands since the queue was last empty, bytes.
     growth: isize,
-    /// The records that they have written in that time.
+    /// The number of records that its commands have written since the queue was last empty.
     record_count: u32,
     /// `None` until one of its commands is throttled.
     loop_window: Option<Box<LoopWindow>>,

@@ -57,7 +57,7 @@ pub const THROTTLED_CHAIN_COMMANDS: u32 = 6_400;
 pub const CONGESTED_RECORDS_MAX: u32 = 1_500;
 /// An instance is also throttled while more than this many of its timers fire within [`TIMER_SHARE_MS`].
 pub const TIMERS_PER_INSTANCE_MAX: u32 = 256;
-/// The same number while the leader is congested. A loop through one timer stays below it.
+/// The per-instance timer limit while the leader is congested. A loop with a single timer fires at most ten times per second.
 pub const CONGESTED_TIMERS_PER_INSTANCE_MAX: u32 = 16;
 /// The period for which the timers of an instance are counted, ms.
 pub const TIMER_SHARE_MS: i64 = 1_000;

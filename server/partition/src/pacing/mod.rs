@@ -163,7 +163,7 @@ impl Partition {
         self.pacing.controller.limit()
     }
 
-    /// Whether a sink lags so much that long instances have to give way.
+    /// Whether the lag of a sink exceeds [`CONGESTED_SINK_LAG`].
     pub(crate) fn is_congested(&self) -> bool {
         self.log.journal().consumer_lag() > CONGESTED_SINK_LAG
     }

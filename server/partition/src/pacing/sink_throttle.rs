@@ -25,7 +25,7 @@ const BURST_NS: u64 = 2_000_000;
 pub struct SinkThrottle {
     lag: f64,
     record_ns: u64,
-    /// When all records so far have taken their time, monotonic ns.
+    /// When the bucket has tokens again, monotonic ns.
     open_ns: u64,
     /// When timers had their last turn, monotonic ns.
     swept_ns: u64,

@@ -96,7 +96,7 @@ pub(crate) struct StateMachine {
     next_sweep_ns: u64,
     /// Throttled instances do not go on before this, monotonic ns.
     throttled_until_ns: u64,
-    /// The pause that they have not taken yet, ns.
+    /// The accumulated pause that has not been applied yet, ns.
     owed_rest_ns: u64,
     /// Until this time, they also wait while a sink lags.
     sink_rest_until_ns: u64,
