@@ -13,10 +13,16 @@ partitions: 3
 # The number of pods, once you add or remove brokers. See docs/operate/kubernetes.md. It defaults to `brokers`.
 pods: null
 
-# Additional broker settings, using the keys of the broker's configuration file.
+# Additional broker settings, using the keys of the broker's configuration file. They are stored in a ConfigMap, so
+# refer to credentials by file or environment variable.
 settings: {}
 #  history-days: 90
 #  time-zone: Europe/Berlin
+#  sinks:
+#    incidents:
+#      type: webhook
+#      url: https://example.com/hook
+#      secret: {env: SINK_WEBHOOK_SECRET}
 
 resources:
   requests: {cpu: "1", memory: 1Gi}
@@ -34,6 +40,53 @@ service:
   sessionAffinity: None
   annotations: {}
 
+# Runs the webhook connector behind the service NAME-webhooks. The brokers receive the requests, or the connectors' pods
+# if `connectors.enabled` is true.
+webhooks:
+  enabled: false
+  service:
+    type: ClusterIP
+    port: 8086
+    annotations: {}
+
+# A Deployment that runs `tidemill connectors`, so that the brokers need no internet access. It shares `image`,
+# `platformAssignsUser`, `podSecurityContext` and `settings.time-zone` with the brokers, but none of their secrets.
+connectors:
+  enabled: false
+  replicas: 2
+  # Whether to run the REST connector. It requires connector-allow in the settings below.
+  rest: true
+  # Flags of `tidemill connectors`, without the leading dashes.
+  settings: {}
+  #  connector-allow: [api.example.com]
+  #  secrets-dir: /etc/tidemill/secrets
+  resources:
+    requests: {cpu: 250m, memory: 256Mi}
+    limits: {memory: 1Gi}
+  # If authentication is enabled, provide credentials here, such as TIDEMILL_USER and TIDEMILL_PASSWORD.
+  env: []
+  envFrom: []
+  # The remaining values work like the brokers' values of the same name.
+  serviceAccount:
+    create: false
+    name: ""
+    annotations: {}
+  extraVolumes: []
+  extraVolumeMounts: []
+  podLabels: {}
+  podAnnotations: {}
+  nodeSelector: {}
+  tolerations: []
+
+# Each Ingress needs its own host. `tlsSecret` is the name of a secret with the certificate for that host.
+ingress:
+  # The console and the REST API.
+  http: {enabled: false, host: "", className: "", tlsSecret: "", annotations: {}}
+  # The gRPC API. Most controllers need an annotation that selects gRPC for the backend.
+  grpc: {enabled: false, host: "", className: "", tlsSecret: "", annotations: {}}
+  # Requires `webhooks.enabled`.
+  webhooks: {enabled: false, host: "", className: "", tlsSecret: "", annotations: {}}
+
 # The brokers' service account. To grant access to a backup bucket, annotate it with a cloud role, for example
 # eks.amazonaws.com/role-arn.
 serviceAccount:
@@ -42,7 +95,7 @@ serviceAccount:
   name: ""
   annotations: {}
 
-# Additional volumes for the brokers, such as a shared backup directory, a backup key or CA certificates.
+# Additional volumes for the brokers, such as a shared backup directory, CA certificates or the secret files of sinks.
 extraVolumes: []
 #  - {name: backups, persistentVolumeClaim: {claimName: backups}}
 extraVolumeMounts: []
@@ -70,6 +123,19 @@ users:
 # Additional environment variables for the brokers. If authentication is enabled, the preStop hook needs credentials to
 # check the cluster's health: set either TIDEMILL_USER and TIDEMILL_PASSWORD, or TIDEMILL_TOKEN.
 env: []
+# Secrets and ConfigMaps whose keys become environment variables of the brokers.
+envFrom: []
+#  - secretRef: {name: sink-credentials}
+#  - {secretRef: {name: process-secrets}, prefix: SECRET_}
+
+# Additional labels and annotations for the brokers' pods.
+podLabels: {}
+podAnnotations: {}
+
+# Pods run with the user and group ID 10001. Set this to true where the platform assigns the IDs, as OpenShift does.
+platformAssignsUser: false
+# Fields to add to the security context of all pods, or to replace in it, such as runAsUser and fsGroup.
+podSecurityContext: {}
 
 # How long the preStop hook waits for all replicas to be healthy before a broker stops. This keeps a rolling upgrade
 # from costing a partition its quorum.

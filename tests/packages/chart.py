@@ -34,6 +34,31 @@ SWITCHES = {
         "volume": {"size": "100Gi", "storageClass": "local"}, "image": {"pullSecrets": [{"name": "registry"}]},
         "nodeSelector": {"disk": "fast"}, "tolerations": [{"key": "brokers", "operator": "Exists"}],
     },
+    "sinks, webhooks and ingresses": {
+        "users": {"secret": "users"}, "envFrom": [{"secretRef": {"name": "sinks"}, "prefix": "SINK_"}],
+        "settings": {"sinks": {"events": {"type": "kafka", "url": "kafka:9092", "password": {"env": "SINK_PASSWORD"}}}},
+        "webhooks": {"enabled": True, "service": {"type": "LoadBalancer", "port": 80, "annotations": {"a": 1}}},
+        "ingress": {
+            "http": {"enabled": True, "host": "flows.example", "className": "proxy", "tlsSecret": "flows"},
+            "grpc": {"enabled": True, "host": "grpc.example", "annotations": {"protocol": "GRPC"}},
+            "webhooks": {"enabled": True, "host": "hooks.example", "tlsSecret": "hooks"},
+        },
+        "podLabels": {"azure.workload.identity/use": True}, "podAnnotations": {"limit": 1_000_000},
+        "podSecurityContext": {"runAsUser": 2000, "supplementalGroups": [3000]},
+    },
+    "separate connectors": {
+        "platformAssignsUser": True, "webhooks": {"enabled": True}, "metrics": {"serviceMonitor": True},
+        "ingress": {"webhooks": {"enabled": True, "host": "hooks.example", "tlsSecret": "hooks"}},
+        "connectors": {
+            "enabled": True, "settings": {"connector-allow": ["api.example.com", "*.example.org"]},
+            "env": [{"name": "TIDEMILL_USER", "value": "connectors"}], "envFrom": [{"secretRef": {"name": "login"}}],
+            "serviceAccount": {"create": True, "annotations": {"azure.workload.identity/client-id": "id"}},
+            "extraVolumes": [{"name": "secrets", "secret": {"secretName": "secrets"}}],
+            "extraVolumeMounts": [{"name": "secrets", "mountPath": "/etc/tidemill/secrets"}],
+            "podLabels": {"azure.workload.identity/use": True}, "podAnnotations": {"a": "b"},
+            "nodeSelector": {"network": "outside"}, "tolerations": [{"key": "outside", "operator": "Exists"}],
+        },
+    },
 }
 
 

@@ -163,4 +163,4 @@ class Pod(Broker):
 
 def expanded(text, environment):
     """With the values of variables that it names, as Kubernetes does it."""
-    return re.sub(r"\$\((\w+)\)", lambda found: environment[found[1]], text)
+    return re.sub(r"\$\$|\$\((\w+)\)", lambda found: environment[found[1]] if found[1] else "$", text)

@@ -1,4 +1,4 @@
-# Made by render_chart of 2a83cd9cefc34452c2be9d20f44b6e3de7454c624e89eee26206bab2cbef9ae6
+# Made by render_chart of 3eba1c41eb5fe3d5104046a6baf8cf2c0c14b46c01762659f72dd6be490cebae
 ---
 # Source: tidemill/templates/brokers.yaml
 apiVersion: policy/v1
@@ -139,13 +139,13 @@ spec:
       # Covers the preStop hook and the shutdown itself.
       terminationGracePeriodSeconds: 390
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
         fsGroup: 10001
         fsGroupChangePolicy: OnRootMismatch
-        # Most runtimes' default profiles block io_uring, in which case the broker falls back to portable I/O.
-        seccompProfile: {type: RuntimeDefault}
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:

@@ -30,7 +30,47 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 
 {{- define "tidemill.labels" -}}
 {{ include "tidemill.selector" . }}
+{{ include "tidemill.releaseLabels" . }}
+{{- end }}
+
+{{- define "tidemill.releaseLabels" -}}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
+{{- end }}
+
+{{- /* The name differs from the brokers', so that their services and disruption budget do not select these pods. */ -}}
+{{- define "tidemill.connectors.selector" -}}
+app.kubernetes.io/name: tidemill-connectors
+app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end }}
+
+{{- define "tidemill.connectors.labels" -}}
+{{ include "tidemill.connectors.selector" . }}
+{{ include "tidemill.releaseLabels" . }}
+{{- end }}
+
+{{- define "tidemill.connectors.serviceAccount" -}}
+{{- with .Values.connectors.serviceAccount }}
+{{- if .name }}{{ .name }}{{ else if .create }}{{ include "tidemill.name" $ }}-connectors{{ end }}
+{{- end }}
+{{- end }}
+
+{{- /* Which pods receive webhooks: "brokers", "connectors" or none. */ -}}
+{{- define "tidemill.webhookReceiver" -}}
+{{- if (.Values.webhooks).enabled }}{{ if (.Values.connectors).enabled }}connectors{{ else }}brokers{{ end }}{{ end }}
+{{- end }}
+
+{{- /* Signatures can cover the URL, whose scheme the connector cannot see behind an Ingress. */ -}}
+{{- define "tidemill.webhookUrl" -}}
+{{- with (.Values.ingress).webhooks }}{{ if and .enabled .tlsSecret }}https://{{ .host }}{{ end }}{{ end }}
+{{- end }}
+
+{{- /* The brokers' authentication method, or nothing if no value chooses one. */ -}}
+{{- define "tidemill.auth" -}}
+{{- $settings := .Values.settings | default dict }}
+{{- if $settings.auth }}{{ $settings.auth }}
+{{- else if get $settings "oidc-issuer" }}oidc
+{{- else if .Values.users.secret }}basic
+{{- end }}
 {{- end }}

@@ -16,22 +16,21 @@ spec:
   template:
     metadata:
       labels: {{- include "tidemill.labels" . | nindent 8 }}
+        {{- with include "tidemill.strings" .Values.podLabels }}
+        {{- . | nindent 8 }}
+        {{- end }}
       annotations:
         checksum/settings: {{ include (print $.Template.BasePath "/settings.yaml") . | sha256sum }}
+        {{- with include "tidemill.strings" .Values.podAnnotations }}
+        {{- . | nindent 8 }}
+        {{- end }}
     spec:
       # Covers the preStop hook and the shutdown itself.
       terminationGracePeriodSeconds: {{ add (int .Values.upgradePatienceSeconds) 90 }}
       {{- with include "tidemill.serviceAccount" . }}
       serviceAccountName: {{ quote . }}
       {{- end }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
-        fsGroup: 10001
-        fsGroupChangePolicy: OnRootMismatch
-        # Most runtimes' default profiles block io_uring, in which case the broker falls back to portable I/O.
-        seccompProfile: {type: RuntimeDefault}
+      securityContext: {{- include "tidemill.podSecurityContext" . | nindent 8 }}
       {{- with .Values.image.pullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -59,8 +58,7 @@ spec:
       {{- end }}
       containers:
         - name: tidemill
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "tidemill.image" . | nindent 10 }}
           args:
             - start
             - --config=/etc/tidemill/tidemill.toml
@@ -83,12 +81,18 @@ spec:
             {{- with .Values.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
+          {{- with .Values.envFrom }}
+          envFrom: {{- toYaml . | nindent 12 }}
+          {{- end }}
           ports:
             - {name: grpc, containerPort: 26500}
             - {name: http, containerPort: 9600}
             - {name: rest, containerPort: 8080}
             - {name: peer, containerPort: 26502}
             - {name: metrics, containerPort: 9601}
+            {{- if eq (include "tidemill.webhookReceiver" .) "brokers" }}
+            - {name: webhooks, containerPort: 8086}
+            {{- end }}
           # The broker responds only after it has replayed its log, which can take a long time.
           startupProbe:
             httpGet: {path: /health, port: metrics}
@@ -106,10 +110,7 @@ spec:
             preStop:
               exec:
                 command: [/usr/bin/tidemill, status, --wait, "{{ .Values.upgradePatienceSeconds }}"]
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+          securityContext: {{- include "tidemill.containerSecurityContext" . | nindent 12 }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/tidemill}

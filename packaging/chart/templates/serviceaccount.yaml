@@ -4,8 +4,8 @@ kind: ServiceAccount
 metadata:
   name: {{ include "tidemill.serviceAccount" . | quote }}
   labels: {{- include "tidemill.labels" . | nindent 4 }}
-  {{- with .Values.serviceAccount.annotations }}
-  annotations: {{- toYaml . | nindent 4 }}
+  {{- with include "tidemill.strings" .Values.serviceAccount.annotations }}
+  annotations: {{- . | nindent 4 }}
   {{- end }}
 # Brokers do not use the Kubernetes API.
 automountServiceAccountToken: false

@@ -24,10 +24,24 @@
 {{- $_ := set $all "join" true }}
 {{- $_ := set $all "accept-peers" true }}
 {{- end }}
+{{- $receiver := include "tidemill.webhookReceiver" . }}
+{{- if eq $receiver "brokers" }}
+{{- $_ := set $all "webhook-addr" "0.0.0.0:8086" }}
+{{- with include "tidemill.webhookUrl" . }}{{ $_ := set $all "webhook-url" . }}{{ end }}
+{{- else if eq $receiver "connectors" }}
+{{- $_ := set $all "check-webhooks" true }}
+{{- end }}
 {{- range $name, $value := .Values.settings }}
 {{- if not (kindIs "invalid" $value) }}
 {{- $_ := set $all $name $value }}
 {{- end }}
+{{- end }}
+{{- /* The chart adds to these two lists, instead of being overridden by them. */ -}}
+{{- if eq $receiver "brokers" }}
+{{- $_ := set $all "connectors" (append (get $all "connectors" | default list | toStrings) "webhook" | uniq) }}
+{{- end }}
+{{- if ((.Values.ingress).http).enabled }}
+{{- $_ := set $all "console-host" (append (get $all "console-host" | default list | toStrings) .Values.ingress.http.host | uniq) }}
 {{- end }}
 {{- range $name, $valueName := dict "partitions" "partitions" "cluster-size" "brokers" "replication-factor" "replicationFactor" }}
 {{- if hasKey $all $name }}
@@ -42,10 +56,4 @@ metadata:
   labels: {{- include "tidemill.labels" . | nindent 4 }}
 data:
   tidemill.toml: |
-    {{- range $name, $value := $all }}
-    {{- if kindIs "float64" $value }}
-    {{ $name }} = {{ int64 $value }}
-    {{- else }}
-    {{ $name }} = {{ toJson $value }}
-    {{- end }}
-    {{- end }}
+    {{- include "tidemill.toml.table" (dict "table" $all "keys" list) | replace "\n" "\n    " }}

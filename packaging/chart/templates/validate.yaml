@@ -1,0 +1,86 @@
+{{- /* Refuses combinations of values that cannot work. This template creates no object. */ -}}
+{{- $settings := .Values.settings | default dict }}
+{{- $receiver := include "tidemill.webhookReceiver" . }}
+{{- $auth := include "tidemill.auth" . }}
+
+{{- $volumes := list "data" "settings" }}
+{{- range $name, $secret := dict "tls" .Values.tls.secret "peer-tls" (include "tidemill.peerTlsSecret" .) "users" .Values.users.secret }}
+  {{- if $secret }}{{ $volumes = append $volumes $name }}{{ end }}
+{{- end }}
+{{- include "tidemill.validatePod" (dict "values" .Values "prefix" "" "volumes" $volumes) }}
+
+{{- if eq $receiver "brokers" }}
+  {{- if get $settings "webhook-addr" }}
+    {{- fail "settings.webhook-addr cannot be used with webhooks.enabled; set webhooks.service.port instead" }}
+  {{- end }}
+  {{- if has "none" (get $settings "connectors" | toStrings) }}
+    {{- fail "webhooks.enabled needs a connector, but settings.connectors is `none`; remove it, or set connectors.enabled" }}
+  {{- end }}
+{{- else if eq $receiver "connectors" }}
+  {{- range $name, $value := $settings }}
+    {{- if and $value (hasPrefix "webhook-" $name) }}
+      {{- fail (printf "settings.%s has no effect, because the connectors' pods receive the webhooks; see connectors.settings" $name) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
+{{- if (.Values.connectors).enabled }}
+  {{- $connectors := .Values.connectors }}
+  {{- $own := $connectors.settings | default dict }}
+  {{- include "tidemill.validatePod" (dict "values" $connectors "prefix" "connectors." "volumes" list) }}
+  {{- if not (hasKey $connectors "replicas") }}
+    {{- fail "connectors.replicas is missing; after an older chart, upgrade with --reset-then-reuse-values instead of --reuse-values" }}
+  {{- end }}
+  {{- if not (or $connectors.rest $receiver) }}
+    {{- fail "connectors.enabled has no connector to run; set connectors.rest or webhooks.enabled" }}
+  {{- end }}
+  {{- $reserved := dict "connectors" "connectors.rest and webhooks.enabled" "address" "connectors.settings.http-address" }}
+  {{- $reserved = merge $reserved (dict "webhook-addr" "webhooks.service.port" "metrics-addr" "metrics.serviceMonitor") }}
+  {{- range $name, $instead := $reserved }}
+    {{- if get $own $name }}
+      {{- fail (printf "connectors.settings.%s cannot be used; set %s instead" $name $instead) }}
+    {{- end }}
+  {{- end }}
+  {{- range $name, $value := $own }}
+    {{- if kindIs "map" $value }}
+      {{- fail (printf "connectors.settings.%s is a table, but must be the value of a flag of `tidemill connectors`" $name) }}
+    {{- end }}
+  {{- end }}
+  {{- /* The chart cannot see which variables envFrom provides. */}}
+  {{- if not $connectors.envFrom }}
+    {{- $variables := dict }}
+    {{- range $connectors.env }}{{ $_ := set $variables .name true }}{{ end }}
+    {{- if and $connectors.rest (not (or (get $own "connector-allow") $variables.TIDEMILL_CONNECTOR_ALLOW)) }}
+      {{- fail "the REST connector needs its destinations in connectors.settings.connector-allow; or set connectors.rest=false" }}
+    {{- end }}
+    {{- $credentials := pick $variables "TIDEMILL_PASSWORD" "TIDEMILL_TOKEN" "TIDEMILL_CLIENT_SECRET" "TIDEMILL_CLIENT_CERT" }}
+    {{- if and (has $auth (list "basic" "oidc")) (not (or $credentials (get $own "client-cert"))) }}
+      {{- fail "the brokers require authentication, so the connectors need credentials in connectors.env or connectors.envFrom" }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
+{{- $hosts := dict }}
+{{- range $kind, $ingress := .Values.ingress }}
+  {{- if not (has $kind (list "http" "grpc" "webhooks")) }}
+    {{- fail (printf "ingress.%s does not exist; use ingress.http, ingress.grpc or ingress.webhooks" $kind) }}
+  {{- end }}
+  {{- if ($ingress).enabled }}
+    {{- if not $ingress.host }}
+      {{- fail (printf "ingress.%s.host is required" $kind) }}
+    {{- end }}
+    {{- if not (regexMatch `^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$` (toString $ingress.host)) }}
+      {{- fail (printf "ingress.%s.host must be a lowercase host name, without a scheme, port, path or wildcard" $kind) }}
+    {{- end }}
+    {{- if hasKey $hosts $ingress.host }}
+      {{- fail (printf "ingress.%s and ingress.%s need different hosts" (get $hosts $ingress.host) $kind) }}
+    {{- end }}
+    {{- $_ := set $hosts $ingress.host $kind }}
+    {{- if and (eq $kind "webhooks") (not $receiver) }}
+      {{- fail "ingress.webhooks requires webhooks.enabled" }}
+    {{- end }}
+    {{- if and (ne $kind "webhooks") (not $auth) }}
+      {{- fail (printf "ingress.%s would expose the API without authentication; set users.secret or settings.oidc-issuer, or accept this with settings.auth=none" $kind) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
